@@ -1,29 +1,29 @@
 //! The binary's allocator.
 
-/// Costs a request less than glibc's allocator (docs/internals/adr/0008), and far less than musl's.
+/// The global allocator. It costs less per request than glibc's (docs/internals/adr/0008), and far less than musl's.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// `mi_option_purge_delay` of mimalloc.h, which its crate has no name for.
+/// The option `mi_option_purge_delay` of mimalloc.h, for which the crate has no constant.
 const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
-/// Milliseconds that free memory stays with the process. In mimalloc's whole second, all steps of a large reload add up.
-/// With much less, a busy worker keeps faulting in the pages that its last batch of requests has freed.
+/// The milliseconds before freed memory is returned to the OS. With mimalloc's default of one second, the memory of all steps
+/// of a large reload adds up. With much less, a busy worker keeps faulting in the pages that its last batch of requests freed.
 const PURGE_MILLIS: std::ffi::c_long = 200;
 
 /// `mi_option_arena_max_object_size` of mimalloc.h.
 const ARENA_MAX_OBJECT_SIZE: libmimalloc_sys::mi_option_t = 45;
-/// Larger blocks are mapped on their own. In an arena, a zeroed block that overlaps any used memory is cleared as a whole, which
-/// made the empty counter table resident.
+/// The size in KiB above which a block is mapped separately. In an arena, a zeroed block that overlaps any used memory is
+/// cleared as a whole, which would make the empty counter table resident.
 const ARENA_OBJECT_KIB_MAX: std::ffi::c_long = 4 << 10;
 
-/// To be called before there is another thread.
+/// Sets mimalloc's options. Call it before starting any other thread.
 #[expect(unsafe_code, reason = "the allocator has no other way to be set")]
 pub(crate) fn tune() {
     for (option, value) in [
         (PURGE_DELAY, PURGE_MILLIS),
         (ARENA_MAX_OBJECT_SIZE, ARENA_OBJECT_KIB_MAX),
     ] {
-        // SAFETY: it stores a number, and there is no other thread yet. The option's `MIMALLOC_` variable goes before it.
+        // SAFETY: it stores a number, and there is no other thread yet. The option's `MIMALLOC_` variable takes precedence.
         unsafe { libmimalloc_sys::mi_option_set_default(option, value) };
     }
 }

@@ -1,4 +1,4 @@
-//! The `weir` binary: arguments in, exit code out.
+//! The entry point of the `weir` binary.
 
 mod allocator;
 

@@ -7,10 +7,10 @@ use serde_json::Value;
 
 use crate::http_client::fetch;
 
-/// A JSON document of the admin API.
+/// Fetches a JSON document from the admin API.
 ///
 /// # Errors
-/// No answer, another status than 200, or no JSON.
+/// The request fails, the status is not 200, or the body is not JSON.
 pub async fn json(admin: SocketAddr, path: &str) -> Result<Value, String> {
     let response = fetch(admin, path).await.map_err(|error| format!("{error:#}"))?;
     if response.status != StatusCode::OK {
@@ -19,11 +19,11 @@ pub async fn json(admin: SocketAddr, path: &str) -> Result<Value, String> {
     serde_json::from_slice(&response.body).map_err(|error| format!("{path}: {error}"))
 }
 
-/// The sum of all samples of the metric `name` whose labels contain `label` (such as `reason="cluster"`; empty for all).
-/// Zero when there is none.
+/// Returns the sum of all samples of the metric `name` whose labels contain `label` (such as `reason="cluster"`; empty for
+/// all). Returns zero if there are none.
 ///
 /// # Errors
-/// `/metrics` does not answer.
+/// The request to `/metrics` fails.
 pub async fn metric(admin: SocketAddr, name: &str, label: &str) -> Result<f64, String> {
     let response = fetch(admin, "/metrics")
         .await

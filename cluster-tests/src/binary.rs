@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
-/// The binary under test: `WEIR_BIN`, or else the one that cargo built beside this test.
+/// Returns the path of the binary under test: `WEIR_BIN`, or else the one that cargo built with this test.
 ///
 /// # Panics
-/// There is none; the message says how to build it.
+/// The binary does not exist; the message explains how to build it.
 #[must_use]
 pub fn weir() -> PathBuf {
     let path = std::env::var_os("WEIR_BIN").map_or_else(cargo_built_path, PathBuf::from);
@@ -16,11 +16,11 @@ pub fn weir() -> PathBuf {
         "{} does not exist: run `cargo build --bin weir` first, or name the binary in WEIR_BIN",
         path.display()
     );
-    // A node on a host with a disk of its own starts in another folder.
+    // A node on a host with its own disk starts in a different working directory.
     std::path::absolute(path).expect("there is a working directory")
 }
 
-/// Runs `weir` with `args` to its end.
+/// Runs `weir` with `args` and waits for it to exit.
 ///
 /// # Panics
 /// The binary cannot be run.
@@ -50,7 +50,7 @@ pub async fn run_against(admin: SocketAddr, args: &[&str]) -> Output {
         .expect("the command runs")
 }
 
-/// `target/PROFILE/weir`, seen from a test in `target/PROFILE/deps/`.
+/// Returns `target/PROFILE/weir`, given that the test runs from `target/PROFILE/deps/`.
 fn cargo_built_path() -> PathBuf {
     let mut path = std::env::current_exe().expect("a running test knows its own path");
     path.pop();

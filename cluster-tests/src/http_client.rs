@@ -12,16 +12,16 @@ use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
-/// The request header that names the client: what the clusters of the scenarios count by.
+/// The request header that identifies the client. The rules of the scenarios count by it.
 pub const CLIENT_HEADER: &str = "x-client";
 
-/// The bearer token of the admin API, where a node asks for one.
+/// The bearer token of the admin API, for nodes that require one.
 pub(crate) const ADMIN_TOKEN: &str = "scenario";
 
-/// Longest wait for an answer: above every wait of the gateway itself, so that its own answer is seen.
+/// The maximum wait for a response. It exceeds all of the gateway's timeouts, so that the gateway's own response arrives first.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An answer, read to its end.
+/// An HTTP response with its complete body.
 #[derive(Clone, Debug)]
 pub struct HttpResponse {
     /// The status.
@@ -33,19 +33,19 @@ pub struct HttpResponse {
 }
 
 impl HttpResponse {
-    /// The node that answered (`X-Weir-Node`).
+    /// Returns the ID of the node that responded (`X-Weir-Node`).
     #[must_use]
     pub fn node(&self) -> Option<&str> {
         self.headers.get("x-weir-node")?.to_str().ok()
     }
 
-    /// The window that the node counted in (`X-Weir-Window`): its start in Unix milliseconds.
+    /// Returns the start of the window that the request was counted in (`X-Weir-Window`), in Unix milliseconds.
     #[must_use]
     pub fn window(&self) -> Option<u64> {
         self.headers.get("x-weir-window")?.to_str().ok()?.parse().ok()
     }
 
-    /// What is left in the tightest window (`RateLimit-Remaining`).
+    /// Returns the hits that remain in the most restrictive window (`RateLimit-Remaining`).
     #[must_use]
     pub fn remaining(&self) -> Option<u64> {
         self.headers
@@ -57,7 +57,7 @@ impl HttpResponse {
     }
 }
 
-/// `GET path` at `address` over a connection of its own.
+/// Sends `GET path` to `address` over a new connection.
 ///
 /// # Errors
 /// The connection was refused, or broke before the whole response was read.
@@ -78,7 +78,7 @@ pub(crate) async fn connect(address: SocketAddr) -> anyhow::Result<SendRequest<E
     let stream = TcpStream::connect(address).await.context("connecting")?;
     stream.set_nodelay(true)?;
     let (sender, connection) = handshake(TokioIo::new(stream)).await?;
-    // Ends with the sender or the server; what breaks it reaches the caller through the sender.
+    // The task ends when the sender is dropped or the server disconnects. Errors reach the caller through the sender.
     tokio::spawn(connection);
     Ok(sender)
 }

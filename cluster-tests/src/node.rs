@@ -18,12 +18,12 @@ use crate::host::process::Process;
 use crate::http_client::{ADMIN_TOKEN, fetch};
 use crate::{DEADLINE, admin, binary, wait_until};
 
-/// Ports of a node that has a host to itself.
+/// The client port of a node that runs on its own host.
 const LISTEN_PORT: u16 = 8000;
 const ADMIN_PORT: u16 = 8001;
 const GOSSIP_PORT: u16 = 7946;
 
-/// One node. It keeps its name, flags and addresses over its lives; dropping it kills the process.
+/// A `weir` node under test. It keeps its ID, flags and addresses across restarts. Dropping it kills the process.
 #[derive(Debug)]
 pub struct Node {
     id: String,
@@ -33,11 +33,11 @@ pub struct Node {
     advertised: SocketAddr,
     args: Vec<String>,
     environment: Vec<(String, String)>,
-    /// What the command line begins with, where the node runs elsewhere than the test.
+    /// The command line prefix that runs the node on another host, if any.
     command_prefix: Vec<String>,
-    /// It learns its name and its addresses as a pod does: from the environment and its configuration.
+    /// Whether the node gets its ID and addresses from the environment and its configuration, like a pod.
     is_pod: bool,
-    /// Its configuration says where clients connect, and no flag.
+    /// Whether the configuration file sets the listen address, instead of a flag.
     has_config_listener: bool,
     directory: PathBuf,
     incarnations: u32,
@@ -45,7 +45,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node on loopback with addresses of its own that is not started yet; its logs go to `directory`.
+    /// Creates a node with its own loopback ports, without starting it. Its logs go to `directory`.
     pub(crate) fn new(id: &str, directory: &Path) -> Self {
         let [listen, admin, gossip] = [(); 3].map(|()| ports::reserve());
         Self {
@@ -65,7 +65,7 @@ impl Node {
         }
     }
 
-    /// Puts it on a host of its own, where no flag tells it who it is.
+    /// Places the node on `host` as a pod, without flags for its ID and addresses.
     pub(crate) fn in_pod(mut self, host: &Host) -> Self {
         let at = |port| SocketAddr::from((host.address(), port));
         self.listen = at(LISTEN_PORT);
@@ -77,7 +77,7 @@ impl Node {
         self
     }
 
-    /// Puts it on a host of its own.
+    /// Places the node on `host`.
     pub(crate) fn on_host(self, host: &Host) -> Self {
         let mut node = self.in_pod(host);
         node.is_pod = false;
@@ -85,13 +85,13 @@ impl Node {
         node.with_args(beyond_loopback.map(str::to_owned))
     }
 
-    /// Leaves it to its configuration where clients connect.
+    /// Takes the listen address from the configuration file instead of a flag.
     pub(crate) fn listen_from_config(mut self) -> Self {
         self.has_config_listener = true;
         self
     }
 
-    /// Lets peers reach it at `address`, which is somebody who passes on what arrives there.
+    /// Sets the address that the node advertises to its peers, such as that of a proxy.
     pub(crate) fn with_advertised(mut self, address: SocketAddr) -> Self {
         self.advertised = address;
         self
@@ -103,51 +103,51 @@ impl Node {
         self
     }
 
-    /// Sets variables of its environment for the next start, in place of those set before.
+    /// Replaces the environment variables for the next start.
     pub fn set_environment(&mut self, variables: Vec<(String, String)>) {
         self.environment = variables;
     }
 
-    /// Sets one variable of its environment for the next start, or removes it.
+    /// Sets or removes one environment variable for the next start.
     pub fn change_environment(&mut self, name: &str, value: Option<String>) {
         self.environment.retain(|(known, _)| known != name);
         self.environment
             .extend(value.map(|value| (name.to_owned(), value)));
     }
 
-    /// Its name.
+    /// Returns the node ID.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Where clients connect.
+    /// Returns the address that clients connect to.
     #[must_use]
     pub fn listen(&self) -> SocketAddr {
         self.listen
     }
 
-    /// Where the admin API is.
+    /// Returns the address of the admin API.
     #[must_use]
     pub fn admin(&self) -> SocketAddr {
         self.admin
     }
 
-    /// Where it gossips from, and what peers reach unless a wire stands between them.
+    /// Returns the bind address for gossip. Peers send to it directly unless a proxy is between them.
     #[must_use]
     pub fn gossip(&self) -> SocketAddr {
         self.gossip
     }
 
-    /// Where peers reach it.
+    /// Returns the gossip address that the node advertises to its peers.
     pub(crate) fn advertised(&self) -> SocketAddr {
         self.advertised
     }
 
-    /// Starts the process: a new life, at the same addresses.
+    /// Starts the process as a new incarnation, at the same addresses.
     ///
     /// # Panics
-    /// It runs already, or cannot be started.
+    /// The process is already running, or cannot be started.
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "node {} runs already", self.id);
         self.incarnations += 1;
@@ -160,7 +160,7 @@ impl Node {
             .arg("run")
             .args(self.identity_flags())
             .args(&self.args)
-            // No setting of the machine that runs the test may reach the node.
+            // The node must not inherit settings from the test's environment.
             .env_clear()
             .envs(self.environment.iter().cloned())
             .stdin(Stdio::null())
@@ -171,7 +171,7 @@ impl Node {
         self.process = Some(child);
     }
 
-    /// The flags that say who and where it is.
+    /// Returns the flags that set the node's ID and addresses.
     fn identity_flags(&self) -> Vec<String> {
         if self.is_pod {
             return Vec::new();
@@ -190,10 +190,10 @@ impl Node {
         flags.collect()
     }
 
-    /// Kills the process at once, as a crash would (SIGKILL), and waits until it is gone.
+    /// Kills the process with SIGKILL to simulate a crash, and waits until it has exited.
     ///
     /// # Panics
-    /// It does not run.
+    /// The node is not running.
     pub fn kill(&mut self) {
         let mut child = self.process.take().expect("the node runs");
         child
@@ -203,50 +203,50 @@ impl Node {
         clock::clean_up_faketime(child.id());
     }
 
-    /// Asks the process to stop (SIGTERM), and returns at once.
+    /// Sends SIGTERM to stop the process, and returns immediately.
     ///
     /// # Panics
-    /// It does not run.
+    /// The node is not running.
     pub fn terminate(&self) {
         self.signal(Signal::TERM);
     }
 
-    /// Asks the process to stop as a person at a terminal does (SIGINT), and returns at once.
+    /// Sends SIGINT to stop the process, like Ctrl-C, and returns immediately.
     ///
     /// # Panics
-    /// It does not run.
+    /// The node is not running.
     pub fn interrupt(&self) {
         self.signal(Signal::INT);
     }
 
-    /// Asks the process to read its configuration anew (SIGHUP), and returns at once.
+    /// Sends SIGHUP to reload the configuration, and returns immediately.
     ///
     /// # Panics
-    /// It does not run.
+    /// The node is not running.
     pub fn reload(&self) {
         self.signal(Signal::HUP);
     }
 
-    /// Stops the process where it stands (SIGSTOP): its sockets stay open and nobody answers.
+    /// Suspends the process with SIGSTOP. Its sockets stay open, but it does not respond.
     ///
     /// # Panics
-    /// It does not run.
+    /// The node is not running.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
     }
 
-    /// Lets a paused process go on (SIGCONT).
+    /// Resumes a paused process with SIGCONT.
     ///
     /// # Panics
-    /// It does not run.
+    /// The node is not running.
     pub fn resume(&self) {
         self.signal(Signal::CONT);
     }
 
-    /// The process.
+    /// Returns a handle for the resource usage and limits of the process.
     ///
     /// # Panics
-    /// It does not run.
+    /// The node is not running.
     #[must_use]
     pub fn process(&self) -> Process {
         Process::from_child(self.process.as_ref().expect("the node runs"))
@@ -258,10 +258,10 @@ impl Node {
         kill_process(pid, signal).expect("a child that was not waited for can be signalled");
     }
 
-    /// Waits until the process has ended by itself.
+    /// Waits until the process exits, and returns its status.
     ///
     /// # Panics
-    /// It was not started, or still runs after [`DEADLINE`].
+    /// The node was not started, or is still running after [`DEADLINE`].
     pub async fn await_exit(&mut self) -> ExitStatus {
         let what = format!("node {} ends", self.id);
         let mut child = self.process.take().expect("the node was started");
@@ -273,13 +273,13 @@ impl Node {
         status.await
     }
 
-    /// Whether it was started, and neither killed nor waited for since.
+    /// Returns whether the node was started, and has been neither killed nor waited for since.
     #[must_use]
     pub fn is_started(&self) -> bool {
         self.process.is_some()
     }
 
-    /// Whether the process runs.
+    /// Returns whether the process is running.
     pub fn is_running(&mut self) -> bool {
         self.process
             .as_mut()
@@ -305,18 +305,18 @@ impl Node {
         .await;
     }
 
-    /// A JSON document of the admin API.
+    /// Fetches a JSON document from the node's admin API.
     ///
     /// # Errors
-    /// No answer, another status than 200, or no JSON.
+    /// The request fails, the status is not 200, or the body is not JSON.
     pub async fn json(&self, path: &str) -> Result<Value, String> {
         admin::json(self.admin, path).await
     }
 
-    /// Whether the node has a share of `window`, which is in progress.
+    /// Checks that the node has a bounded mode share of the current `window`.
     ///
     /// # Errors
-    /// It has none, for the reason that it gives.
+    /// The node has no share; the message is the reason that it reports.
     pub async fn has_share(&self, window: Window) -> Result<(), String> {
         let roster = self.json("/v1/roster").await?;
         let shares = roster["shares"].as_array().ok_or("/v1/roster: no shares")?;
@@ -333,7 +333,7 @@ impl Node {
         }
     }
 
-    /// How far the clock of each live peer is ahead of this node's, in milliseconds, where it knows.
+    /// Returns how far each live peer's clock is ahead of this node's, in milliseconds. Omits unknown offsets.
     ///
     /// # Errors
     /// See [`Node::json`].
@@ -350,7 +350,7 @@ impl Node {
         Ok(offsets.collect())
     }
 
-    /// The names of the peers that this node sees in `state`, sorted, each once.
+    /// Returns the sorted, distinct IDs of the peers that this node sees in `state`.
     ///
     /// # Errors
     /// See [`Node::json`].
@@ -367,16 +367,16 @@ impl Node {
         Ok(names)
     }
 
-    /// The sum of all samples of the metric `name` whose labels contain `label` (such as
-    /// `reason="cluster"`; empty for all). Zero when there is none.
+    /// Returns the sum of all samples of the metric `name` whose labels contain `label` (such as `reason="cluster"`; empty for
+    /// all). Returns zero if there are none.
     ///
     /// # Errors
-    /// `/metrics` does not answer.
+    /// The request to `/metrics` fails.
     pub async fn metric(&self, name: &str, label: &str) -> Result<f64, String> {
         admin::metric(self.admin, name, label).await
     }
 
-    /// All it wrote to stdout and stderr, in all its lives.
+    /// Returns the stdout and stderr of all incarnations of the node.
     #[must_use]
     pub fn log(&self) -> String {
         let mut all = String::new();

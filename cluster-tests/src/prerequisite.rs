@@ -134,5 +134,5 @@ pub(crate) fn faketime_library() -> String {
     format!("/usr/lib/{architecture}-linux-gnu/faketime/libfaketimeMT.so.1")
 }
 
-/// Where the tools are, whatever the shell that runs the tests says.
+/// The search path for tools, independent of the `PATH` of the calling shell.
 pub(crate) const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";

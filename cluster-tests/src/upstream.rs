@@ -26,7 +26,7 @@ pub const NUMBER_HEADER: &str = "x-number";
 /// The request header that delays the response by a number of milliseconds.
 pub const DELAY_HEADER: &str = "x-delay";
 
-/// An HTTP/1.1 server that counts requests by client, can hold its answers back, and accepts upgrades.
+/// An HTTP/1.1 server that counts requests by client, can hold back its responses, and accepts upgrades.
 #[derive(Debug)]
 pub struct Upstream {
     address: SocketAddr,
@@ -34,12 +34,12 @@ pub struct Upstream {
     server: JoinHandle<()>,
 }
 
-/// When requests arrived that have a number ([`NUMBER_HEADER`]).
+/// The arrival times of the requests that have a [`NUMBER_HEADER`].
 #[derive(Clone, Debug)]
 pub struct Arrivals(Arc<State>);
 
 impl Arrivals {
-    /// When the request of this number arrived, in Unix milliseconds, if it did; and forgets it.
+    /// Removes and returns the arrival time of request `number` in Unix milliseconds, if it has arrived.
     #[must_use]
     pub fn take(&self, number: u64) -> Option<u64> {
         self.0.counts().arrivals.remove(&number)
@@ -56,14 +56,14 @@ struct State {
 struct Counts {
     by_client: HashMap<String, u64>,
     waiting: usize,
-    /// The requests of each client that are in progress, and the most so far.
+    /// The current and the peak number of requests in progress, by client.
     concurrent: HashMap<String, (usize, usize)>,
-    /// When a request arrived, by its number.
+    /// The arrival time of each request in Unix milliseconds, by request number.
     arrivals: HashMap<u64, u64>,
 }
 
 impl Upstream {
-    /// Starts one on a free loopback port, in the runtime of the caller.
+    /// Starts a server on a free loopback port, in the caller's runtime.
     ///
     /// # Panics
     /// No loopback port can be bound.
@@ -71,10 +71,10 @@ impl Upstream {
         Self::start_at(Ipv4Addr::LOCALHOST.into()).await
     }
 
-    /// Starts one on a free port of `address`, in the runtime of the caller.
+    /// Starts a server on a free port of `address`, in the caller's runtime.
     ///
     /// # Panics
-    /// No such port can be bound.
+    /// No port can be bound.
     pub async fn start_at(address: IpAddr) -> Self {
         let listener = TcpListener::bind((address, 0)).await.expect("a port is free");
         let address = listener.local_addr().expect("a bound socket has an address");
@@ -90,19 +90,19 @@ impl Upstream {
         }
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// How many requests of the client `identity` arrived.
+    /// Returns the number of requests received from the client `identity`.
     #[must_use]
     pub fn count(&self, identity: &str) -> u64 {
         self.state.counts().by_client.get(identity).copied().unwrap_or(0)
     }
 
-    /// Returns the most requests of the client `identity` that have waited for their response at once.
+    /// Returns the peak number of concurrent requests from the client `identity`.
     #[must_use]
     pub fn peak_concurrency(&self, identity: &str) -> usize {
         self.state
@@ -112,24 +112,24 @@ impl Upstream {
             .map_or(0, |(_, peak)| *peak)
     }
 
-    /// When which request arrived.
+    /// Returns a handle to the arrival times of numbered requests.
     #[must_use]
     pub fn arrivals(&self) -> Arrivals {
         Arrivals(Arc::clone(&self.state))
     }
 
-    /// How many requests wait for their answer now.
+    /// Returns the number of requests whose responses are being held back.
     #[must_use]
     pub fn waiting(&self) -> usize {
         self.state.counts().waiting
     }
 
-    /// Holds every answer back until [`Upstream::release`].
+    /// Holds back all responses until [`Upstream::release`].
     pub fn hold(&self) {
         self.state.is_holding.send_replace(true);
     }
 
-    /// Lets all answers go.
+    /// Releases the responses that are being held back.
     pub fn release(&self) {
         self.state.is_holding.send_replace(false);
     }
@@ -172,7 +172,7 @@ impl Drop for InProgress<'_> {
 }
 
 async fn serve(listener: TcpListener, state: Arc<State>) {
-    // They end with the server, as those of a process do.
+    // The connections close when the server stops, as they would if its process exited.
     let mut connections = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
         connections.spawn(serve_connection(stream, Arc::clone(&state)));
@@ -182,7 +182,7 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
 
 async fn serve_connection(stream: TcpStream, state: Arc<State>) {
     let service = service_fn(|request| respond(request, &state));
-    // A gateway that was killed breaks its connections; that is what some scenarios are about.
+    // Ignore errors: some scenarios kill a gateway, which breaks its connections.
     let _ = hyper::server::conn::http1::Builder::new()
         .serve_connection(TokioIo::new(stream), service)
         .with_upgrades()

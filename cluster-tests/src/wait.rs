@@ -4,17 +4,17 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-/// How long a condition may take that takes well under a second on an idle machine: generous, since
-/// nothing is measured by it and a loaded machine must not fail a scenario.
+/// The timeout for conditions that take well under a second on an idle machine. It is generous, because it measures nothing and
+/// a loaded machine must not fail a scenario.
 pub const DEADLINE: Duration = Duration::from_secs(30);
 
-/// How often a condition is looked at.
+/// The interval between two checks of a condition.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Looks at `probe` until it holds, and gives what it found.
+/// Polls `probe` until it succeeds, and returns its value.
 ///
 /// # Panics
-/// `probe` still fails after `deadline`; the message says `what` was awaited and why it did not hold.
+/// `probe` still fails after `deadline`; the message contains `description` and the last error.
 pub async fn wait_until<T>(
     description: &str,
     deadline: Duration,
@@ -30,10 +30,10 @@ pub async fn wait_until<T>(
     }
 }
 
-/// Runs `work`, which may take any time as long as `progress` keeps rising.
+/// Runs `work`, which may take any time as long as `progress` keeps increasing.
 ///
 /// # Panics
-/// `progress`, which counts `what`, has not changed for `deadline`.
+/// `progress` has not increased for `deadline`; the message contains `description`.
 pub async fn while_progressing<T>(
     description: &str,
     deadline: Duration,

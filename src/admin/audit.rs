@@ -8,7 +8,7 @@ use weir_node::periods_by_id;
 use super::metrics::{AuditedExcess, AuditedWindow};
 use super::views::{AuditView, ExcessView, WindowAuditView, rfc3339};
 
-/// `reading` with the names that the node knows.
+/// Returns the JSON view of `snapshot`, with the rule and client names that this node knows.
 pub(super) fn view(snapshot: &AuditReport, limiter: &Limiter) -> AuditView {
     let worst = |excess: &KeyExcess, rule, period| excess_view(excess, rule, period, limiter);
     AuditView {
@@ -17,7 +17,7 @@ pub(super) fn view(snapshot: &AuditReport, limiter: &Limiter) -> AuditView {
     }
 }
 
-/// Its windows for a scrape: a sample for each rule and period.
+/// Returns one metric sample for each rule and period, from its last completed window.
 #[must_use]
 pub fn window_samples(snapshot: &AuditReport, limiter: &Limiter) -> Vec<AuditedWindow> {
     let audited = |audit: &WindowAudit, rule, period| AuditedWindow {
@@ -30,18 +30,18 @@ pub fn window_samples(snapshot: &AuditReport, limiter: &Limiter) -> Vec<AuditedW
     with_labels(&snapshot.windows, limiter, |it| it.rule, audited)
 }
 
-/// How much of its limit the fullest client of a rule had.
+/// The highest usage of a rule's limit by any one client.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PeakUsage {
-    /// The rule.
+    /// The name of the rule.
     pub rule: String,
-    /// Length of the window.
+    /// The length of the window.
     pub period: String,
-    /// 1 where the client had all of it.
+    /// The used fraction of the limit; 1 if the client used all of it.
     pub ratio: f64,
 }
 
-/// The fullest client of each rule and period, in the newest window that is over.
+/// Returns the highest per-client usage for each rule and period, in the last completed window.
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "a ratio, to a few digits")]
 pub fn peak_usage(snapshot: &AuditReport, limiter: &Limiter) -> Vec<PeakUsage> {
@@ -53,7 +53,7 @@ pub fn peak_usage(snapshot: &AuditReport, limiter: &Limiter) -> Vec<PeakUsage> {
     with_labels(&snapshot.windows, limiter, |it| it.rule, convert)
 }
 
-/// What went beyond the limits in all windows since the start, for a scrape: a sample for each rule, period and mode.
+/// Returns the hits admitted above the limits since startup, as one metric sample for each rule, period and mode.
 #[must_use]
 pub fn excess_samples(snapshot: &AuditReport, limiter: &Limiter) -> Vec<AuditedExcess> {
     let audited = |total: &ExcessTotal, rule, period| AuditedExcess {
@@ -111,7 +111,7 @@ fn excess_view(excess: &KeyExcess, rule: String, period: String, limiter: &Limit
     }
 }
 
-/// What went beyond the limit, as a share of it: 2 where three times the limit was admitted.
+/// Returns the hits above the limit as a fraction of it: 2 if three times the limit was admitted.
 #[expect(clippy::cast_precision_loss, reason = "a ratio, to a few digits")]
 fn excess_ratio(admitted: u64, limit: u64) -> f64 {
     admitted.saturating_sub(limit) as f64 / limit.max(1) as f64

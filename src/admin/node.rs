@@ -20,20 +20,20 @@ use crate::views::{
     UnbanView,
 };
 
-/// What the admin API shows and steers: this node, as the composition root presents it.
+/// The interface through which the admin API inspects and controls this node. The composition root implements it.
 #[async_trait]
 pub trait Node: Send + Sync + 'static {
-    /// The wall clock.
+    /// Returns the wall-clock time.
     fn now(&self) -> UnixMillis;
-    /// The counters and their rules.
+    /// Returns the limiter, which holds the counters and their rules.
     fn limiter(&self) -> &Limiter;
-    /// What keeps this node from being ready; empty when it is.
+    /// Returns the reasons why this node is not ready; empty if it is ready.
     fn missing(&self) -> Vec<String>;
-    /// Whether it answers clients: it does where nothing is missing, and also while it drains.
+    /// Returns whether this node serves clients, which it does while it is ready and while it drains.
     fn serves(&self) -> bool;
-    /// This node and those it knows.
+    /// Returns this node and its known peers.
     fn peers(&self) -> PeersView;
-    /// The cluster, and what needs attention in it.
+    /// Returns the status of the cluster, with the problems that need attention.
     fn status(&self) -> StatusView {
         let snapshot = status::StatusInputs {
             now: self.now(),
@@ -41,7 +41,7 @@ pub trait Node: Send + Sync + 'static {
         };
         status::status(&self.peers(), &snapshot)
     }
-    /// The mode in force.
+    /// Returns the active sync mode.
     fn mode(&self) -> ModeView {
         ModeView {
             mode: self.limiter().mode(),
@@ -49,46 +49,46 @@ pub trait Node: Send + Sync + 'static {
             from: None,
         }
     }
-    /// The places of rules that count a client of this name now, and its key under each.
+    /// Returns the index of each rule that currently counts a client with this name, and the client's key under it.
     fn keys_of(&self, _client: &str) -> Vec<(usize, KeyHash)> {
         Vec::new()
     }
-    /// The interface for single clients, if the node has one.
+    /// Returns the interface for managing individual clients, if the node has one.
     #[doc(hidden)]
     fn client_admin(&self) -> Option<&dyn ClientAdmin> {
         None
     }
-    /// What windows that are over came to.
+    /// Returns the audit of completed windows.
     fn audit(&self) -> Arc<AuditReport>;
-    /// The configuration in force, without secrets.
+    /// Returns the active configuration, without secrets.
     fn config(&self) -> serde_json::Value;
-    /// One reading of everything that is measured.
+    /// Returns a snapshot of the node's metrics.
     fn metrics(&self) -> Metrics;
-    /// Adds what parts of the node describe themselves, behind that reading.
+    /// Adds the metrics that components of the node define themselves. They follow those of [`Node::metrics`] in a scrape.
     ///
     /// # Errors
-    /// Those of [`Scrape::add`].
+    /// [`Scrape::add`] fails.
     fn add_metrics(&self, _scrape: &mut Scrape<'_>) -> fmt::Result {
         Ok(())
     }
-    /// The counts of each of `rows` by replica, in the same order; empty for a row that is gone.
+    /// Returns the per-replica counts of each of `rows`, in the same order; empty for a row that no longer exists.
     async fn row_counts(&self, rows: Vec<RowRef>) -> Vec<RowCounts>;
-    /// Changes the mode of the whole cluster.
+    /// Changes the sync mode of the whole cluster.
     ///
     /// # Errors
-    /// [`AdminError`]; nothing changed.
+    /// The change was rejected, and nothing changed.
     async fn set_mode(&self, mode: SyncMode) -> Result<ModeView, AdminError>;
-    /// The rules in force, and where their windows come from.
+    /// Returns the active rules, and the source of their limits.
     fn rules(&self) -> Vec<RuleView>;
-    /// Changes the windows of a rule in the whole cluster.
+    /// Changes the limits of a rule in the whole cluster.
     ///
     /// # Errors
-    /// [`AdminError`]; nothing changed.
+    /// The change was rejected, and nothing changed.
     async fn set_limits(&self, rule: &str, change: LimitsChange) -> Result<RuleView, AdminError>;
-    /// The same for a time: until `until` the change holds, and then the configuration does again.
+    /// Changes the limits of a rule in the whole cluster until the given time, after which the configured limits apply again.
     ///
     /// # Errors
-    /// [`AdminError`]; nothing changed.
+    /// The change was rejected, and nothing changed.
     async fn set_limits_until(
         &self,
         _rule: &str,
@@ -99,121 +99,121 @@ pub trait Node: Send + Sync + 'static {
             "temporary limit changes are not supported".to_owned(),
         ))
     }
-    /// The windows that a rule would have after `change`, which is not made.
+    /// Returns the limits that a rule would have after the given change, without applying it.
     ///
     /// # Errors
-    /// Why it would be refused.
+    /// The change would be rejected.
     fn windows_after(&self, _rule: &str, _change: LimitsChange) -> Result<Vec<WindowLimit>, AdminError> {
         Err(AdminError::Unavailable(
             "previews of limit changes are not supported".to_owned(),
         ))
     }
-    /// Lets a client start anew under a rule, on all nodes.
+    /// Resets the counters of a client under a rule, on all nodes.
     ///
     /// # Errors
-    /// [`AdminError`]; it keeps its counts.
+    /// The reset was rejected, and the client keeps its counts.
     async fn reset(&self, rule: &str, client: ResetRequest) -> Result<ResetView, AdminError>;
     /// Lifts the ban of a client under a rule, on all nodes.
     ///
     /// # Errors
-    /// [`AdminError`]; the ban stays.
+    /// The request was rejected, and the ban remains.
     async fn unban(&self, _rule: &str, _client: ResetRequest) -> Result<UnbanView, AdminError> {
         Err(AdminError::Unavailable("bans are not supported".to_owned()))
     }
-    /// Who shares limits in bounded mode.
+    /// Returns the roster: the replicas that share the limits in bounded mode.
     ///
     /// # Errors
-    /// Why it cannot be told.
+    /// The roster is unavailable; the message gives the reason.
     async fn roster(&self) -> Result<RosterView, String>;
-    /// Declares that `node` is gone for good, and that its process has stopped.
+    /// Declares that `node` has permanently left the cluster, and that its process has stopped.
     ///
     /// # Errors
-    /// [`AdminError`]; nothing changed.
+    /// The request was rejected, and nothing changed.
     async fn forget(&self, node: NodeId) -> Result<ForgetView, AdminError>;
 }
 
-/// What an operator wants of the windows of a rule.
+/// An operator's runtime change to the limits of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LimitsChange {
-    /// These, such as `5/minute`, and no others.
+    /// Replaces all limits with these, such as `5/minute`.
     Replace(Vec<String>),
-    /// Each of these in place of the one of its length; the others stay.
+    /// Replaces the limit of the same period with each of these, and keeps the others.
     Amend(Vec<String>),
-    /// What the configuration says.
+    /// Reverts to the configured limits.
     TakeBack,
 }
 
-/// Why the node did not do what an operator asked for.
+/// The reason why an admin operation failed. Each variant holds a message for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AdminError {
-    /// It makes no sense, and what would.
+    /// The request is invalid (400).
     Invalid(String),
-    /// There is nothing by that name, and what is missing.
+    /// The named object does not exist (404).
     NotFound(String),
-    /// As things stand it would be wrong, and why.
+    /// The request conflicts with the current state (409).
     Conflict(String),
-    /// It cannot, and why.
+    /// The node cannot perform the operation (503).
     Unavailable(String),
 }
 
-/// The parts of a node that the commands about single clients need, besides its limiter.
+/// The operations that commands about individual clients need from a node, in addition to its limiter.
 #[async_trait]
 pub trait ClientAdmin: Send + Sync {
     /// Returns every key under which `rule` could count the client `name`.
     fn candidate_keys(&self, rule: &Rule, name: &str) -> Vec<KeyHash>;
     /// Returns the key of the group that the consumer `name` counts as, if `rule` counts by group.
     fn group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash>;
-    /// Returns the one key that `who` stands for under `rule`.
+    /// Returns the single key that identifies `client` under `rule`.
     ///
     /// # Errors
-    /// It stands for none, or for several.
+    /// The client matches no key, or several.
     fn resolve_key(&self, rule: &Rule, client: &ResetRequest) -> Result<KeyHash, AdminError>;
     /// Returns the names that the configuration has for `keys`. Hashes all consumers.
     fn configured_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String>;
     /// Returns how the selectors of `rule` and its tiers treat the client `name`.
     fn select(&self, rule: &Rule, name: &str) -> TierSelection;
-    /// Returns the `hits.by_route` of `rule`.
+    /// Returns the per-route costs of `rule`, from its `hits.by_route` setting.
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)>;
     /// Returns the names of the rules and tiers whose hits are millionths of a dollar.
     fn money_rules(&self) -> Vec<String>;
-    /// Returns the reasons for which this node may lack the names of clients.
+    /// Returns the reasons why this node may lack the names of clients.
     fn name_warnings(&self) -> Vec<String>;
-    /// Waits for the counts of the peers, and returns the gaps in those of `rule` in `windows`.
+    /// Waits for the peers' counts, and returns the reasons why those of `rule` in `windows` may be incomplete.
     async fn completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness;
-    /// Writes the limits and bans of single clients to disk, if the node has snapshots.
+    /// Writes the limits and bans of individual clients to disk, if snapshots are enabled.
     ///
     /// # Errors
-    /// [`AdminError::Unavailable`].
+    /// [`AdminError::Unavailable`] if they cannot be saved.
     async fn save_changes(&self) -> Result<(), AdminError>;
-    /// Returns this node's decisions.
+    /// Returns the numbers of requests that this node has admitted and denied.
     async fn traffic(&self) -> NodeTraffic;
-    /// Puts `question` to all live peers. A peer that gave no answer has `None`.
+    /// Sends `question` to all live peers and returns their replies, with `None` for a peer that did not reply.
     async fn query_peers(&self, question: SurveyQuery) -> Vec<(ReplicaId, Option<PeerReply>)>;
 }
 
-/// The result of [`ClientAdmin::completeness`].
+/// The gaps and warnings of a usage report, from [`ClientAdmin::completeness`].
 #[derive(Clone, Debug, Default)]
 pub struct Completeness {
-    /// The reasons for which the window of a period may lack hits.
+    /// The reasons why the window of a period may lack hits.
     pub gaps: Vec<(Period, String)>,
     /// Warnings that do not make a report incomplete.
     pub warnings: Vec<String>,
 }
 
-/// The result of [`ClientAdmin::select`].
+/// The tiers of a rule that apply to one client, from [`ClientAdmin::select`].
 #[derive(Clone, Debug, Default)]
 pub struct TierSelection {
-    /// The names of the tiers, or of the rule, that its requests can count under, by precedence. Empty if it is exempt.
+    /// The names of the tiers or the rule that can count the client's requests, by precedence. Empty if the client is exempt.
     pub tiers: Vec<String>,
-    /// Whether the model selects among them, so that the client uses several at once.
+    /// Whether the requested model selects the tier, so that the client can use several tiers at once.
     pub is_by_model: bool,
-    /// The rule or the setting that rejects it.
+    /// The rule or the setting that rejects the client, if any.
     pub rejected_by: Option<String>,
-    /// Whether the configuration has a consumer or group of this name, if the rule counts only by that.
+    /// Whether the configuration has a consumer or group of this name. `None` unless the rule counts only by consumer or group.
     pub is_configured: Option<bool>,
 }
 
-/// Returns the interface for single clients.
+/// Returns the node's [`ClientAdmin`], or an error if it has none.
 pub(crate) fn require_client_admin(node: &dyn Node) -> Result<&dyn ClientAdmin, AdminError> {
     let unsupported = || AdminError::Unavailable("this node does not manage single clients".to_owned());
     node.client_admin().ok_or_else(unsupported)

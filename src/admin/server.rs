@@ -17,21 +17,22 @@ use weir_io::sockets::{EXHAUSTED_PAUSE, is_connection_error};
 use crate::api::router::TIMEOUT;
 use crate::node::Node;
 
-/// Most connections at once; more wait in the kernel's backlog. A few scrapers, probes and operators.
+/// The maximum number of concurrent connections, enough for a few scrapers, probes and operators. More wait in the kernel's
+/// backlog.
 pub const CONNECTIONS_MAX: usize = 64;
 
-/// Longest wait for a request head: who connects and is silent must not keep probes out for long.
+/// The timeout for a request head. It is short so that idle connections cannot block probes for long.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a connection may live, so that a client which stops reading cannot hold it for ever.
 const CONNECTION_LIFETIME: Duration = Duration::from_secs(120);
 
-/// Most headers of a request, and most bytes of its head.
+/// The maximum number of headers in a request, and the maximum size of its head in bytes.
 const HEADERS_MAX: usize = 64;
 
 const HEAD_BYTES_MAX: usize = 16 << 10;
 
-/// The listener, bound but not yet answering: connections wait until [`AdminListener::serve`].
+/// A bound admin listener that does not serve yet. Connections wait until [`AdminListener::serve`] is called.
 #[derive(Debug)]
 pub struct AdminListener {
     listener: TcpListener,
@@ -116,7 +117,7 @@ async fn accept_loop(
                 }
                 Err(error) if is_connection_error(&error) => {}
                 Err(error) => {
-                    // It goes on until something is closed, and is one thing to know.
+                    // The error repeats until a connection closes, so log it only once.
                     if !std::mem::replace(&mut is_exhausted, true) {
                         weir_telemetry::log::warn!(%error, "failed to accept admin connection");
                     }

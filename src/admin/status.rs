@@ -1,7 +1,7 @@
-//! Assembles the answer of `GET /v1/status`. Pure.
+//! Builds the response to `GET /v1/status`. Pure.
 //!
-//! `weir-node` detects the problems. This module groups them by node, and adds the findings that only the admin API shows, such as
-//! readiness and runtime overrides.
+//! `weir-node` detects the problems. This module groups them by node, and adds the findings that only the admin API shows, such
+//! as readiness and runtime overrides.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -23,12 +23,12 @@ pub use weir_telemetry::problem::{format_duration, join_names};
 /// A certificate is reported this many seconds before it expires. The alert uses the same value.
 const CERT_WARNING_SECS: u64 = 14 * 86_400;
 
-/// The knowledge of the queried node beyond [`PeersView`].
+/// The data that a status is built from, in addition to [`PeersView`].
 #[derive(Clone, Debug, Default)]
 pub struct StatusInputs {
-    /// Its current time.
+    /// The current time on the queried node.
     pub now: UnixMillis,
-    /// Its configured sync mode.
+    /// The sync mode in the queried node's configuration.
     pub mode_configured: Option<SyncMode>,
     /// The reasons why nodes are not ready, by name and generation; empty for those that are.
     pub missing: BTreeMap<(String, u64), Vec<String>>,
@@ -36,11 +36,11 @@ pub struct StatusInputs {
     pub departed: Vec<(String, u64)>,
     /// For each node that has taken part in bounded mode, whether it still has a share.
     pub has_share: BTreeMap<(String, u64), bool>,
-    /// The problems that nodes have published, by name and generation.
+    /// The problems that each node has published, by node name and generation.
     pub troubles: BTreeMap<(String, u64), Vec<LocalProblem>>,
     /// The rules whose limits were overridden at runtime.
     pub changed_rules: Vec<RuleView>,
-    /// Its metrics.
+    /// The metrics of the queried node.
     pub metrics: Metrics,
 }
 

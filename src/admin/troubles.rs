@@ -3,34 +3,34 @@
 use serde::{Deserialize, Serialize};
 use weir_telemetry::problem::{self, Degradation, Problem};
 
-/// A problem that only its node can see.
+/// A problem that a node detects locally and publishes to its peers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "is", rename_all = "kebab-case")]
 pub enum LocalProblem {
-    /// The configuration that it read last is not in force.
+    /// The last configuration reload was rejected.
     ReloadRefused {
         /// The first error.
         why: String,
     },
-    /// Changed certificate files are not in force.
+    /// Changed certificate files were rejected and are not in use.
     CertificateRefused,
     /// Kubernetes resources have limits or access rules that are not enforced as written.
     PolicyNotEnforced {
         /// The first resource, and how many others there are.
         name: String,
-        /// The problem of the first.
+        /// The problem of the first resource.
         why: String,
     },
-    /// It may not list or watch required Kubernetes resource types.
+    /// The node is not permitted to list or watch required Kubernetes resource types.
     KubernetesForbidden {
         /// The resource types.
         name: String,
     },
-    /// Its last requests to an upstream have all failed.
+    /// The node's most recent requests to an upstream have all failed.
     UpstreamFails {
         /// The upstream's name.
         name: String,
-        /// How one of them failed.
+        /// The error of one of the failed requests.
         why: String,
     },
     /// A burst can exceed a limit in gossip mode.
@@ -40,26 +40,26 @@ pub enum LocalProblem {
         /// The affected peers.
         peers: String,
     },
-    /// Bans recently found no room in the counter table.
+    /// Bans were recently dropped because the counter table was full.
     BansDropped,
-    /// Requests were recently denied because there was no room for their bucket, slots or queue.
+    /// Requests were recently denied because there was no capacity to track their bucket, slots or queue.
     KeysOverflow {
-        /// The rules.
+        /// The names of the affected rules.
         rules: String,
     },
-    /// Levels of token buckets recently found no room.
+    /// Token bucket levels were recently dropped for lack of capacity.
     BucketsDropped,
     /// Requests or connections were recently shed to stay within the memory budget.
     MemoryPressure,
     /// An embedded node or the rate limit service uses rules with a concurrency limit.
     ConcurrencyNotEnforced {
-        /// The rules.
+        /// The names of the affected rules.
         rules: String,
     },
 }
 
 impl LocalProblem {
-    /// Encodes the first of `troubles` for the peers.
+    /// Encodes the leading entries of `troubles` for publication to peers.
     #[must_use]
     #[expect(clippy::needless_pass_by_value, reason = "the released signature")]
     pub fn to_text(problems: Vec<Self>) -> String {

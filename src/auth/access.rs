@@ -1,26 +1,26 @@
-//! Which consumers may call a route.
+//! The allow and deny lists that decide which consumers may call a route.
 
 use weir_rules::Selector;
 
 use super::directory::{Caller, ConsumerIndex};
 
-/// The consumers that may.
+/// The consumers and groups that are allowed or denied on a route.
 #[derive(Debug, Default)]
 pub struct AccessList {
     allow: Option<ConsumerSet>,
     deny: Option<ConsumerSet>,
 }
 
-/// Some consumers and groups. A look is a search, however many there are.
+/// A set of consumers and groups. Membership is tested by binary search.
 #[derive(Debug)]
 pub struct ConsumerSet {
-    /// Places in the directory, in rising order.
+    /// Indices in the directory, in ascending order.
     consumers: Box<[usize]>,
     groups: Box<[usize]>,
 }
 
 impl AccessList {
-    /// That of those who are named in `allow`, or of all if nobody is, but for those in `deny`.
+    /// Creates a list that admits the consumers in `allow`, or all if it is empty, except those in `deny`.
     #[must_use]
     pub fn new(allow: &[Selector], deny: &[Selector], directory: &ConsumerIndex) -> Self {
         let selected = |all: &[Selector]| (!all.is_empty()).then(|| ConsumerSet::new(all, directory));
@@ -30,7 +30,7 @@ impl AccessList {
         }
     }
 
-    /// Whether `caller` may.
+    /// Returns whether `caller` is allowed.
     #[must_use]
     pub fn admits(&self, caller: &Caller<'_>) -> bool {
         let has = |callers: &ConsumerSet| callers.has(caller);
@@ -39,7 +39,7 @@ impl AccessList {
 }
 
 impl ConsumerSet {
-    /// The consumers and groups among those who are `named`.
+    /// Creates the set of the consumers and groups that the selectors name.
     #[must_use]
     pub fn new(selected: &[Selector], directory: &ConsumerIndex) -> Self {
         let indices = |index_of: &dyn Fn(&Selector) -> Option<usize>| {
@@ -59,7 +59,7 @@ impl ConsumerSet {
         }
     }
 
-    /// Whether `caller` is one of them.
+    /// Returns whether `caller` or one of its groups is in the set.
     #[must_use]
     pub fn has(&self, caller: &Caller<'_>) -> bool {
         let mut groups = caller.consumer.groups.iter();

@@ -5,35 +5,35 @@ use crate::jwt::claims::RequiredClaim;
 use crate::jwt::jwks::{FetchOptions, JwksUrl};
 use crate::jwt::key::TokenKey;
 
-/// Somebody who uses an API, as an operator knows him.
+/// A named API client, as configured by an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Consumer {
     /// Unique name.
     pub name: String,
-    /// An id for upstreams, if it has one.
+    /// An optional ID that is sent to upstreams.
     pub id: Option<String>,
-    /// What upstreams call it, if they call it something else.
+    /// An optional custom ID that is sent to upstreams.
     pub custom_id: Option<String>,
-    /// The groups that it is in.
+    /// The groups that the consumer belongs to.
     pub groups: Vec<String>,
-    /// What it proves itself by; an anonymous consumer has nothing.
+    /// The consumer's API keys and passwords; empty for an anonymous consumer.
     pub credentials: Vec<Credential>,
-    /// Whose tokens prove it, too.
+    /// The issuers whose JWTs also authenticate the consumer.
     pub issuers: Vec<Issuer>,
 }
 
-/// Who signs tokens for a consumer.
+/// An issuer of JWTs for a consumer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Issuer {
-    /// What its tokens call it; unique.
+    /// The unique name by which tokens identify the issuer.
     pub name: String,
-    /// Any of these has signed them.
+    /// The configured keys, any of which may verify a token.
     pub keys: Vec<TokenKey>,
-    /// Or any of those that are published here.
+    /// The URL at which the issuer publishes further keys.
     pub published: Option<JwksUrl>,
-    /// By this algorithm, if by one only.
+    /// The only accepted signature algorithm, if it is restricted.
     pub algorithm: Option<&'static str>,
-    /// Whom the tokens have to be for, one of these; empty: anybody.
+    /// The accepted audiences, of which a token must name one. If empty, any audience is accepted.
     pub audiences: Vec<String>,
     /// Claims that its tokens must have.
     pub claims: Vec<RequiredClaim>,

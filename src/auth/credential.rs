@@ -10,17 +10,17 @@ use subtle::ConstantTimeEq as _;
 use thiserror::Error;
 use weir_rules::UnixMillis;
 
-/// Longest credential that is looked at, in bytes: what is longer is none, and is not hashed either.
+/// The maximum length of a credential in bytes. Longer values are rejected without being hashed.
 pub const CREDENTIAL_BYTES_MAX: usize = 1024;
 
 /// The SHA-256 of a credential: of an API key, or of `USERNAME:PASSWORD`.
 ///
-/// One round without a salt is enough for what a machine has drawn: nobody goes through 2^128 keys, however fast they
-/// are hashed. It is not for what people think up.
+/// One unsalted round is enough for randomly generated credentials, since 2^128 keys cannot be searched at any hashing speed.
+/// It is not enough for passwords that people choose.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct CredentialHash([u8; 32]);
 
-/// How a credential is given.
+/// The type of a credential.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CredentialKind {
     /// An API key: in a header, in the query or as a bearer token.
@@ -32,9 +32,9 @@ pub enum CredentialKind {
 /// A credential of a consumer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Credential {
-    /// How it is given.
+    /// The type of the credential.
     pub kind: CredentialKind,
-    /// Its hash.
+    /// The hash of the credential.
     pub hash: CredentialHash,
 }
 
@@ -54,26 +54,26 @@ impl CredentialHash {
         Self::of_key(format!("{username}:{password}").as_bytes())
     }
 
-    /// Whether both are the same, in a time that does not tell where they differ.
+    /// Compares two hashes in constant time.
     #[must_use]
     pub fn matches(&self, other: &Self) -> bool {
         self.0.ct_eq(&other.0).into()
     }
 
-    /// The bytes.
+    /// Returns the bytes of the hash.
     #[must_use]
     pub fn bytes(&self) -> &[u8; 32] {
         &self.0
     }
 
-    /// What credentials are sorted by. It says nothing of the rest.
+    /// Returns the first 8 bytes, by which credentials are sorted. They reveal nothing about the remaining bytes.
     pub(super) fn prefix(&self) -> u64 {
         let prefix = self.0.first_chunk().expect("32 bytes hold 8");
         u64::from_be_bytes(*prefix)
     }
 }
 
-/// As configurations have it. For who makes one; nothing that runs shows it.
+/// Formats the hash as it is written in a configuration. Only for generating credentials: a running node never shows it.
 impl fmt::Display for CredentialHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("sha256:")?;
@@ -81,21 +81,21 @@ impl fmt::Display for CredentialHash {
     }
 }
 
-/// Of a password that somebody thought up, the hash would give it away.
+/// Redacts the hash, which could reveal a weak password.
 impl fmt::Debug for CredentialHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(redacted)")
     }
 }
 
-/// A text is no hash of a credential.
+/// The error for a string that is not a valid credential hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("invalid credential hash")]
 pub struct InvalidHash;
 
 impl FromStr for CredentialHash {
     type Err = InvalidHash;
-    /// Reads `sha256:` and 64 hexadecimal digits.
+    /// Parses `sha256:` followed by 64 hexadecimal digits.
     fn from_str(text: &str) -> Result<Self, InvalidHash> {
         let digits = text.strip_prefix("sha256:").ok_or(InvalidHash)?;
         let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
@@ -111,10 +111,10 @@ impl FromStr for CredentialHash {
     }
 }
 
-/// A credential of a consumer.
+/// A consumer's credential, as stored for lookups.
 #[derive(Debug)]
 pub(super) struct StoredCredential {
-    /// The place of the consumer.
+    /// The index of the consumer.
     pub(super) consumer: usize,
     pub(super) is_basic: bool,
     pub(super) hash: CredentialHash,
@@ -124,7 +124,7 @@ pub(super) struct StoredCredential {
 }
 
 impl StoredCredential {
-    /// Returns its name, or as much of a key's hash as tells it apart.
+    /// Returns the username or issuer name, or for an API key the first 16 hex digits of its hash.
     pub(crate) fn identifier(&self) -> HeaderValue {
         let value = match &self.name {
             Some(name) => HeaderValue::from_str(name),

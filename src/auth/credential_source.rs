@@ -13,13 +13,13 @@ use weir_rules::{FormEncoded, without_parameter};
 use super::credential::{CREDENTIAL_BYTES_MAX, CredentialHash};
 use crate::jwt::location::TokenLocation;
 
-/// Some clients leave out the padding.
+/// Standard base64 that also accepts missing padding, which some clients omit.
 pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
     &base64::alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// As tokens have it (RFC 7515 §2), with padding or without.
+/// The base64url encoding of JWTs (RFC 7515 §2), with optional padding.
 pub(super) const BASE64_URL: GeneralPurpose = GeneralPurpose::new(
     &base64::alphabet::URL_SAFE,
     GeneralPurposeConfig::new()
@@ -27,12 +27,12 @@ pub(super) const BASE64_URL: GeneralPurpose = GeneralPurpose::new(
         .with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// Where a request may have its credential.
+/// A location in a request that can carry a credential.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CredentialSource {
     /// An API key in this header.
     Header(HeaderName),
-    /// An API key in this parameter of the query, by its decoded name.
+    /// An API key in the query parameter with this decoded name.
     Query(String),
     /// An API key as `Authorization: Bearer KEY` (RFC 6750 §2.1).
     Bearer,
@@ -42,12 +42,12 @@ pub enum CredentialSource {
     Token(TokenLocation),
 }
 
-/// What a request has in one place.
+/// The credential found at one location in a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundCredential {
-    /// Nothing.
+    /// No credential is present.
     Nothing,
-    /// Two credentials, or one that is too long or garbled.
+    /// The credential is duplicated, too long or malformed.
     Unusable,
     /// An API key.
     Key(CredentialHash),
@@ -56,8 +56,8 @@ pub enum FoundCredential {
 }
 
 impl CredentialSource {
-    /// What a request with these `headers` and this `query` has here. Of a token there is no hash: it is no credential, but
-    /// says one.
+    /// Extracts and hashes the credential at this location in `headers` or `query`. JWT locations yield
+    /// [`FoundCredential::Nothing`], because tokens are verified rather than hashed.
     #[must_use]
     pub fn presented(&self, headers: &HeaderMap, query: &str) -> FoundCredential {
         match self {
@@ -79,7 +79,7 @@ impl CredentialSource {
         }
     }
 
-    /// Takes the credential out of what goes upstream. That of a query is taken out of [`CredentialSource::hidden_in`].
+    /// Removes the credential from the headers that are sent upstream. [`CredentialSource::hidden_in`] removes it from a query.
     pub fn hide(&self, headers: &mut HeaderMap) {
         match self {
             Self::Header(name) => drop(headers.remove(name)),
@@ -89,14 +89,14 @@ impl CredentialSource {
         }
     }
 
-    /// `query` without the credential, where it has one.
+    /// Returns `query` without the credential, or `None` if it does not contain one.
     #[must_use]
     pub fn hidden_in(&self, query: &str) -> Option<String> {
         let name = self.parameter()?;
         FormEncoded::parameter(query, name).map(|_| without_parameter(query, name))
     }
 
-    /// The parameter of the query that it stands in, if it stands there.
+    /// Returns the name of the query parameter, if the credential is in the query.
     #[must_use]
     pub fn parameter(&self) -> Option<&str> {
         match self {
@@ -105,7 +105,7 @@ impl CredentialSource {
         }
     }
 
-    /// What a request without a credential is told in `WWW-Authenticate` (RFC 9110 §11.6.1).
+    /// Returns the `WWW-Authenticate` value for a request without a credential (RFC 9110 §11.6.1).
     #[must_use]
     pub fn challenge(&self) -> &'static str {
         match self {
@@ -118,7 +118,8 @@ impl CredentialSource {
 
 pub(super) struct DuplicateHeader;
 
-/// The value of a field that may be there once. Of two, servers behind this one could believe the other.
+/// Returns the value of a header that may occur only once. Duplicates are an error, because an upstream could use the other
+/// value.
 pub(super) fn single_header<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Result<Option<&'h [u8]>, DuplicateHeader> {
     let mut lines = headers.get_all(name).iter();
     match (lines.next(), lines.next()) {
@@ -127,7 +128,7 @@ pub(super) fn single_header<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Re
     }
 }
 
-/// What follows `scheme`, in any case (RFC 9110 §11.1), by way of `read`.
+/// Parses the `Authorization` value after the case-insensitive `scheme` (RFC 9110 §11.1) with `read`.
 fn authorization(headers: &HeaderMap, scheme: &[u8], read: impl Fn(&[u8]) -> FoundCredential) -> FoundCredential {
     let value = match single_header(headers, &AUTHORIZATION) {
         Ok(Some(value)) => value,
@@ -137,7 +138,7 @@ fn authorization(headers: &HeaderMap, scheme: &[u8], read: impl Fn(&[u8]) -> Fou
     after_scheme(value, scheme).map_or(FoundCredential::Nothing, read)
 }
 
-/// What stands behind `scheme` in `value`, if it begins with that.
+/// Returns the part of `value` after `scheme`, if it starts with that scheme.
 pub(super) fn after_scheme<'v>(value: &'v [u8], scheme: &[u8]) -> Option<&'v [u8]> {
     match value.split_at_checked(scheme.len()) {
         Some((found, [b' ', rest @ ..])) if found.eq_ignore_ascii_case(scheme) => Some(rest.trim_ascii()),
@@ -154,7 +155,7 @@ fn parse_key(key: &[u8]) -> FoundCredential {
 }
 
 fn parse_password(encoded: &[u8]) -> FoundCredential {
-    // Room for what is too long by a little, which is then found to be so.
+    // The buffer has slack for slightly oversized input, which the length check rejects.
     let mut decoded = [0; CREDENTIAL_BYTES_MAX + 4];
     match BASE64.decode_slice(encoded, &mut decoded) {
         Ok(length @ 1..=CREDENTIAL_BYTES_MAX) => {
@@ -177,7 +178,7 @@ impl fmt::Display for CredentialSource {
     }
 }
 
-/// A text names no place of a credential.
+/// The error for a string that is not a valid credential source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error(
     "expected `header:NAME`, `query:NAME`, `bearer`, `basic`, `jwt`, `jwt:header:NAME`, `jwt:cookie:NAME` or `jwt:query:NAME`"
@@ -186,7 +187,7 @@ pub struct InvalidSource;
 
 impl FromStr for CredentialSource {
     type Err = InvalidSource;
-    /// Reads `header:NAME`, `query:NAME`, `bearer`, `basic` and, for tokens, `jwt` with or without a place.
+    /// Parses `header:NAME`, `query:NAME`, `bearer`, `basic`, or `jwt` with an optional location.
     fn from_str(text: &str) -> Result<Self, InvalidSource> {
         if let Some(rest) = text.strip_prefix("jwt") {
             return TokenLocation::parse(rest).map(Self::Token).ok_or(InvalidSource);

@@ -27,7 +27,7 @@ const CONSUMER_GROUPS: HeaderName = HeaderName::from_static("x-consumer-groups")
 const CREDENTIAL_IDENTIFIER: HeaderName = HeaderName::from_static("x-credential-identifier");
 const ANONYMOUS_CONSUMER: HeaderName = HeaderName::from_static("x-anonymous-consumer");
 
-/// The header fields that tell upstreams whom a request is from, as Kong names them. Only Weir sets them.
+/// The headers that identify the consumer to upstreams, with Kong's names. Only Weir sets them.
 pub const CONSUMER_HEADERS: [HeaderName; 6] = [
     ANONYMOUS_CONSUMER,
     CONSUMER_CUSTOM_ID,
@@ -37,32 +37,33 @@ pub const CONSUMER_HEADERS: [HeaderName; 6] = [
     CREDENTIAL_IDENTIFIER,
 ];
 
-/// All consumers.
+/// All consumers, indexed by name, credential and JWT issuer.
 #[derive(Debug, Default)]
 pub struct ConsumerIndex {
     consumers: Box<[ConsumerEntry]>,
-    /// Their places in the order of their names.
+    /// The consumer indices, sorted by consumer name.
     by_name: Box<[usize]>,
     groups: Box<[String]>,
-    /// By the beginning of their hashes.
+    /// All credentials, sorted by hash prefix.
     credentials: Box<[StoredCredential]>,
     issuers: Issuers,
 }
 
-/// A consumer, as requests need it.
+/// The data of a consumer that request handling needs.
 #[derive(Debug)]
 pub struct ConsumerEntry {
-    /// Its place in the configuration.
+    /// The consumer's index in the configuration.
     pub place: usize,
-    /// Its name.
+    /// The consumer's name.
     pub name: String,
-    /// The places of its groups in the directory.
+    /// The indices of the consumer's groups in the directory.
     pub groups: SmallVec<[usize; 4]>,
-    /// Its id, custom id and groups for upstreams, one per line. Prepared header values would take several times the memory.
+    /// The ID, custom ID and groups for upstream headers, one per line. Prepared header values would take several times the
+    /// memory.
     header_values: Box<str>,
 }
 
-/// Whom a request is from.
+/// The consumer that sent a request, with the credential and JWT claims that it presented.
 #[derive(Clone, Debug)]
 pub struct Caller<'d> {
     /// The consumer.
@@ -71,19 +72,19 @@ pub struct Caller<'d> {
     claims: Option<Rc<Claims>>,
 }
 
-/// What a request has to prove itself by.
+/// The parts of a request that authentication reads.
 #[derive(Clone, Copy, Debug)]
 pub struct AuthRequest<'r> {
-    /// Its header fields.
+    /// The request headers.
     pub headers: &'r HeaderMap,
-    /// Its query, without the question mark; may be empty.
+    /// The query string, without the question mark; may be empty.
     pub query: &'r str,
-    /// What tokens have to say, and the time; without it they prove nothing.
+    /// The route's JWT requirements and the current time. If `None`, JWTs are ignored.
     pub tokens: Option<(&'r TokenPolicy, UnixMillis)>,
 }
 
 impl ConsumerIndex {
-    /// The directory of `consumers`, whose names and credentials are unique.
+    /// Builds the index of `consumers`, whose names and credentials must be unique.
     #[must_use]
     pub fn new(consumers: &[Consumer]) -> Self {
         Self::with_expiries(consumers, &KeyExpiries::new())
@@ -130,18 +131,18 @@ impl ConsumerIndex {
         }
     }
 
-    /// The keys that issuers publish, each URL once: somebody has to read them.
+    /// Returns the JWKS caches of all issuers, one per URL. The caller must fetch them.
     #[must_use]
     pub fn published(&self) -> Vec<Arc<JwksCache>> {
         self.issuers.jwks_caches()
     }
 
-    /// Goes on with the published keys that `former` has read.
+    /// Reuses the JWKS caches of the previous configuration, with the keys that they have fetched.
     pub fn take_over(&mut self, previous: &Self) {
         self.issuers.reuse_caches(&previous.issuers);
     }
 
-    /// The place of the consumer called `name`.
+    /// Returns the index of the consumer called `name`.
     #[must_use]
     pub fn consumer(&self, name: &str) -> Option<usize> {
         let name_at = |index: &usize| self.consumers.get(*index).map(|known| known.name.as_str());
@@ -151,7 +152,7 @@ impl ConsumerIndex {
         self.by_name.get(found.ok()?).copied()
     }
 
-    /// The place of the group called `name`.
+    /// Returns the index of the group called `name`.
     #[must_use]
     pub fn group(&self, name: &str) -> Option<usize> {
         self.groups
@@ -159,14 +160,14 @@ impl ConsumerIndex {
             .ok()
     }
 
-    /// The names of all groups, by place.
+    /// Returns the names of all groups, in index order.
     #[doc(hidden)]
     #[must_use]
     pub fn group_names(&self) -> &[String] {
         &self.groups
     }
 
-    /// The consumer at `place`, as whom a request counts that proves nothing.
+    /// Returns the consumer with this index as the anonymous caller of an unauthenticated request.
     #[must_use]
     pub fn anonymous(&self, index: usize) -> Option<Caller<'_>> {
         let consumer = self.consumers.get(index)?;
@@ -177,10 +178,10 @@ impl ConsumerIndex {
         })
     }
 
-    /// Whom a request is from, by the first of `sources` in which it has a key or a password. Tokens prove nothing here.
+    /// Identifies the caller by the first of `sources` that has an API key or a password. JWTs are ignored.
     ///
     /// # Errors
-    /// What is wrong with its credentials.
+    /// The credential is missing or invalid.
     pub fn identify(
         &self,
         sources: &[CredentialSource],
@@ -195,11 +196,11 @@ impl ConsumerIndex {
         self.prove(sources, request)
     }
 
-    /// Whom a request is from, by the first of `sources` in which it has something. A token that proves nothing may be for
-    /// the upstream, and leaves the word to the next.
+    /// Identifies the caller by the first of `sources` that has a credential. An invalid JWT may be meant for the upstream, so
+    /// the next source is tried.
     ///
     /// # Errors
-    /// What is wrong with its credentials.
+    /// The credential is missing or invalid.
     pub fn prove(&self, sources: &[CredentialSource], request: AuthRequest<'_>) -> Result<Caller<'_>, AuthFailure> {
         self.authenticate(sources, request)
             .map_err(|rejection| rejection.unproven)
@@ -256,7 +257,7 @@ impl ConsumerIndex {
             };
             match found.filter(is_current) {
                 Some(caller) => return Ok(caller),
-                // In that place a token may stand as well, which is looked at in its turn.
+                // The bearer value may instead be a JWT, which a later source checks.
                 None if *source == CredentialSource::Bearer && tokens.is_none() && sources.iter().any(is_token) => {
                     rejection.unproven = rejection.unproven.max(AuthFailure::Wrong);
                 }
@@ -269,7 +270,7 @@ impl ConsumerIndex {
         Err(rejection)
     }
 
-    /// By the one token that a request has in any of `sources`: of two, others could go by the other.
+    /// Verifies the single JWT found in `sources`. Different tokens are rejected, because an upstream could use another one.
     fn verify_token(
         &self,
         sources: &[CredentialSource],
@@ -314,19 +315,19 @@ impl ConsumerIndex {
 }
 
 impl Caller<'_> {
-    /// The hash of the credential that it came with; an anonymous one has none.
+    /// Returns the hash of the credential that the caller presented; `None` for an anonymous caller.
     #[must_use]
     pub fn credential(&self) -> Option<&CredentialHash> {
         self.stored.map(|stored| &stored.hash)
     }
 
-    /// What its token says under `name`, if it came with one.
+    /// Returns the claim `name` of the caller's JWT, if it presented one.
     #[must_use]
     pub fn claim(&self, name: &str) -> Option<&str> {
         self.claims.as_ref()?.get(name)
     }
 
-    /// Whether its token has the value `wanted` in the claim `name`, which can be a list.
+    /// Returns whether the claim `name` of the caller's JWT, which can be a list, has the value `wanted`.
     #[doc(hidden)]
     #[must_use]
     pub fn has_claim(&self, name: &str, wanted: &str) -> bool {
@@ -335,13 +336,13 @@ impl Caller<'_> {
             .is_some_and(|claims| claims.has(name, wanted))
     }
 
-    /// Whether it proved nothing, and counts as somebody who need not.
+    /// Returns whether the request is unauthenticated and counts as the anonymous consumer.
     #[must_use]
     pub fn is_anonymous(&self) -> bool {
         self.stored.is_none()
     }
 
-    /// Tells upstreams whom the request is from.
+    /// Adds the headers that identify the consumer to upstreams.
     pub fn announce(&self, headers: &mut HeaderMap) {
         let names = [
             CONSUMER_USERNAME,
@@ -516,7 +517,7 @@ mod tests {
         );
     }
 
-    /// A token of `issuer` with what `more` says, signed with `secret`.
+    /// Returns a JWT from `issuer` with the additional claims `more`, signed with `secret`.
     fn signed(issuer: &str, secret: &str, more: &str) -> String {
         use crate::credential_source::BASE64_URL;
         use base64::Engine as _;

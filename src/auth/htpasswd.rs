@@ -13,16 +13,16 @@ use thiserror::Error;
 
 use crate::credential_source::BASE64;
 
-/// Each step doubles the work. Common tools default to between 5 and 12.
+/// The maximum bcrypt cost. Each step doubles the work; common tools default to between 5 and 12.
 const BCRYPT_COST_MAX: u32 = 14;
 
-/// Above the defaults of crypt(3) (5,000) and of passlib (656,000).
+/// The maximum number of SHA-crypt rounds, above the defaults of crypt(3) (5,000) and of passlib (656,000).
 const SHA_ROUNDS_MAX: u32 = 1_000_000;
 
-/// The limit of Apache's `htpasswd`. The work of SHA-crypt grows with the length.
+/// The maximum password length, as in Apache's `htpasswd`. The work of SHA-crypt grows with the length.
 const PASSWORD_BYTES_MAX: usize = 256;
 
-/// Enough for a name of 255 bytes and the longest hash or plain password.
+/// The maximum line length, enough for a name of 255 bytes and the longest hash or plain password.
 const LINE_BYTES_MAX: usize = 1024;
 
 /// The digits of crypt(3)'s base 64.
@@ -40,18 +40,18 @@ pub struct HtpasswdUser {
 enum Scheme {
     Bcrypt,
     ShaCrypt,
-    /// With its prefix, which is part of the digest.
+    /// MD5-crypt with its prefix, which is an input to the digest.
     Md5Crypt(&'static str),
-    /// With or without a salt.
+    /// SHA-1, with or without a salt.
     Sha1,
     Plain,
 }
 
-/// Why a line is unusable. It never contains the line.
+/// The reason why an htpasswd line is invalid. It never contains the line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum HtpasswdError {
-    /// It lacks a name or a colon, or is too long.
+    /// The line lacks a name or a colon, or is too long.
     #[error("expected `NAME:HASH`")]
     Syntax,
     /// The hash has no known prefix.
@@ -60,7 +60,7 @@ pub enum HtpasswdError {
     /// The hash has a known prefix, but is truncated or garbled.
     #[error("malformed password hash")]
     Malformed,
-    /// Verifying it would take seconds.
+    /// Verifying the hash would take seconds.
     #[error(
         "the password hash is too expensive (above bcrypt cost {BCRYPT_COST_MAX} or {SHA_ROUNDS_MAX} rounds)"
     )]
@@ -98,7 +98,7 @@ impl HtpasswdUser {
                 let actual = digest::digest(&SHA1_FOR_LEGACY_USE_ONLY, &[password, &salt].concat());
                 actual.as_ref().ct_eq(&expected).into()
             }),
-            // Digests have the same length, so the time does not reveal that of the password.
+            // Comparing digests of equal length keeps the timing from revealing the password's length.
             Scheme::Plain => {
                 let expected = hash.strip_prefix("{PLAIN}").unwrap_or(hash);
                 Sha256::digest(password)[..]
@@ -177,13 +177,13 @@ fn sha_rounds(hash: &str) -> Option<u32> {
     (is_valid && rounds >= 1_000).then_some(rounds)
 }
 
-/// The salt and the encoded digest.
+/// Splits an MD5-crypt hash into its salt and its encoded digest.
 fn md5_parts<'h>(hash: &'h str, prefix: &str) -> Option<(&'h str, &'h str)> {
     let parts = hash.strip_prefix(prefix)?.split_once('$');
     parts.filter(|(salt, digest)| salt.len() <= 8 && is_encoded(digest, 22))
 }
 
-/// The digest and the salt, which may be empty.
+/// Splits a SHA-1 hash into its digest and its salt, which may be empty.
 fn sha1_parts(hash: &str) -> Option<(Vec<u8>, Vec<u8>)> {
     let decoded = BASE64.decode(hash.split_once('}')?.1).ok()?;
     let (digest, salt) = decoded.split_at_checked(SHA1_OUTPUT_LEN)?;

@@ -3,16 +3,16 @@
 use std::fmt;
 use std::path::Path;
 
-/// What PEM begins with.
+/// The prefix of every PEM block.
 pub const PEM_PREFIX: &str = "-----BEGIN";
 
-/// Where certificates or a key are. A configuration has one path for both, since those fields were paths before they could be
-/// texts.
+/// The source of certificates or of a key: a file or inline PEM. The configuration stores both as a path, because those fields
+/// originally accepted only paths.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum PemSource<'c> {
-    /// In this file.
+    /// The path of a PEM file.
     File(&'c Path),
-    /// Here. Many keep a key beside its certificate, so no such text is shown to anybody.
+    /// Inline PEM. It is never displayed, because certificates are often bundled with their private key.
     Text(&'c str),
 }
 
@@ -25,7 +25,7 @@ impl<'c> From<&'c Path> for PemSource<'c> {
     }
 }
 
-/// Without the text.
+/// Redacts inline PEM.
 impl fmt::Debug for PemSource<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -35,7 +35,7 @@ impl fmt::Debug for PemSource<'_> {
     }
 }
 
-/// What may be shown of `text`: the name of a file, or that PEM stands there.
+/// Returns the part of `text` that is safe to display: a whole file path, or only the prefix of inline PEM.
 pub fn redact_pem(text: &str) -> &str {
     match text.find(PEM_PREFIX) {
         Some(at) if is_pem(text) => &text[..at + PEM_PREFIX.len()],

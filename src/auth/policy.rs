@@ -5,29 +5,30 @@ use weir_rules::Selector;
 use crate::credential_source::CredentialSource;
 use crate::jwt::token::TokenPolicy;
 
-/// How requests prove whom they are from.
+/// The settings for authenticating the requests of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthConfig {
-    /// Where a credential is looked for, in this order; the first that is there decides.
+    /// The locations to search for a credential, in order. The first credential found is used.
     pub from: Vec<CredentialSource>,
-    /// Whether one of each kind is asked for: a token, a key, a password. The last of these says whom a request is from.
+    /// Whether one credential of each kind in `from` is required (JWT, API key, password). The last one identifies the
+    /// consumer.
     pub each_kind: bool,
-    /// Upstreams do not see it.
+    /// Whether credentials are removed before the request is sent upstream.
     pub hide_credentials: bool,
-    /// Whom a request counts as that proves nothing; without, it is refused.
+    /// The consumer that unauthenticated requests count as. If `None`, they are rejected.
     pub anonymous: Option<String>,
-    /// What tokens have to say.
+    /// The requirements for JWTs.
     pub tokens: TokenPolicy,
-    /// The consumers and groups that may call; empty: all that are not in `deny`.
+    /// The allowed consumers and groups. If empty, all are allowed except those in `deny`.
     pub allow: Vec<Selector>,
-    /// Those that may not, even if `allow` has them.
+    /// The denied consumers and groups. This takes precedence over `allow`.
     pub deny: Vec<Selector>,
-    /// Whether OPTIONS requests pass unasked: browsers send no credential with them.
+    /// Whether OPTIONS requests skip authentication, because browsers send them without credentials.
     pub options_pass: bool,
 }
 
 impl AuthConfig {
-    /// Asks for a credential in one of `from`, and lets every consumer in.
+    /// Creates settings that require a credential in one of `from`, and allow every consumer.
     #[must_use]
     pub fn new(from: Vec<CredentialSource>) -> Self {
         Self {

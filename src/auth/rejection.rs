@@ -23,7 +23,7 @@ impl From<AuthFailure> for AuthRejection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TokenRejection {
-    /// It is not a compact JWS, is too long, or has a `crit` header.
+    /// The token is not a compact JWS, is too long, or has a `crit` header.
     Malformed,
     /// The request has several different tokens.
     Multiple,
@@ -101,13 +101,13 @@ impl TokenRejection {
     }
 }
 
-/// Why a request is from nobody, from what says least to what says most.
+/// The reason why a request is unauthenticated, ordered from least to most specific.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AuthFailure {
-    /// It has no credential.
+    /// The request has no credential.
     Missing,
-    /// It has one that is nobody's, or more than one in the same place.
+    /// The credential belongs to no consumer, or one location has several.
     Wrong,
-    /// It has a token whose issuer has not shown its keys yet.
+    /// The request has a JWT whose issuer's keys have not been fetched yet.
     Undecided,
 }

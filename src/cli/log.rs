@@ -25,7 +25,8 @@ pub(super) fn filter(text: &str) -> Result<EnvFilter, ParseError> {
     EnvFilter::try_new(directives.join(","))
 }
 
-/// The canonical form always ends with the level, which also covers `TRACE`, `5` and a target without a level.
+/// Lowers the level of a directive from `trace` to `debug`. The canonical form always ends with the level, which also covers
+/// `TRACE`, `5` and a target without a level.
 fn cap_at_debug(directive: &str) -> Result<String, ParseError> {
     let canonical = directive.parse::<Directive>()?.to_string();
     Ok(match canonical.strip_suffix("trace") {
@@ -34,7 +35,7 @@ fn cap_at_debug(directive: &str) -> Result<String, ParseError> {
     })
 }
 
-/// Waits for the last lines of the log when it is dropped.
+/// A guard that flushes the log when it is dropped.
 #[must_use]
 pub(super) struct FinalFlush(pub(super) &'static Output);
 
@@ -58,13 +59,13 @@ pub(super) fn capture_panics(log: &'static Output) {
     }));
 }
 
-/// Prints an error that keeps a node from starting. It exits even if standard error is stalled.
+/// Prints an error that prevents a node from starting. Does not hang if standard error is stalled.
 pub(super) fn startup_error(error: impl std::fmt::Display) {
     drop(output::start_log());
     final_message(&error.to_string());
 }
 
-/// Prints the error that ends a command. A node exits even if standard error is stalled.
+/// Prints the error that ends a command. In a node, it does not hang if standard error is stalled.
 pub(super) fn fatal(error: &anyhow::Error) {
     final_message(&format!("weir: {error:#}"));
 }
@@ -79,19 +80,19 @@ fn final_message(message: &str) {
     }
 }
 
-/// How the log writes an event.
+/// The output format of log events.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum LineFormat {
-    /// As text, with colours where a terminal shows them.
+    /// Text, with colours on a terminal.
     Text {
-        /// Whether it is a terminal.
+        /// Whether the output is a terminal that shows colours.
         coloured: bool,
     },
-    /// As one JSON object.
+    /// One JSON object per event.
     Json,
 }
 
-/// Writes whole lines to `out`. `tracing` hands over each event at once, with the end of its line.
+/// Writes log lines to `out` with control characters escaped. `tracing` passes each event in one write, including its newline.
 pub(super) struct EscapingWriter<W> {
     pub(super) out: W,
     pub(super) format: LineFormat,
@@ -115,7 +116,8 @@ impl<W: Write> Write for EscapingWriter<W> {
     }
 }
 
-/// `line` with its colours, which `tracing` has put in. It escapes those that others send.
+/// Escapes the control characters in `line`, except the colour codes that `tracing` added. `tracing` itself escapes colour
+/// codes in logged values.
 fn coloured(line: &str) -> String {
     let mut parts = line.split("\u{1b}[");
     let mut text = parts.next().map(sanitize).unwrap_or_default().into_owned();
@@ -133,7 +135,7 @@ fn coloured(line: &str) -> String {
     text
 }
 
-/// Logs to standard error: standard output is for what a caller may read.
+/// Starts logging to standard error, which leaves standard output for results.
 pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FinalFlush> {
     let filter = log::filter(&config.filter).with_context(|| {
         format!(

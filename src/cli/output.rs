@@ -6,15 +6,15 @@ use std::io::{self, Write as _};
 use anyhow::Context as _;
 use weir_core::text::{sanitize_json, sanitize_lines};
 
-/// Prints `text` and nothing behind it. What would be no text on a terminal is escaped. A reader that has seen enough and left, as `head` does, is no failure.
+/// Prints `text` with control characters escaped and no added newline. A broken pipe, as with `head`, is not an error.
 ///
 /// # Errors
-/// Standard output cannot be written, since a disk is full for example.
+/// Standard output cannot be written, for example because a disk is full.
 pub(crate) fn print(text: impl Display) -> anyhow::Result<()> {
     write_out(&sanitize_lines(&text.to_string()))
 }
 
-/// The same of a JSON document, which says what it did.
+/// Prints a JSON document and a newline. Control characters are escaped in a way that preserves its values.
 ///
 /// # Errors
 /// As [`print()`].
@@ -22,7 +22,7 @@ pub(crate) fn print_json(document: impl Display) -> anyhow::Result<()> {
     write_out(&sanitize_json(&format!("{document}\n")))
 }
 
-/// Begins a new screen on a terminal; what was there stays above it.
+/// Clears the terminal screen, and keeps the scrollback.
 ///
 /// # Errors
 /// As [`print()`].
@@ -40,7 +40,7 @@ fn write_out(text: &str) -> anyhow::Result<()> {
     }
 }
 
-/// Prints a line for people to standard error. A terminal that is gone takes none.
+/// Prints a line to standard error, with control characters escaped. Write errors are ignored.
 pub(crate) fn print_err(line: impl Display) {
     let _ = writeln!(io::stderr().lock(), "{}", sanitize_lines(&line.to_string()));
 }

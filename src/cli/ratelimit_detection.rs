@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-/// Variables that only a deployment of envoyproxy/ratelimit sets. Each working one sets at least one of them.
+/// Variables that only a deployment of envoyproxy/ratelimit sets. Every working deployment sets at least one of them.
 const RATELIMIT_VARIABLES: [&str; 6] = [
     "RUNTIME_ROOT",
     "RUNTIME_SUBDIRECTORY",
@@ -13,7 +13,7 @@ const RATELIMIT_VARIABLES: [&str; 6] = [
     "MEMCACHE_HOST_PORT",
 ];
 
-/// `weir run` without flags fails unless one of these is set.
+/// Variables that configure a gateway. `weir run` without flags fails unless one of these is set.
 const GATEWAY_VARIABLES: [&str; 5] = [
     "WEIR_CONFIG",
     "WEIR_KONG",
@@ -24,8 +24,8 @@ const GATEWAY_VARIABLES: [&str; 5] = [
 
 /// Returns whether the command line `words` stands for `weir ratelimit`. `is_set` tests an environment variable.
 ///
-/// The original's entry point is `/bin/ratelimit`, and it ignores its arguments. The image's entry point is `weir`,
-/// with the default argument `run`. No command line that is valid otherwise changes its meaning.
+/// The entry point of envoyproxy/ratelimit is `/bin/ratelimit`, which ignores its arguments. That of Weir's image is `weir`,
+/// with the default argument `run`. No otherwise valid command line changes its meaning.
 pub(super) fn is_ratelimit(words: &[OsString], is_set: impl Fn(&str) -> bool) -> bool {
     let is_program = |word: &OsString| Path::new(word).ends_with("ratelimit");
     let is_foreign_flag = |word: &OsString| {

@@ -7,13 +7,13 @@ use comfy_table::{ContentArrangement, Table, presets};
 
 use crate::output::{clear_screen, print, print_json};
 
-/// How often a watched screen is drawn.
+/// The refresh interval of `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Narrower, words would be cut to letters.
+/// The minimum table width in columns. In a narrower table, words would be split into single letters.
 const WIDTH_MIN: u16 = 60;
 
-/// A table without lines. What does not fit the terminal is wrapped.
+/// Creates a borderless table whose cells wrap to fit the terminal.
 pub(super) fn table<const N: usize>(head: [&str; N]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
@@ -25,7 +25,7 @@ pub(super) fn table<const N: usize>(head: [&str; N]) -> Table {
     table
 }
 
-/// The lines of a table, without the space that it leaves at both sides.
+/// Renders a table without the padding at both ends of its lines.
 pub(super) fn table_text(table: &Table) -> String {
     let lines = table.lines().map(|line| {
         let line = line.trim_end();
@@ -34,22 +34,22 @@ pub(super) fn table_text(table: &Table) -> String {
     lines.collect()
 }
 
-/// How many columns the terminal has; `None` where output goes to a file or a program, which wants whole lines.
+/// Returns the terminal's width in columns; `None` if the output is a file or a pipe, where lines must not wrap.
 fn width() -> Option<u16> {
     let size = terminal_size::terminal_size_of(std::io::stdout());
     size.map(|(width, _)| width.0)
 }
 
-/// What a command shows, for people and for programs.
+/// The output of a command, as text and as JSON.
 pub(super) struct Rendered {
     pub(super) text: String,
     pub(super) json: String,
 }
 
-/// Prints what `look` gives, once or for as long as somebody watches. Gives what it returned last.
+/// Prints the output of `look` once, or repeatedly in watch mode. Returns the value that comes with the output.
 ///
 /// # Errors
-/// Those of `look`, which end it, and that standard output is gone.
+/// `look` fails, which ends the watch, or standard output cannot be written.
 pub(super) async fn show<T>(
     is_watch: bool,
     as_json: bool,

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use crate::http::{Client, Response, admin_headers, is_connection_refused, require_ok};
 
-/// Asks one node, over one connection.
+/// A client for the admin API of one node, over one connection.
 #[derive(Debug)]
 pub struct AdminClient {
     client: Client,
@@ -17,12 +17,12 @@ pub struct AdminClient {
 }
 
 impl AdminClient {
-    /// The admin API at `address`, `host:port` or `http://host:port`; connects at the first request.
+    /// Creates a client for `address`, which is `host:port` or `http://host:port`. It connects on the first request.
     ///
     /// # Errors
-    /// `address` is neither, or no header can carry the token.
+    /// `address` has neither form, or the token is not a valid header value.
     pub fn new(address: &str, token: Option<&str>) -> anyhow::Result<Self> {
-        // How a script leaves the variable unset.
+        // Scripts use an empty value to leave the variable unset.
         let token = token.filter(|token| !token.is_empty());
         Ok(Self {
             client: Client::new(address)?,
@@ -31,10 +31,10 @@ impl AdminClient {
         })
     }
 
-    /// What it answers with 200.
+    /// Sends a request, and parses the JSON body of a 200 response.
     ///
     /// # Errors
-    /// It refuses, with its reason; or nobody answers there, or somebody else, with what to do.
+    /// The node rejects the request, is unreachable, or is not an admin API. The error gives the reason or the remedy.
     pub async fn call<T: DeserializeOwned>(
         &mut self,
         method: Method,
@@ -45,10 +45,10 @@ impl AdminClient {
         self.parse_response(&response).await
     }
 
-    /// The same, or nothing where the node is of a release that does not know the path.
+    /// Like [`Self::call`] with `GET`, but returns `None` if the node's version lacks the path.
     ///
     /// # Errors
-    /// The same.
+    /// As for [`Self::call`].
     pub async fn get_if_supported<T: DeserializeOwned>(&mut self, path: &str) -> anyhow::Result<Option<T>> {
         let response = self.send(Method::GET, path, None::<()>).await?;
         if response.status == StatusCode::METHOD_NOT_ALLOWED || is_unknown_path(&response) {
@@ -65,10 +65,10 @@ impl AdminClient {
         }
     }
 
-    /// Its answer, whatever it says but that the token is wrong.
+    /// Sends a request, and returns the response for any status except 401.
     ///
     /// # Errors
-    /// Nobody answers there, or somebody else, or it wants another token.
+    /// The node is unreachable, is not an admin API, or rejects the token.
     pub async fn send(
         &mut self,
         method: Method,
@@ -94,7 +94,7 @@ impl AdminClient {
         Ok(response)
     }
 
-    /// Whether an admin API is what answers there: others do not know this path, or say something else.
+    /// Returns whether the server is a Weir admin API, based on its response to `/livez`.
     async fn is_admin_api(&mut self) -> bool {
         let response = self.client.get("/livez").await;
         let body = response.and_then(|response| response.json::<serde_json::Value>());
@@ -131,7 +131,7 @@ impl AdminClient {
     }
 }
 
-/// Returns whether `answer` is the admin API's 404 for a path that it does not have, rather than for a missing rule or client.
+/// Returns whether the response is the admin API's 404 for an unknown path, rather than for a missing rule or client.
 #[must_use]
 pub fn is_unknown_path(response: &Response) -> bool {
     let has_paths = |body: serde_json::Value| body.get("paths").is_some();

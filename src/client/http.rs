@@ -16,11 +16,11 @@ use tokio::net::TcpStream;
 use weir_admin::views::ErrorView;
 use weir_core::text::sanitize;
 
-/// Longest wait for one exchange, from connecting to the last byte of the body: well above what an
-/// admin request costs, short enough that a command does not seem to hang.
+/// The timeout for one exchange, from connecting to the last byte of the body. It is well above the duration of an admin
+/// request, and short enough that a command does not seem to hang.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Largest response body that is read: a thousand limits with their replicas take about 1 MiB.
+/// The maximum size of a response body. A thousand limits with their replicas take about 1 MiB.
 pub const BODY_BYTES_MAX: usize = 16 << 20;
 
 /// A response, read to its end.
@@ -74,10 +74,10 @@ pub async fn request(
     Client::new(address)?.request(method, path, headers, body).await
 }
 
-/// An admin answer that says 200.
+/// Returns the admin API response if its status is 200.
 ///
 /// # Errors
-/// Any other one, with the reason that its body gives.
+/// Any other status. The error has the message from the body.
 pub fn require_ok(response: &Response) -> anyhow::Result<&Response> {
     if response.status == StatusCode::OK {
         return Ok(response);
@@ -88,10 +88,10 @@ pub fn require_ok(response: &Response) -> anyhow::Result<&Response> {
     bail!("{} ({})", sanitize(&error.message), response.status)
 }
 
-/// The headers of an admin request: JSON, and the bearer token if there is one.
+/// Returns the headers of an admin request: the JSON content type, and the bearer token if there is one.
 ///
 /// # Errors
-/// The token holds characters that no header can carry.
+/// The token is not a valid header value.
 pub fn admin_headers(token: Option<&str>) -> anyhow::Result<HeaderMap> {
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -112,10 +112,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client of `address`, `host:port` or `http://host:port`; connects at the first request.
+    /// Creates a client for `address`, which is `host:port` or `http://host:port`. It connects on the first request.
     ///
     /// # Errors
-    /// `address` is neither.
+    /// `address` has neither form.
     pub fn new(address: &str) -> anyhow::Result<Self> {
         Ok(Self {
             authority: authority(address)?,
@@ -129,7 +129,7 @@ impl Client {
         &self.authority
     }
 
-    /// Connects now, so that the next request need not.
+    /// Connects in advance of the next request.
     ///
     /// # Errors
     /// The server refuses the connection, or does not accept it within [`TIMEOUT`].
@@ -140,10 +140,10 @@ impl Client {
         Ok(())
     }
 
-    /// Makes one request. Not safe to cancel and go on: drop the client instead.
+    /// Makes one request. Not cancel safe: drop the client after a cancellation.
     ///
     /// # Errors
-    /// See [`request`]; afterwards the next request connects anew.
+    /// See [`request`]. After an error, the next request reconnects.
     pub async fn request(
         &mut self,
         method: Method,
@@ -184,8 +184,7 @@ impl Client {
         })
     }
 
-    /// Sends over the kept connection, or over a new one when the kept one closed before it took the
-    /// request.
+    /// Sends over the existing connection, or over a new one if it closed before the request was sent.
     async fn send(
         &mut self,
         request: Request<Full<Bytes>>,

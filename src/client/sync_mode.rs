@@ -9,17 +9,18 @@ use weir_core::SyncMode;
 
 use crate::admin::AdminClient;
 
-/// How long the switch may take to reach every live node: fifty rounds of gossip at its default pace.
+/// The time that a switch may take to reach every live node: fifty gossip rounds at the default interval.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Pause between two looks at the cluster.
+/// The interval for polling the modes of the nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Switches the cluster of the node whose admin API is at `admin` to `mode`. Gives its answer, and how many nodes know.
+/// Switches the cluster to `mode` through the admin API at `admin`. Returns the response and the number of nodes that applied
+/// the mode.
 ///
 /// # Errors
-/// The node refuses or does not answer, or some live node still reports another mode after 5 seconds;
-/// the switch itself stands, and goes on spreading.
+/// The request fails, or a live node still reports another mode after 5 seconds. In that case the switch is stored and keeps
+/// propagating.
 pub async fn switch(admin: &str, token: Option<&str>, mode: SyncMode) -> anyhow::Result<(ModeView, usize)> {
     let mut node = AdminClient::new(admin, token)?;
     let body = serde_json::json!({ "mode": mode });
@@ -28,10 +29,10 @@ pub async fn switch(admin: &str, token: Option<&str>, mode: SyncMode) -> anyhow:
     Ok((response, nodes))
 }
 
-/// The mode in force at the node whose admin API is at `admin`.
+/// Returns the active mode of the node whose admin API is at `admin`.
 ///
 /// # Errors
-/// The node refuses or does not answer.
+/// The node rejects the request or does not respond.
 pub async fn active_mode(admin: &str, token: Option<&str>) -> anyhow::Result<SyncMode> {
     let mut node = AdminClient::new(admin, token)?;
     let peers: PeersView = node.call(Method::GET, "/v1/peers", None::<()>).await?;
@@ -39,7 +40,7 @@ pub async fn active_mode(admin: &str, token: Option<&str>) -> anyhow::Result<Syn
     mode.context("the node does not report its sync mode")
 }
 
-/// Polls until no live node lags, and returns how many there are.
+/// Polls until every live node reports `mode`, and returns the number of live nodes.
 async fn wait_for_nodes(node: &mut AdminClient, mode: SyncMode) -> anyhow::Result<usize> {
     let mut lagging = Vec::new();
     let polling = async {

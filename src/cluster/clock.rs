@@ -12,21 +12,21 @@ use weir_core::{Now, UnixMillis};
 use weir_telemetry::clock::{since_epoch, wall_clock};
 use weir_telemetry::log::{info, warn};
 
-/// Reads both clocks of the node; copies agree on the start of monotonic time.
+/// Reads the monotonic clock and the wall clock. Copies share the same monotonic origin.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     start: Instant,
 }
 
 impl Clock {
-    /// Monotonic time starts now.
+    /// Creates a clock whose monotonic time starts now.
     pub(super) fn start() -> Self {
         Self {
             start: Instant::now(),
         }
     }
 
-    /// Both clocks.
+    /// Returns the current monotonic and wall-clock time.
     pub(super) fn now(self) -> Now {
         Now {
             monotonic: self.monotonic(),
@@ -34,13 +34,13 @@ impl Clock {
         }
     }
 
-    /// Time since the start.
+    /// Returns the time since the clock was started.
     pub(super) fn monotonic(self) -> Duration {
         self.start.elapsed()
     }
 
-    /// When, on the monotonic clock, the wall clock will have reached `at`; finer than its milliseconds, since
-    /// requests wait for what is done at the start of a window.
+    /// Converts the wall-clock time `at` to monotonic time. It has sub-millisecond precision, because requests wait for the
+    /// work done at the start of a window.
     pub(super) fn deadline(self, at: UnixMillis) -> Duration {
         let ahead = Duration::from_millis(at.0).saturating_sub(since_epoch());
         self.monotonic().saturating_add(ahead)
@@ -56,7 +56,7 @@ impl Clock {
     }
 }
 
-/// Tells the operator what happened to time here, and what that means for limits.
+/// Logs a clock jump, pause or resynchronization of this node, with its effect on limits.
 pub(super) fn log(notice: TimeNotice) {
     match notice {
         TimeNotice::SetAhead(by) => warn!(

@@ -11,27 +11,27 @@ use weir_core::membership::ChangeError;
 
 use crate::crypto::keyring::KeyringError;
 
-/// Smallest `sync.datagram_bytes`: below it, chitchat's largest message needs more than 255 fragments.
+/// The minimum `sync.datagram_bytes`. Below it, chitchat's largest message needs more than 255 fragments.
 pub const DATAGRAM_BYTES_MIN: usize = 512;
 
-/// Why the cluster shell did not start, or does not go on.
+/// An error in starting or running the gossip thread.
 #[derive(Debug, Error)]
 pub enum ClusterError {
-    /// The gossip address is taken, or not of this host.
+    /// The gossip address is in use, or does not belong to this host.
     #[error("failed to bind the gossip address {address}")]
     Bind {
         /// The address.
         address: SocketAddr,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// Peers cannot reach a wildcard address.
+    /// Gossip listens on a wildcard address, and no address to advertise to peers was found.
     #[error(
         "cannot derive an address to advertise from {0}, because there is no route to the peers: set \
          `cluster.advertise`"
     )]
     NothingToAdvertise(SocketAddr),
-    /// No key, and an address that strangers may reach.
+    /// Gossip has no key, but listens on an address that untrusted hosts may reach.
     #[error(
         "refusing to run unencrypted gossip on {0}: set `cluster.key_file` (generate a key with `weir \
          keygen`), or allow it with `--insecure-gossip`"
@@ -42,27 +42,27 @@ pub enum ClusterError {
     KeyFile {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The keys cannot be understood.
+    /// The gossip keys are invalid.
     #[error("{origin}: {source}")]
     Keyring {
-        /// The file, or where else they came from.
+        /// The file or setting that the keys came from.
         origin: String,
-        /// What is wrong.
+        /// The parse error.
         source: KeyringError,
     },
-    /// Datagrams would be too small for membership.
+    /// The configured datagram size is too small for membership messages.
     #[error("invalid `sync.datagram_bytes` {0}: the minimum is {DATAGRAM_BYTES_MIN}")]
     DatagramTooSmall(usize),
-    /// The system refused a thread or a runtime.
+    /// The thread or its runtime could not be created.
     #[error("failed to start the gossip thread")]
     Thread(#[source] io::Error),
-    /// A node is still counted.
+    /// A node could not be removed from the roster.
     #[error(transparent)]
     NotForgotten(#[from] ForgetError),
-    /// A limit stays as it is.
+    /// A change of a limit was rejected.
     #[error(transparent)]
     NotChanged(#[from] ChangeError),
     /// The gossip thread has ended; this node no longer shares its counts.

@@ -1,11 +1,11 @@
-//! Lets a request thread wake the gossip thread, and wait until the due counts are sent.
+//! Lets a request thread wake the gossip thread, and wait until the urgent counts are sent.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::{Notify, watch};
 
-/// Asks the gossip thread to send what is due. Cheap to clone; wait-free to call.
+/// A handle that asks the gossip thread to send the urgent counts. Cheap to clone; wait-free to call.
 #[derive(Clone, Debug, Default)]
 pub struct Flusher {
     state: Arc<FlushState>,
@@ -20,12 +20,11 @@ struct FlushState {
 }
 
 impl Flusher {
-    /// Wakes the gossip thread, unless it has already been asked and has not yet looked. The future ends
-    /// once that thread has handed all that was due to the network.
+    /// Wakes the gossip thread, unless a request is already pending. The future completes once that thread has sent all urgent
+    /// counts.
     ///
-    /// Whatever the caller counted before is seen by the flush: both sides are read-modify-writes of the
-    /// same flag, so either this call reads `false` and wakes, or the gossip thread's swap comes after it
-    /// and synchronises with it.
+    /// The flush sees everything that the caller counted before: both sides are read-modify-writes of the same flag, so either
+    /// this call reads `false` and wakes, or the gossip thread's swap comes after it and synchronises with it.
     pub fn request(&self) -> impl Future<Output = ()> + Send + use<> {
         let ticket = self.state.last_ticket.fetch_add(1, Ordering::AcqRel) + 1;
         if !self.state.is_requested.swap(true, Ordering::AcqRel) {
@@ -33,7 +32,7 @@ impl Flusher {
         }
         let state = Arc::clone(&self.state);
         async move {
-            // An error means that the gossip thread is gone: nobody is left to wait for.
+            // An error means that the gossip thread has stopped, so there is nothing to wait for.
             let _ = state
                 .flushed_ticket
                 .subscribe()
@@ -42,19 +41,19 @@ impl Flusher {
         }
     }
 
-    /// The newest request, if there was one since the last call. Requests up to it are answered by
-    /// [`Flusher::complete`].
+    /// Returns the ticket of the newest request, if there was one since the last call. [`Flusher::complete`] completes all
+    /// requests up to that ticket.
     pub(super) fn take_request(&self) -> Option<u64> {
         let is_requested = self.state.is_requested.swap(false, Ordering::AcqRel);
         is_requested.then(|| self.state.last_ticket.load(Ordering::Acquire))
     }
 
-    /// What was due at request `ticket` is on its way.
+    /// Completes all requests up to `ticket`, whose counts have been sent.
     pub(super) fn complete(&self, ticket: u64) {
         self.state.flushed_ticket.send_replace(ticket);
     }
 
-    /// Waits for a request; may wake without one.
+    /// Waits for a flush request. May wake spuriously.
     pub(super) async fn wait_for_request(&self) {
         self.state.wake.notified().await;
     }

@@ -17,16 +17,16 @@ use crate::thread::{GossipThread, Signals};
 use crate::transport::socket::BoundSocket;
 use crate::{crypto, snapshot};
 
-/// The cluster shell of one node.
+/// The entry point that starts the gossip thread of a node.
 pub struct Cluster;
 
 impl Cluster {
-    /// Binds the gossip socket, then starts the gossip thread of replica `me`, which shares the counters
-    /// of `limiter` with the cluster. Returns before any peer is known.
+    /// Binds the gossip socket, then starts the gossip thread of replica `me`, which shares the counters of `limiter` with the
+    /// cluster. Returns before any peer is known.
     ///
     /// # Errors
-    /// Nothing was announced and nothing runs when the address cannot be bound or advertised, the keys
-    /// cannot be read, or gossip would be open to strangers.
+    /// The address cannot be bound or advertised, the keys cannot be read, or gossip would be unencrypted on a non-loopback
+    /// address. Nothing was announced, and nothing is left running.
     pub fn start(
         config: &Config,
         me: ReplicaId,
@@ -35,10 +35,10 @@ impl Cluster {
         Self::start_with(config, me, limiter, Signals::default())
     }
 
-    /// As [`Cluster::start`], with `signals` that others have already.
+    /// Like [`Cluster::start`], with `signals` that the caller has already shared.
     ///
     /// # Errors
-    /// The same.
+    /// Those of [`Cluster::start`].
     pub fn start_with(
         config: &Config,
         me: ReplicaId,
@@ -48,10 +48,10 @@ impl Cluster {
         Self::start_with_seeds(config, me, limiter, signals, None)
     }
 
-    /// As [`Cluster::start_with`], with `seeds` in addition to the configured ones. Readiness waits for the initial seeds.
+    /// Like [`Cluster::start_with`], with `seeds` in addition to the configured ones. Readiness waits for the initial seeds.
     ///
     /// # Errors
-    /// The same.
+    /// Those of [`Cluster::start`].
     pub fn start_with_seeds(
         config: &Config,
         me: ReplicaId,
@@ -120,7 +120,7 @@ fn plaintext_envelope(config: &ClusterConfig) -> Result<Envelope, ClusterError> 
     Ok(Envelope::open_to_all(&config.id))
 }
 
-/// The address that peers are told: as configured, or as bound. Port 0 stands for the bound port.
+/// Returns the address to advertise to peers: the configured one, or else the bound one. Port 0 means the bound port.
 fn advertise_address(config: &ClusterConfig, bound: SocketAddr) -> Result<SocketAddr, ClusterError> {
     let mut address = config.advertise.unwrap_or(bound);
     if address.port() == 0 {

@@ -9,32 +9,31 @@ use weir_core::gossip::{AuditReport, PeerStatus, ReplicationStats};
 use crate::discovery::status::DiscoveryStatus;
 use crate::transport::stats::TransportStats;
 
-/// A snapshot of the gossip thread, at most a moment old.
+/// The status of the gossip thread, which republishes it frequently.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterStatus {
-    /// The members as replication sees them, live first.
+    /// The replication status of each member, live members first.
     pub peers: Vec<PeerStatus>,
     /// Totals of the replication core.
     pub replication: ReplicationStats,
     /// Totals of the gossip socket.
     pub transport: TransportStats,
-    /// Id of the key that seals; `None` when gossip is open. The same on all nodes once a rotation is
-    /// complete.
+    /// The ID of the encryption key; `None` if gossip is unencrypted. The same on all nodes once a rotation is complete.
     pub sealing_key: Option<String>,
-    /// How many keys open.
+    /// The number of keys that are accepted for decryption.
     pub key_count: usize,
-    /// Whether this node holds all that one peer claimed when it joined.
+    /// Whether this node has received all counts that one peer had when this node joined.
     pub caught_up: bool,
-    /// The roster and the shares in numbers.
+    /// Statistics of the roster and the shares in bounded mode.
     pub escrow: EscrowStats,
-    /// What the windows that are over came to.
+    /// The audit totals of the windows that have ended.
     pub audit: Arc<AuditReport>,
-    /// How rights moved.
+    /// Statistics of token transfers.
     pub transfers: TransferStats,
-    /// Roster and estate records of peers, since the start, that could not be read.
+    /// The number of malformed roster and handoff records from peers since startup.
     pub malformed_records: u64,
-    /// How the search for peers goes.
+    /// The status of peer discovery.
     pub discovery: Arc<DiscoveryStatus>,
-    /// How long no peer has been alive; zero while one is.
+    /// The time since a peer was last alive; zero while one is.
     pub alone_for: Duration,
 }

@@ -32,7 +32,7 @@ struct Node {
     limiter: Arc<Limiter>,
 }
 
-/// How a node is started.
+/// The startup options of a test node.
 #[derive(Clone)]
 struct Setup<'a> {
     name: &'a str,
@@ -95,7 +95,7 @@ impl Setup<'_> {
 }
 
 impl Node {
-    /// One request; `true` if it was admitted.
+    /// Sends one request, and returns whether it was admitted.
     fn request(&self) -> bool {
         let charge = Charge {
             rule: 0,
@@ -178,7 +178,7 @@ async fn three_nodes_find_each_other_and_keep_one_limit() {
     assert_eq!((members.len(), digests.len()), (3, 1));
 }
 
-/// The hits of the only row that `node` knows of.
+/// Returns the total hits of the only counter on `node`.
 fn total(node: &Node) -> u64 {
     let mut total = 0;
     node.limiter
@@ -275,7 +275,7 @@ async fn a_mode_set_on_one_node_reaches_all_and_those_that_join_later() {
     until("the newer mode wins", || c.limiter.mode() == SyncMode::Gossip).await;
 }
 
-/// The divisors under which the nodes hold shares of their windows in progress.
+/// Returns, for each node, the number of shares into which its current window is divided.
 async fn divisors(nodes: &[&Node]) -> Vec<Option<usize>> {
     let mut divisors = Vec::new();
     for node in nodes {

@@ -44,10 +44,10 @@ use crate::membership::task::{
 use crate::transport::fragment;
 use crate::transport::socket::{BoundSocket, Receiver, Sender, Transport};
 
-/// Commands that wait for the gossip thread; people and scrapers send them.
+/// The capacity of each command queue of the gossip thread. Operators and metrics scrapers cause the commands.
 const COMMANDS_MAX: usize = 64;
 
-/// Everything that the gossip thread is told before it starts.
+/// The settings and restored state from which the gossip thread starts.
 pub(super) struct GossipThread {
     membership: MembershipConfig,
     replication: ReplicationConfig,
@@ -57,7 +57,7 @@ pub(super) struct GossipThread {
     min_roster_by_dns: bool,
     pub(crate) peer_sources: DiscoveryConfig,
     join_grace: Duration,
-    /// Some rule is bounded from the start: then a node without seeds listens for the same time, too.
+    /// Whether any rule starts in bounded mode. If so, even a node without seeds waits `join_grace` for peers.
     is_bounded: bool,
     envelope: Arc<ArcSwap<Envelope>>,
     watched_keys: Option<(PathBuf, Keyring)>,
@@ -69,7 +69,7 @@ pub(super) struct GossipThread {
     limits: LimitChanges,
 }
 
-/// The ends of the channels that the gossip thread keeps.
+/// The channel ends that the gossip thread owns.
 struct Channels {
     membership: MembershipChannels,
     view: watch::Receiver<Arc<ClusterView>>,
@@ -130,7 +130,7 @@ impl GossipThread {
         }
     }
 
-    /// Starts with the content of the files in `store`. Blocks.
+    /// Loads the initial state from the files in `store`. Blocks.
     pub(super) fn restore(&mut self, store: SnapshotStore, limiter: &Limiter) {
         let read = |file| Reader::new(BufReader::new(file));
         let load = |suffix| Some((suffix, store.load(suffix, read)?));
@@ -210,14 +210,14 @@ impl GossipThread {
             lease_health: Arc::clone(&handle.lease_health),
         };
         let body = move || {
-            // A panic must not leave a node that answers requests and is deaf to its peers.
+            // A panic must not leave a node that serves requests but no longer gossips.
             let run = AssertUnwindSafe(|| runtime.block_on(self.run(socket, limiter, channels)));
             let outcome: GossipResult = match catch_unwind(run) {
                 Ok(Ok(())) => Ok(()),
                 Ok(Err(reason)) => Err(format!("{reason:#}").into()),
                 Err(_) => Err("it panicked; the message is above".into()),
             };
-            // First, whatever becomes of the line in the log: the node ends by this.
+            // Before logging, which may fail or block: this signal shuts the node down.
             outcome_sender.send_replace(Some(outcome.clone()));
             if let Err(reason) = &outcome {
                 error!(%reason, "the gossip thread has stopped");
@@ -304,7 +304,7 @@ impl GossipThread {
             leave_reply: None,
         };
         driver.handle_discovery();
-        // Aborts what is left in it when this function returns.
+        // Dropping the set aborts its remaining tasks when this function returns.
         let mut background = tokio::task::JoinSet::new();
         background.spawn(discovery_task);
         if let Some((path, ring)) = self.watched_keys {
@@ -343,17 +343,17 @@ fn replication_config(config: &Config) -> ReplicationConfig {
         significance: config.sync.significance,
         min_replicas: config.sync.min_replicas,
         max_clock_skew: config.sync.max_clock_skew,
-        // Whatever the mode is now: it may change while rows are held.
+        // Independent of the current mode, which may change while rows are stored.
         grace: weir_core::bounded::grace(default.grace, config.bounded.skew),
         ..default
     }
 }
 
-/// What passes between request threads and the gossip thread. Listeners are bound before gossip begins, so these are made
-/// before both.
+/// The signals between request threads and the gossip thread. They are created first, because listeners are bound before gossip
+/// starts.
 #[derive(Debug, Default)]
 pub struct Signals {
-    /// Wakes the gossip thread. What is asked for before that runs is done first.
+    /// Wakes the gossip thread. A flush that is requested before the thread starts is handled first.
     pub flusher: Flusher,
     /// Becomes true once the node is [ready](ClusterHandle::ready).
     pub ready: watch::Sender<bool>,

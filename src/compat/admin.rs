@@ -3,26 +3,26 @@
 use serde::{Deserialize, Serialize};
 use weir_admin::views::{ClientWindowView, RankedView, RuleView};
 
-/// All of `GET /v1/limits`. It can be read as a [`weir_admin::views::LimitsView`], whose fields are promised to stay as they are.
+/// The full response of `GET /v1/limits`. It also parses as a [`weir_admin::views::LimitsView`], whose fields are stable.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RankingView {
-    /// The node that was asked. One that does not say so counts no denials.
+    /// The ID of the responding node. A node that omits it does not count denials.
     #[serde(default)]
     pub node_id: Option<String>,
-    /// Counters of windows that have not ended, shown or not.
+    /// The number of counters whose windows have not ended, including those that `limits` omits.
     pub live_keys: u64,
-    /// The first of them, in the order that was asked for.
+    /// The top counters, in the requested order.
     pub limits: Vec<RankedView>,
-    /// The rules in force.
+    /// The active rules.
     #[serde(default)]
     pub rules: Vec<RuleView>,
 }
 
-/// `GET /v1/clients`: every window that one client is counted in.
+/// The response of `GET /v1/clients`: every window that one client is counted in.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClientView {
-    /// Whom was asked for.
+    /// The requested client.
     pub client: String,
-    /// Its windows, rule by rule. Empty where no rule counts such a client.
+    /// The client's windows, ordered by rule. Empty if no rule counts such a client.
     pub windows: Vec<ClientWindowView>,
 }

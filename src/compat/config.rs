@@ -87,7 +87,7 @@ released_struct! {
         pub overflow: OverflowPolicy,
         /// The prefix lengths that identify a client.
         pub ip_prefixes: IpPrefixes,
-        /// The bytes of a client's name that operators see.
+        /// The number of bytes of a client identifier that are shown to operators.
         pub name_bytes: usize,
         /// The clients that are exempt from all rules.
         pub exempt: Vec<Selector>,

@@ -44,7 +44,7 @@ impl Settings {
     }
 }
 
-/// Newer settings get their defaults.
+/// Converts a released [`Config`], with the default of each newer setting.
 impl From<Config> for Settings {
     fn from(config: Config) -> Self {
         Self(config.convert())

@@ -8,31 +8,31 @@ use crate::diagnostics::error::Origin;
 use crate::load::layer::Layer;
 use crate::tree::{MapEntry, Node, Value};
 
-/// Most lists and sections within one another in one line.
+/// The maximum nesting depth of lists and sections that are written on one line.
 const INLINE_DEPTH_MAX: usize = 2;
-/// Longest line that a list or section of single values is written in.
+/// The maximum length of a line with an inline list or section.
 const LINE_CHARS_MAX: usize = 100;
 
-/// One value, with what a reader is told above it.
+/// A configuration value with its origin, and the comments to write above it.
 #[derive(Clone, Debug)]
 pub struct Item {
     origin: Origin,
     comments: Vec<String>,
     kind: ItemKind,
-    /// The form of this single value in a configuration file, if it has references.
+    /// The form with variable references that a configuration file uses for this scalar, if it has any.
     secret: Option<Box<Secret>>,
 }
 
-/// A text in which some parts are the values of environment variables.
+/// A string in which some parts are the values of environment variables.
 #[derive(Clone, Debug, Default)]
 pub struct Secret {
     /// The text with the values filled in.
     pub text: String,
-    /// Each such part with the name of its variable, from left to right.
+    /// The byte range and variable name of each such part of `text`, from left to right.
     pub variables: Vec<(Range<usize>, String)>,
 }
 
-/// Only the text decides the behavior.
+/// Compares only the expanded text, which alone determines the behavior.
 impl PartialEq for Secret {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text
@@ -74,7 +74,7 @@ enum ItemKind {
 }
 
 impl Item {
-    /// A single value.
+    /// Creates a scalar.
     #[expect(
         clippy::needless_pass_by_value,
         reason = "numbers and texts alike, as they come"
@@ -83,17 +83,17 @@ impl Item {
         Self::new(origin, ItemKind::Text(text.to_string()))
     }
 
-    /// A list.
+    /// Creates a list.
     pub fn list(origin: &Origin, items: impl IntoIterator<Item = Self>) -> Self {
         Self::new(origin, ItemKind::List(items.into_iter().collect()))
     }
 
-    /// A list of single values.
+    /// Creates a list of scalars.
     pub fn texts<T: ToString>(origin: &Origin, texts: impl IntoIterator<Item = T>) -> Self {
         Self::list(origin, texts.into_iter().map(|text| Self::text(origin, text)))
     }
 
-    /// What `value` says; what is null is left out.
+    /// Converts a JSON `value`, omitting the object members that are null.
     pub fn of_json(origin: &Origin, value: &serde_json::Value) -> Self {
         use serde_json::Value as Json;
         match value {
@@ -113,7 +113,7 @@ impl Item {
         }
     }
 
-    /// A section without keys yet.
+    /// Creates an empty section.
     pub fn section(origin: &Origin) -> Self {
         Self::new(origin, ItemKind::Section(Vec::new()))
     }
@@ -127,20 +127,20 @@ impl Item {
         }
     }
 
-    /// A single value that a configuration file writes with references.
+    /// Creates a scalar that a configuration file writes with variable references.
     #[doc(hidden)]
     pub fn secret(origin: &Origin, secret: Secret) -> Self {
         Self::text(origin, &secret.text).with_references(secret)
     }
 
-    /// Makes a configuration file write the equivalent `secret` instead of this single value, if it has a variable.
+    /// Makes a configuration file write the equivalent `secret` instead of this scalar, if `secret` has a variable.
     #[doc(hidden)]
     pub fn with_references(mut self, secret: Secret) -> Self {
         self.secret = (!secret.variables.is_empty()).then(|| Box::new(secret));
         self
     }
 
-    /// Replaces each single value for which `write` returns a text. `child` derives the place of a key from that of its section.
+    /// Replaces each scalar for which `write` returns a text. `child` derives the context of a key from that of its section.
     pub(crate) fn rewrite_texts<P: Copy>(
         &mut self,
         context: P,
@@ -170,17 +170,17 @@ impl Item {
         }
     }
 
-    /// Where it comes from.
+    /// Returns the source of this value.
     pub fn origin(&self) -> &Origin {
         &self.origin
     }
 
-    /// Tells the reader something above this value.
+    /// Adds a comment to write above this value.
     pub fn comment(&mut self, text: impl Into<String>) {
         self.comments.push(text.into());
     }
 
-    /// Puts `item` under `key` of this section, in the place of what was there.
+    /// Inserts `item` under `key` of this section, replacing any existing value.
     pub fn put(&mut self, key: impl Into<String>, item: Self) {
         let key = key.into();
         let ItemKind::Section(entries) = &mut self.kind else {
@@ -192,13 +192,13 @@ impl Item {
         }
     }
 
-    /// Puts a single value from the same place under `key`.
+    /// Inserts a scalar under `key`, with the origin of this section.
     pub fn set(&mut self, key: impl Into<String>, text: impl ToString) {
         let item = Self::text(&self.origin, text);
         self.put(key, item);
     }
 
-    /// What is under `key` of this section.
+    /// Returns the value under `key` of this section.
     pub fn get(&self, key: &str) -> Option<&Self> {
         let ItemKind::Section(entries) = &self.kind else {
             return None;
@@ -207,7 +207,7 @@ impl Item {
         found.map(|(_, item)| item)
     }
 
-    /// Takes what is under `key` out of this section.
+    /// Removes and returns the value under `key` of this section.
     pub fn take(&mut self, key: &str) -> Option<Self> {
         let ItemKind::Section(entries) = &mut self.kind else {
             return None;
@@ -216,7 +216,7 @@ impl Item {
         Some(entries.remove(at).1)
     }
 
-    /// The values of this section, by their keys.
+    /// Returns the keys and values of this section.
     pub fn entries(&self) -> impl Iterator<Item = (&str, &Self)> {
         let entries = match &self.kind {
             ItemKind::Section(entries) => entries.as_slice(),
@@ -225,7 +225,7 @@ impl Item {
         entries.iter().map(|(key, item)| (key.as_str(), item))
     }
 
-    /// The elements of this list; a single value is one.
+    /// Returns the elements of this list. A scalar counts as a list of one.
     pub fn elements(&self) -> &[Self] {
         match &self.kind {
             ItemKind::List(items) => items,
@@ -234,7 +234,7 @@ impl Item {
         }
     }
 
-    /// This single value.
+    /// Returns the text of this item, if it is a scalar.
     pub fn as_text(&self) -> Option<&str> {
         match &self.kind {
             ItemKind::Text(text) => Some(text),
@@ -242,13 +242,13 @@ impl Item {
         }
     }
 
-    /// The keys of this section.
+    /// Returns the keys of this section.
     #[doc(hidden)]
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.entries().map(|(key, _)| key)
     }
 
-    /// Adds to the list under `key`, which may not be there yet, what of `names` it does not have in any case.
+    /// Appends to the list under `key` the `names` that it lacks, ignoring case. Creates the list if needed.
     #[doc(hidden)]
     pub fn extend(&mut self, key: &str, names: impl IntoIterator<Item = String>) {
         let mut items = match self.get(key).map(|item| &item.kind) {
@@ -267,7 +267,7 @@ impl Item {
         }
     }
 
-    /// Nothing is in this list or section.
+    /// Returns whether this scalar, list or section is empty.
     pub fn is_empty(&self) -> bool {
         match &self.kind {
             ItemKind::Text(text) => text.is_empty(),
@@ -276,12 +276,12 @@ impl Item {
         }
     }
 
-    /// The same as a layer of the configuration. Each part is freed as it becomes one of that.
+    /// Converts this item to a configuration layer, freeing each part as it is converted.
     pub fn into_layer(self) -> Layer {
         Layer::from_root(self.into_node())
     }
 
-    /// Converts it to a syntax tree.
+    /// Converts this item to a syntax tree.
     #[doc(hidden)]
     pub fn into_node(self) -> Node {
         let entry = |(key, item): (String, Self)| MapEntry {
@@ -299,7 +299,7 @@ impl Item {
         }
     }
 
-    /// The same as the text of a file: YAML, with a blank line before each of its parts.
+    /// Serializes this section as a YAML file, with blank lines between its top-level parts.
     pub fn to_yaml(&self) -> String {
         let mut text = String::new();
         let ItemKind::Section(entries) = &self.kind else {
@@ -362,12 +362,12 @@ impl Item {
                 let _ = writeln!(inner, "{:1$}{line}", "", indent + 2);
             }
         }
-        // The dash stands where two spaces of the first line are.
+        // The dash replaces two spaces of the first line's indentation.
         let first = inner.find(|c: char| c != ' ').unwrap_or_default();
         let _ = write!(text, "{:indent$}- {}", "", &inner[first..]);
     }
 
-    /// How many lists and sections stand within one another.
+    /// Returns the nesting depth of lists and sections.
     fn depth(&self) -> usize {
         let deepest = |depths: &mut dyn Iterator<Item = usize>| 1 + depths.max().unwrap_or(0);
         match &self.kind {
@@ -377,7 +377,7 @@ impl Item {
         }
     }
 
-    /// The value in one line, if that is easy to read and nothing in it has a comment.
+    /// Returns the value on one line, if that is easy to read and no nested value has a comment.
     fn to_inline(&self) -> Option<String> {
         if self.depth() > INLINE_DEPTH_MAX {
             return None;
@@ -405,13 +405,13 @@ impl Item {
 
 fn write_comments(text: &mut String, comments: &[String], indent: usize) {
     for line in comments.iter().flat_map(|comment| comment.lines()) {
-        // What was repeated from the file may hold anything.
+        // A comment can quote the source file, which may contain any character.
         let line: String = line.chars().filter(|c| is_printable(*c)).collect();
         let _ = writeln!(text, "{:indent$}# {line}", "");
     }
 }
 
-/// `text` as YAML reads it back in every place: plain if it is of letters, digits and harmless signs, else quoted.
+/// Formats `text` as a YAML scalar that is valid in any context: plain if it has only safe characters, otherwise quoted.
 fn scalar(text: &str) -> String {
     let harmless = |b: u8| b.is_ascii_alphanumeric() || b"_./+%-".contains(&b);
     let begins = text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '/' || c == '_');
@@ -429,7 +429,7 @@ fn scalar(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
-/// `text` in double quotes, where YAML takes any character by its number (§5.7).
+/// Returns `text` in double quotes, with unprintable characters as numeric escapes (YAML §5.7).
 fn quoted(text: &str) -> String {
     let mut quoted = String::from("\"");
     for c in text.chars() {
@@ -446,7 +446,7 @@ fn quoted(text: &str) -> String {
     quoted
 }
 
-/// Whether `c` may stand in a file as it is, and be read by a person.
+/// Returns whether `c` is printable, so that it needs no escape in a file.
 fn is_printable(c: char) -> bool {
     c == ' ' || c.is_ascii_graphic() || c.is_alphanumeric()
 }
@@ -478,7 +478,7 @@ mod tests {
         })
     }
 
-    /// The tree without places.
+    /// Converts the tree to JSON, without origins.
     fn bare(node: &Node) -> serde_json::Value {
         match &node.value {
             Value::Null => serde_json::Value::Null,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::diagnostics::error::{Location, ConfigError, Origin};
 use crate::diagnostics::key_path::KeyPath;
 
-/// One value and where it was written.
+/// A YAML value and its source position.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Node {
     /// The position in the input.
@@ -15,7 +15,7 @@ pub struct Node {
     pub value: Value,
 }
 
-/// A value as YAML has it. Scalars stay texts: whether `007` is a number is for its reader to say.
+/// A YAML value. Scalars stay strings, so that the parser of each setting decides whether `007` is a number.
 #[derive(Clone, PartialEq)]
 pub enum Value {
     /// No value.
@@ -39,7 +39,7 @@ pub struct MapEntry {
     pub node: Node,
 }
 
-/// Without the texts, of which any may be a secret.
+/// Redacts scalars, because any of them may be a secret.
 impl fmt::Debug for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -80,7 +80,7 @@ impl Node {
         Self::list(origin.clone(), nodes.collect())
     }
 
-    /// What kind of value it is, for messages.
+    /// Describes the type of the value, for error messages.
     pub fn kind(&self) -> &'static str {
         match self.value {
             Value::Null => "no value",
@@ -99,7 +99,7 @@ impl Node {
         )
     }
 
-    /// The place of this node under `key`.
+    /// Returns the location of this node for error messages, with `key` as its key path.
     pub fn at(&self, key: KeyPath) -> Location {
         Location {
             origin: self.origin.clone(),
@@ -139,7 +139,7 @@ impl Node {
         }
     }
 
-    /// Puts `node` at `path`, making the maps on the way.
+    /// Inserts `node` at `path`, creating the intermediate mappings.
     pub(crate) fn put(&mut self, path: &[&str], node: Self) {
         let Some((key, rest)) = path.split_first() else {
             *self = node;

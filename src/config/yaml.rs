@@ -10,40 +10,40 @@ use thiserror::Error;
 
 /// Deepest nesting. The schemas in large Kubernetes CRDs reach about 30 levels.
 const DEPTH_MAX: usize = 64;
-/// Most values that anchors and aliases may copy: twenty shared settings for each of 100,000 consumers.
+/// The maximum number of values that anchors and aliases may copy: twenty shared settings for each of 100,000 consumers.
 const COPIED_VALUES_MAX: usize = 2_000_000;
-/// Most text that aliases may copy: a certificate chain for each of 10,000 upstreams.
+/// The maximum bytes of text that aliases may copy: a certificate chain for each of 10,000 upstreams.
 const COPIED_BYTES_MAX: usize = 64 << 20;
-/// For small inputs, copied text is limited to this multiple of the largest input instead.
+/// Also limits copied text to this multiple of [`Bounds::bytes`], which is the lower limit for small kinds of input.
 const COPIED_BYTES_FACTOR: usize = 8;
 
 /// The size limits of one kind of input.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// Length of the text.
+    /// The maximum length of the text.
     pub bytes: usize,
-    /// Scalars, lists and mappings, after expanding aliases.
+    /// The maximum number of scalars, lists and mappings, after expanding aliases.
     pub nodes: usize,
 }
 
-/// The bound that a text exceeds.
+/// The error for a YAML text that exceeds a size limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum BoundError {
-    /// The length of the text.
+    /// The text is too long.
     #[error("the file is larger than {0} bytes")]
     Size(usize),
-    /// The nesting, including that of expanded aliases.
+    /// The nesting is too deep, including that of expanded aliases.
     #[error("YAML nesting exceeds {DEPTH_MAX} levels")]
     Depth,
-    /// The number of values.
+    /// There are too many values.
     #[error("the file has more than {0} values after expanding aliases")]
     Values(usize),
-    /// The text that aliases copy.
+    /// Aliases copy too much text.
     #[error("YAML aliases expand to more than {0} bytes")]
     AliasText(usize),
 }
 
-/// The use of its [`Bounds`] by one input, which may consist of several texts and documents.
+/// Tracks how much of its [`Bounds`] one input has used. An input may consist of several texts and documents.
 #[derive(Debug)]
 pub struct Budget {
     bounds: Bounds,

@@ -9,12 +9,12 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 use weir_telemetry::clock::since_epoch;
 
-/// For how long something is so.
+/// Returns the monotonic time, for measuring durations.
 pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
-/// What people read in a Lease: the time of day with six places, as its `MicroTime` wants it.
+/// Returns the wall-clock time as a Kubernetes `MicroTime`, with six decimal places. It is informational only.
 pub(crate) fn timestamp() -> String {
     let micros = i64::try_from(since_epoch().as_micros()).unwrap_or(i64::MAX);
     format!(

@@ -24,21 +24,21 @@ use crate::reflector::{
 };
 use crate::status_writer::{Ownership, WriteHistory, StatusWriter};
 
-/// Longest time that a stop waits for the lease to be given up.
+/// The maximum time that shutdown waits for the Lease to be released.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why the API server is not talked to.
+/// The error from starting the controller.
 #[derive(Debug, Error)]
 pub enum StartError {
-    /// There is no way to it.
+    /// The API server client cannot be built.
     #[error("{0}")]
     Client(#[from] ClientError),
-    /// The system gives no thread.
+    /// The thread or its runtime cannot be created.
     #[error("failed to start the API server client thread: {0}")]
     Thread(#[from] io::Error),
 }
 
-/// A running thread, which ends when this is dropped.
+/// A handle to the controller thread. Dropping it stops the thread.
 #[derive(Debug)]
 pub struct Handle {
     sync_state: watch::Receiver<SyncState>,
@@ -51,42 +51,43 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// What the objects in use rest on. They were handed over before it says so.
+    /// Returns a receiver of the sync state of the objects in use. It is updated only after those objects have been translated.
     #[must_use]
     pub fn sync_state(&self) -> watch::Receiver<SyncState> {
         self.sync_state.clone()
     }
 
-    /// What is counted.
+    /// Returns the controller's metrics.
     #[must_use]
     pub fn metrics(&self) -> &Arc<ApiserverMetrics> {
         &self.metrics
     }
 
-    /// Hands over the objects again, although they have not changed.
+    /// Translates the objects again, even if they have not changed.
     pub fn refresh(&self) {
         self.refresh.notify_one();
     }
 
-    /// Gives up the lease, so that another node writes at once, and goes on to follow the objects.
+    /// Releases the Lease, so that another node can become leader at once. This node keeps watching the objects.
     pub fn resign(&self) {
         self.resign.notify_one();
     }
 
-    /// Gives up the lease, so that another node writes at once, and ends.
+    /// Releases the Lease, so that another node can become leader at once, and waits for the thread to end.
     pub async fn stop(self) {
         drop(self.stop);
         let _ = self.ended.await;
     }
 }
 
-/// Starts to follow all objects, on a thread of its own. `translate` is called with all of them when they are known and
-/// whenever they have changed, and never twice at a time; it may take its time, and the changes meanwhile come together. The
-/// statuses and Services that it returns are written; whoever called takes the configuration out before. Of all Secrets and
-/// `ConfigMap`s, only those that `references` returns are loaded.
+/// Starts the controller on a dedicated thread.
+///
+/// `translate` is called with all objects once they are listed and after each change, never concurrently. It may be slow:
+/// changes in the meantime are batched. It must extract the configuration itself; the controller writes the statuses and
+/// Services that it returns. Only the Secrets and `ConfigMap`s that `references` returns are loaded.
 ///
 /// # Errors
-/// The access cannot be used, or there is no thread. An API server that does not answer is no error.
+/// The client configuration is invalid, or the thread cannot be started. An unreachable API server is not an error.
 pub fn start_controller(
     options: Options,
     references: impl Fn(&Objects) -> BTreeSet<(Kind, Name)> + Send + 'static,
@@ -100,7 +101,7 @@ pub fn start_controller(
     let api = match client {
         Ok(client) => Api(client),
         Err(error) => {
-            // The caller may be asynchronous, and could not wait for its end.
+            // Dropping a runtime blocks, which an asynchronous caller must not do.
             runtime.shutdown_background();
             return Err(error.into());
         }
@@ -144,7 +145,7 @@ pub fn start_controller(
     })
 }
 
-/// What the thread is told before it starts.
+/// The inputs that are moved to the controller thread.
 struct Controller {
     options: Options,
     api: Api,
@@ -230,7 +231,7 @@ impl Controller {
             history: WriteHistory::default(),
             reporter: leader.map(|one| one.identity.clone()).unwrap_or_default(),
         };
-        // None of them ends by itself.
+        // None of these tasks ends on its own.
         tokio::select! {
             _ = stopped => {}
             _ = watching => {}

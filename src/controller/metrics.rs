@@ -11,18 +11,18 @@ use weir_telemetry::metrics::{Metric, counter, gauge};
 
 use crate::client::ErrorKind;
 
-/// Counters of the talk with the API server.
+/// The metrics of the controller's API server requests.
 #[derive(Debug, Default)]
 pub struct ApiserverMetrics {
     watch_restarts: [AtomicU64; Kind::ALL.len()],
     status_writes: AtomicU64,
     service_writes: AtomicU64,
-    /// By what the request was about. Few, and never on the way of a client's request.
+    /// Failed requests by resource type and error. A mutex is enough: errors are rare, and never on the client request path.
     errors: Mutex<BTreeMap<(&'static str, ErrorKind), u64>>,
     is_leader: AtomicBool,
     uses_cache: AtomicBool,
     forbidden: Mutex<BTreeSet<Kind>>,
-    /// Sorted by kind and name.
+    /// The objects with a limit or access rule that is not enforced as written, sorted by kind and name.
     unenforced: Mutex<Vec<Unenforced>>,
 }
 
@@ -31,7 +31,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl ApiserverMetrics {
-    /// What a scrape has of them. A new metric is an entry here.
+    /// The definitions of the exported metrics. Add new metrics here.
     pub const METRICS: &[Metric<Self>] = &[
         gauge(
             "kubernetes_writer",
@@ -144,7 +144,7 @@ impl ApiserverMetrics {
         self.service_writes.fetch_add(1, Relaxed);
     }
 
-    /// A request about `objects` failed.
+    /// Counts a failed request for the resource type `objects`.
     pub(crate) fn record_error(&self, objects: &'static str, kind: ErrorKind) {
         *locked(&self.errors).entry((objects, kind)).or_default() += 1;
     }

@@ -6,83 +6,85 @@ use std::time::Duration;
 
 use crate::client::ClientConfig;
 
-/// What is to be heard and written.
+/// The options of the controller.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The API server.
+    /// The address and credentials of the API server.
     pub access: ClientConfig,
-    /// The namespace that this node is in, as [`ClientConfig::namespace`] says where nothing else does.
+    /// The namespace of this node, by default [`ClientConfig::namespace`].
     pub namespace: String,
-    /// The only namespaces whose objects are heard of; none: all.
+    /// The namespaces to watch; empty for all.
     pub namespaces: Vec<String>,
-    /// How statuses and Services are written; `None`: not at all.
+    /// The options for writing statuses and Services; `None` disables all writes.
     pub leader: Option<LeaderOptions>,
-    /// A file that keeps the objects for a start without the API server. Secrets are in it: it belongs in memory.
+    /// A file that caches the objects for starting without the API server. It contains Secrets, so it belongs on a
+    /// memory-backed volume.
     pub cache_file: Option<PathBuf>,
-    /// How long things may take.
+    /// The timeouts and intervals.
     pub timing: Timing,
 }
 
-/// How the nodes agree on one that writes.
+/// The options for electing the leader, and for the Services that it writes.
 #[derive(Clone, Debug)]
 pub struct LeaderOptions {
-    /// The Lease in this node's namespace that whoever writes holds.
+    /// The name of the leader election Lease, in this node's namespace.
     pub lease: String,
-    /// A name that no other process has, as that of the pod.
+    /// A name that is unique among all processes, such as the pod name.
     pub identity: String,
-    /// The labels that all Services of an [`weir_kubernetes::Answer`] have. What has them and is not in it is removed.
+    /// The labels of all Services in an [`weir_kubernetes::Answer`]. Other Services with these labels are deleted.
     pub service_labels: BTreeMap<String, String>,
     /// A Service of the installation, in this node's namespace. If it exists, it owns the Services that this node creates, so that
     /// Kubernetes deletes them on uninstall.
     pub owner: String,
 }
 
-/// How long things may take.
+/// The timeouts and intervals of the controller.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
-    /// Changes are gathered for so long before they are handed over.
+    /// The time for which changes are batched before they are translated.
     pub batch_delay: Duration,
-    /// The same for changes of statuses alone, which ask for nothing.
+    /// The batching time for changes that affect only statuses, and so no configuration.
     pub status_delay: Duration,
-    /// So long after the start, the copy on disk stands in for what the API server has not told.
+    /// The time after startup at which the object cache replaces the resources that are not listed yet.
     pub sync_timeout: Duration,
-    /// A watch on which nothing comes for so long is not believed any more.
+    /// The idle time after which a watch is considered broken.
     pub watch_timeout: Duration,
-    /// The first wait after a failure.
+    /// The retry delay after the first failure.
     pub retry_min: Duration,
-    /// The longest wait after failures.
+    /// The maximum retry delay.
     pub retry_max: Duration,
-    /// How often a kind of object is looked for that the cluster does not know.
+    /// The interval for checking whether a missing resource type has been installed.
     pub crd_poll: Duration,
-    /// For how long the lease is good; whole seconds.
+    /// The duration of the leader election Lease, in whole seconds.
     pub lease: Duration,
-    /// How often it is renewed.
+    /// The interval for renewing the Lease.
     pub renew_interval: Duration,
-    /// How often all that is written is compared with what should be.
+    /// The interval for comparing all written objects with their desired state.
     pub resync: Duration,
-    /// A Service goes when nothing has asked for it for so long.
+    /// The time for which a Service must be unused before it is deleted.
     pub delete_delay: Duration,
-    /// Least time between two copies on disk.
+    /// The minimum time between two writes of the object cache.
     pub cache_interval: Duration,
 }
 
 impl Default for Timing {
     fn default() -> Self {
         Self {
-            // Nobody notices it, and a rollout changes many endpoints together.
+            // Too short to notice, yet it batches the endpoint changes of a rollout.
             batch_delay: Duration::from_millis(20),
             status_delay: Duration::from_secs(1),
             sync_timeout: Duration::from_secs(10),
-            // An API server says something every minute.
+            // The API server sends an event at least every minute.
             watch_timeout: Duration::from_secs(90),
             retry_min: Duration::from_millis(500),
             retry_max: Duration::from_secs(15),
             crd_poll: Duration::from_secs(15),
-            // As client-go has it by default, with a little more time for a renewal.
+            // The defaults of client-go, with slightly more time for a renewal.
             lease: Duration::from_secs(15),
             renew_interval: Duration::from_secs(5),
             resync: Duration::from_secs(60),
-            // Longer than `watch_timeout`: what a watch has missed is known by then. A balancer takes longer to make than to keep.
+            // Longer than `watch_timeout`, so that missed events are known by then. Recreating a load balancer costs more than
+            // keeping it.
             delete_delay: Duration::from_secs(120),
             cache_interval: Duration::from_secs(5),
         }

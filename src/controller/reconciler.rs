@@ -10,17 +10,17 @@ use weir_telemetry::log::error;
 use crate::metrics::ApiserverMetrics;
 use crate::reflector::{Snapshot, SyncState};
 
-/// What was answered for the objects, and whether these were known as they were.
+/// The result of a translation, and whether its input was up to date.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reconciled {
     pub(crate) desired: Arc<Translation>,
     pub(crate) is_current: bool,
 }
 
-/// Told of all objects, returns what they come to.
+/// The callback that translates all objects into the desired statuses, Events and Services.
 pub(crate) type TranslateFn = Arc<dyn Fn(Objects) -> Translation + Send + Sync>;
 
-/// Hands over what is `known` whenever it changed, and passes on what is answered.
+/// Translates each new snapshot from `snapshots`, and sends the result to `results`.
 pub(crate) async fn reconcile(
     mut snapshots: watch::Receiver<Arc<Snapshot>>,
     (translate, refresh): (TranslateFn, Arc<Notify>),
@@ -39,7 +39,7 @@ pub(crate) async fn reconcile(
         let mut desired = Arc::clone(&results.borrow().desired);
         if revision != Some(meta.revision) {
             let (translate, objects) = (Arc::clone(&translate), snapshot.objects.clone());
-            // It may take a while, and the lease has to be renewed.
+            // Translation can be slow, and must not block Lease renewal on this thread.
             match spawn_blocking(move || translate(objects)).await {
                 Ok(fresh) => {
                     metrics.set_unenforced(&fresh.unenforced);

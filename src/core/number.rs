@@ -4,10 +4,10 @@ use std::sync::LazyLock;
 
 use http::HeaderValue;
 
-/// Numbers below this are written once for the life of the process: copying them allocates nothing.
+/// Numbers below this are formatted once per process, so that cloning their values does not allocate.
 const CACHED_NUMBERS: u64 = 1024;
 
-/// `number` in decimal digits.
+/// Returns `number` as a decimal header value.
 pub fn header_value(number: u64) -> HeaderValue {
     static SMALL: LazyLock<Vec<HeaderValue>> = LazyLock::new(|| {
         let digits = (0..CACHED_NUMBERS).map(|number| number.to_string().leak());

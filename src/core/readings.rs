@@ -1,34 +1,34 @@
-//! What a node says of its counts to an operator: plain numbers, for shells that do not know each other.
+//! Counter and snapshot statistics for operators, as plain data that independent I/O crates can share.
 
 use weir_rules::UnixMillis;
 
 use crate::replica::ReplicaId;
 
-/// What one replica did with a row.
+/// One replica's counts for a rule, window and key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowCount {
-    /// Who.
+    /// The replica that these counts belong to.
     pub replica: ReplicaId,
-    /// It is the node that was asked.
+    /// Whether the replica is the node that answered the query.
     pub is_own: bool,
-    /// Hits that it admitted.
+    /// The hits that the replica admitted.
     pub admitted: u64,
-    /// Rights that it granted to others, in bounded mode.
+    /// The tokens that the replica granted to others, in bounded mode.
     pub granted: u64,
 }
 
 /// The counts of one row by replica.
 pub type RowCounts = Vec<RowCount>;
 
-/// How the snapshots of a node went so far.
+/// Statistics of the counter snapshots that a node has written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotStats {
-    /// Snapshots written.
+    /// The number of snapshots written.
     pub written: u64,
-    /// Snapshots that failed.
+    /// The number of snapshots that failed.
     pub failed: u64,
-    /// Counts in the last one.
+    /// The number of rows in the last snapshot.
     pub rows: u64,
-    /// When the last one was begun; 0 before the first.
+    /// The start time of the last snapshot; 0 before the first.
     pub written_at: UnixMillis,
 }

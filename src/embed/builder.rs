@@ -11,9 +11,9 @@ use crate::{Error, RateLimiter};
 
 /// The response header in which a handler reports the cost of a request under a refundable rule.
 const COST_HEADER: &str = "x-weir-cost";
-/// A tier needs a `for`, although only gateway nodes evaluate it.
+/// A placeholder header for the `for` selector that a tier requires, although only gateway nodes evaluate it.
 const TIER_HEADER: &str = "x-weir-tier";
-/// Distinguishes the gossip address of a local limiter from a configured one. It is never bound.
+/// A placeholder gossip address that distinguishes a local limiter from a configured one. It is never bound.
 const LOCAL_ADDRESS: &str = "127.0.0.1:0";
 
 /// Configures a [`RateLimiter`]. Settings have the defaults and bounds of the gateway's configuration file.
@@ -25,7 +25,7 @@ const LOCAL_ADDRESS: &str = "127.0.0.1:0";
 pub struct Builder {
     settings: Layer,
     rules: Vec<Value>,
-    /// The rule and the entry for its `overrides`.
+    /// Each tier's rule name, and its entry in that rule's `overrides`.
     tiers: Vec<(String, Value)>,
     refundable: Vec<String>,
     used_rules: Vec<String>,
@@ -217,7 +217,7 @@ impl Builder {
         Ok(())
     }
 
-    /// Returns the rule that `method` extends. A configuration file has `key` for the same purpose.
+    /// Returns the rule `name` for `method` to extend. The error suggests the equivalent configuration `key`.
     fn rule_named(&mut self, name: &str, method: &'static str, key: &str) -> Result<&mut Value, Error> {
         self.rules
             .iter_mut()

@@ -8,7 +8,7 @@ use weir_config::{ConfigError, ConfigErrors, Origin};
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The configuration is invalid. Lists every problem with its place.
+    /// The configuration is invalid. Lists every problem with its location.
     #[error(transparent)]
     Config(#[from] ConfigErrors),
     /// Gossip could not start, or its thread has failed.

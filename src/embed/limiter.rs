@@ -77,8 +77,8 @@ impl RateLimiter {
         Ok(counts)
     }
 
-    /// Returns the gossip address that peers are told, with the actual port if port 0 was configured. It is `0.0.0.0:0` for a
-    /// [local](RateLimiter::local) limiter.
+    /// Returns the gossip address that is advertised to peers, with the actual port if port 0 was configured. It is `0.0.0.0:0`
+    /// for a [local](RateLimiter::local) limiter.
     #[must_use]
     pub fn gossip_address(&self) -> SocketAddr {
         self.node.member.cluster().gossip_address()

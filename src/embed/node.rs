@@ -23,7 +23,7 @@ const COUNT_SHARDS: usize = 16;
 pub(crate) struct Node {
     pub(crate) config: Config,
     pub(crate) rules: RuleSet,
-    /// The configured rules and tiers. Runtime changes keep their places.
+    /// The configured rules and tiers by index. Runtime changes keep their indices.
     indexed_rules: Rules,
     /// Whether the cost of some rule is known only after the request.
     has_holds: bool,
@@ -31,7 +31,7 @@ pub(crate) struct Node {
     decider: Decider,
     pub(crate) counts: Arc<DecisionCounts>,
     counters: RuleCounters,
-    /// By place.
+    /// For each rule index, whether the application has decided a request without holding a concurrency slot.
     is_used_without_slots: Box<[AtomicBool]>,
     is_stopped: Arc<AtomicBool>,
     /// Watches for a failure of the gossip thread; aborted on drop.
@@ -50,7 +50,7 @@ pub(crate) enum Topology {
 pub(crate) enum Attempt {
     /// The decision is final.
     Decided(FinalDecision),
-    /// [`Node::finish`] must continue.
+    /// The request must wait; [`Node::finish`] completes it.
     Pending(Box<Wait>),
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct Hold {
 }
 
 impl Node {
-    /// `used` lists the rules that the application has declared.
+    /// Starts the node. `used` lists the rules that the application has declared.
     pub(crate) async fn start(
         mut config: Config,
         topology: Topology,
@@ -224,7 +224,7 @@ impl Node {
         (hold, self.decider.announce(decision.due))
     }
 
-    /// Records that the application decides the rule at `place` without holding slots, in case it gets a concurrency limit.
+    /// Records that the application uses the rule at `index` without holding slots, in case it gets a concurrency limit.
     pub(crate) fn mark_used_without_slots(&self, index: usize) {
         let is_used = &self.is_used_without_slots[index];
         // Written once, so that threads share the cache line.
@@ -242,7 +242,7 @@ impl Node {
         }
     }
 
-    /// Returns the configured rule or tier at the `place` of a charge.
+    /// Returns the configured rule or tier with the `index` that a charge names.
     #[inline]
     pub(crate) fn rule_at(&self, index: usize) -> &Rule {
         self.indexed_rules.get(index).expect("charges are made from these rules")
@@ -272,7 +272,7 @@ impl Hold {
         })
     }
 
-    /// Counts the `cost` for the place and the held hits of each rule, and updates the `states` of the decision.
+    /// Replaces each rule's held hits with `cost(rule_index, held_hits)`, and updates the `states` of the decision.
     pub(crate) fn settle(&mut self, states: &mut [WindowState], cost: impl Fn(usize, Hits) -> u64) {
         if let Some(reservation) = self.reservation.take() {
             let due = self.decider.limiter().settle(reservation, states, cost);
@@ -302,7 +302,7 @@ fn remove_unused_settings(config: &mut Config, topology: Topology) {
     }
 }
 
-/// Tests that start several limiters with the default address fail here.
+/// Adds a remedy to an "address in use" error, which tests get if they start several limiters with the default address.
 fn add_bind_hint(error: ClusterError) -> ClusterError {
     match error {
         ClusterError::Bind { address, source } if source.kind() == std::io::ErrorKind::AddrInUse => {

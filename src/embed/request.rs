@@ -137,7 +137,7 @@ impl Permit {
         Decision::new(&self.verdict.decision, &[self.charge])
     }
 
-    /// Returns the whole cost of the request. This is [`Permit::settle`] with zero.
+    /// Refunds the whole cost of the request. This is [`Permit::settle`] with zero.
     ///
     /// # Errors
     /// Those of [`Permit::settle`].

@@ -16,7 +16,7 @@ pub(crate) struct RuleSet(HashMap<String, Result<Arc<KeyedRule>, String>>);
 /// A rule that this crate can enforce.
 pub(crate) struct KeyedRule {
     pub(crate) base: Tier,
-    /// By name, without that of the rule.
+    /// The tiers by name, without the `RULE/` prefix.
     pub(crate) tiers: HashMap<String, Tier>,
     prefixes: IpPrefixes,
     hasher: IdentityHasher,
@@ -24,13 +24,13 @@ pub(crate) struct KeyedRule {
 
 /// The limits of a rule or of one of its tiers.
 pub(crate) struct Tier {
-    /// Its place in the limiter.
+    /// The rule index in the limiter.
     pub(crate) index: usize,
     pub(crate) rule: Rule,
 }
 
 impl RuleSet {
-    /// `rules` are those of the limiter, built from `config`.
+    /// Builds the set from the limiter's `rules`, which were built from `config`.
     pub(crate) fn new(rules: &Rules, config: &Config) -> Self {
         let hasher = IdentityHasher::new(config.identity_key());
         let mut tiers = HashMap::<&str, HashMap<_, _>>::new();

@@ -23,23 +23,22 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Semaphore;
 use weir_io::sockets::EXHAUSTED_PAUSE;
 
-/// Answers `{"requests": N}` and is not counted itself.
+/// The path that returns `{"requests": N}`. Requests for it are not counted.
 const COUNT_PATH: &str = "/_echo/count";
-/// Answers `{"peak": N}`, the most requests of one client that were in flight at once, and is not counted itself.
+/// The path that returns `{"peak": N}`, the highest concurrency of any one client. Requests for it are not counted.
 const PEAK_PATH: &str = "/_echo/peak";
 /// Identifies the client for [`PEAK_PATH`].
 pub(crate) const CLIENT_HEADER: HeaderName = HeaderName::from_static("x-client");
-/// Most connections at once.
+/// The maximum number of concurrent connections.
 const CONNECTIONS_MAX: usize = 4096;
-/// Longest wait for a request head.
+/// The timeout for reading a request head.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Listens on `listen` for HTTP/1.1 and HTTP/2 (prior knowledge), prints `listening on ADDR` to stdout
-/// once it does, and answers each request after `delay` until SIGTERM or SIGINT: the first process of a container would
-/// not end at either by itself.
+/// Listens on `listen` for HTTP/1.1 and HTTP/2 (prior knowledge), prints `listening on ADDR` to stdout, and responds to each
+/// request after `delay`. Runs until SIGTERM or SIGINT, which it handles because PID 1 of a container ignores them by default.
 ///
 /// # Errors
-/// When `listen` cannot be bound, signals cannot be handled or stdout is closed.
+/// `listen` cannot be bound, signal handlers cannot be installed, or stdout is closed.
 pub async fn run(listen: SocketAddr, delay: Duration) -> io::Result<()> {
     let listener = TcpListener::bind(listen).await.map_err(|error| {
         io::Error::new(
@@ -59,12 +58,12 @@ pub async fn run(listen: SocketAddr, delay: Duration) -> io::Result<()> {
     Ok(())
 }
 
-/// What all connections share.
+/// The state that all connections share.
 #[derive(Default)]
 struct EchoState {
-    /// Requests received, but those for [`COUNT_PATH`].
+    /// The number of requests received, except those for [`COUNT_PATH`] and [`PEAK_PATH`].
     requests: AtomicU64,
-    /// How long an answer waits.
+    /// The delay before each response.
     delay: Duration,
     /// Requests in flight, by client. Idle clients have no entry.
     in_flight: Mutex<HashMap<Option<HeaderValue>, u64>>,
@@ -104,7 +103,7 @@ impl Drop for InFlight<'_> {
     }
 }
 
-/// Answers on `listener` until the future is dropped.
+/// Serves connections from `listener` until the future is dropped.
 async fn serve(listener: TcpListener, delay: Duration) {
     let echo = Arc::new(EchoState {
         delay,
@@ -177,7 +176,7 @@ async fn respond(request: Request<Incoming>, echo: &EchoState) -> Response<Full<
     }
 }
 
-/// Reads the body to its end without keeping it.
+/// Reads and discards the body, and returns its length in bytes.
 async fn body_length(mut body: Incoming) -> Result<u64, hyper::Error> {
     let mut length = 0;
     while let Some(frame) = body.frame().await {
@@ -186,7 +185,7 @@ async fn body_length(mut body: Incoming) -> Result<u64, hyper::Error> {
     Ok(length)
 }
 
-/// Each field's values, joined by commas as RFC 9110 §5.3 allows.
+/// Returns the headers as a JSON object. Repeated values are joined by commas, as RFC 9110 §5.3 allows.
 fn headers_as_json(headers: &HeaderMap) -> Value {
     let joined = |name| {
         let values = headers.get_all(name).iter();

@@ -24,20 +24,20 @@ use weir_telemetry::clock::wall_clock;
 use crate::args::ReferenceArgs;
 use crate::echo::CLIENT_HEADER;
 
-/// Counts and sets the time to live in one atomic step and one round trip.
+/// The Lua script that increments a counter and sets its time to live, atomically and in one round trip.
 const INCREMENT_SCRIPT: &str = "local hits = redis.call('INCR', KEYS[1])
 if hits == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return hits";
 /// How long a counter outlives its window.
 const EXPIRY_GRACE: Duration = Duration::from_secs(5);
-/// Requests that are not counted, to measure what counting costs.
+/// The path whose requests are not counted, as the baseline for the latency of counting.
 const UNLIMITED_PATH: &str = "/free";
 
 type ReferenceBody = BoxBody<Bytes, hyper::Error>;
 
 struct ReferenceGateway {
     upstream: String,
-    /// `None` where nothing is counted.
+    /// The Redis counter, or `None` if rate limiting is off.
     counter: Option<RedisCounter>,
 }
 
@@ -47,10 +47,10 @@ struct RedisCounter {
     limit: WindowLimit,
 }
 
-/// Serves on a free port of loopback until it is ended, and prints where.
+/// Prints its address, and serves on a free loopback port until the process is killed.
 ///
 /// # Errors
-/// The limit is not a window, Redis does not answer, or no port is free.
+/// The limit is not a window, Redis is unreachable, or no port is free.
 pub async fn run(args: &ReferenceArgs) -> anyhow::Result<()> {
     args.limit.map_or(Ok(()), check_limit)?;
     let counter = match (&args.redis, args.limit) {
@@ -68,11 +68,11 @@ pub async fn run(args: &ReferenceArgs) -> anyhow::Result<()> {
         stream.set_nodelay(true)?;
         let reference = Arc::clone(&reference);
         tokio::spawn(async move {
-            // One request at a time arrives on a connection, so each needs one to the upstream.
+            // A client connection carries one request at a time, so it needs one upstream connection.
             let cached = Mutex::new(None);
             let service = service_fn(|request| reference.handle(request, &cached));
             let http1 = hyper::server::conn::http1::Builder::new();
-            // A client that goes away breaks its connection, which concerns nobody else.
+            // A client that disconnects affects only its own connection.
             let _ = http1.serve_connection(TokioIo::new(stream), service).await;
         });
     }
@@ -107,7 +107,7 @@ impl ReferenceGateway {
             *denied.status_mut() = StatusCode::TOO_MANY_REQUESTS;
             denied
         };
-        // The client counts by it, whoever answers.
+        // The load generator assigns requests to windows by this header, for all gateways.
         response.headers_mut().insert("x-weir-window", window.0.into());
         Ok(response)
     }
@@ -160,7 +160,7 @@ impl RedisCounter {
             .get(CLIENT_HEADER)
             .context("missing client header")?
             .to_str()?;
-        // The upstream is this comparison's own, so no other one on the same server has these keys.
+        // The upstream address is unique to this comparison, so comparisons on the same Redis server share no keys.
         let key = format!("weir-compare:{upstream}:{path}:{client}:{}", window.0);
         let lifetime = self.limit.period.nominal() + EXPIRY_GRACE;
         let mut connection = self.connection.clone();

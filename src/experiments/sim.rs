@@ -12,10 +12,10 @@ use super::args::SimArgs;
 /// The default of `--delay`.
 const DEFAULT_DELAY: Duration = Duration::from_millis(1);
 
-/// Simulates and prints the result.
+/// Runs the simulation and prints the result.
 ///
 /// # Errors
-/// When the flags together ask for more than a simulation may take, or standard output is closed.
+/// The flags describe a simulation that is too large, or standard output is closed.
 pub fn run(args: &SimArgs) -> anyhow::Result<()> {
     let outcome = plan(args).run_with(args.upstream_delay)?;
     let has_network_flags = args.loss > 0.0 || args.delay != DEFAULT_DELAY;

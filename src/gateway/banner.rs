@@ -30,7 +30,7 @@ pub(crate) fn listening_line(config: &Config, addresses: &Addresses) -> String {
     )
 }
 
-/// What it limits, and how to see that, in a line each.
+/// Returns two lines for new users: the configured limits, and commands to try.
 pub(super) fn first_steps(config: &Config, admin: SocketAddr) -> String {
     let limits = config.limits.rules.iter().map(|rule| {
         let windows = rule.windows.iter().map(ToString::to_string).collect::<Vec<_>>();
@@ -48,7 +48,7 @@ pub(super) fn first_steps(config: &Config, admin: SocketAddr) -> String {
         .listen
         .first()
         .map_or(String::new(), |one| one.address.to_string());
-    // What commands ask without being told.
+    // The CLI uses this address by default.
     let admin_flag = match admin.to_string() {
         usual if usual == "127.0.0.1:8001" => String::new(),
         other => format!(" --admin {other}"),

@@ -32,33 +32,33 @@ use crate::kubernetes::KubernetesWatcher;
 use crate::signals::{ControlSignals, StopSignal, StopSignals};
 use crate::{admin, banner, problems, signing_keys};
 
-/// How long the admin API may finish its answers once everything else has stopped.
+/// How long the admin API may take to finish its responses after everything else has stopped.
 const ADMIN_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How a node ended.
+/// The way in which a node shut down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShutdownOutcome {
-    /// A signal asked it to stop, and it did so in order.
+    /// The node shut down gracefully after a stop signal.
     Drained,
-    /// A further signal cut that short.
+    /// Another signal interrupted the graceful shutdown.
     Interrupted,
 }
 
 /// One running gateway node.
 pub struct Gateway {
     pub(crate) config: Arc<ArcSwap<BoundConfig>>,
-    /// What was read beside the configuration that was loaded last.
+    /// The files that the last loaded configuration refers to.
     pub(crate) referenced_files: Vec<PathBuf>,
     pub(crate) proxy: Proxy,
     pub(crate) ratelimit: Option<RatelimitService>,
     pub(crate) node: Node,
     pub(crate) cluster: Arc<ClusterHandle>,
     admin: Admin,
-    /// Tells the peers whether this node is ready; ends when dropped.
+    /// The background tasks for readiness, usage history and occupancy metrics. Dropping the set aborts them.
     _tasks: JoinSet<()>,
     pub(crate) addresses: Addresses,
     snapshots: Option<SnapshotTask>,
-    /// Kubernetes' objects, if it goes by them.
+    /// The watcher of Kubernetes resources, if it is enabled.
     pub(crate) kubernetes: Option<KubernetesWatcher>,
     pub(crate) parts: Arc<NodeParts>,
 }
@@ -71,21 +71,20 @@ pub(crate) struct StandaloneParts {
 }
 
 impl Gateway {
-    /// Runs a node in this process until SIGTERM or SIGINT. Says on standard output when it
-    /// listens. At SIGHUP it puts in force what `source` says then, and when a file of it has changed if `config` has
-    /// it looked at.
+    /// Runs a node in this process until SIGTERM or SIGINT, and prints its addresses once it listens. Reloads from `source` on
+    /// SIGHUP, and on a file change if `reload.interval` is set.
     ///
     /// # Errors
-    /// An address cannot be bound, or a part of the node died.
+    /// An address cannot be bound, or a part of the node failed.
     pub fn run(config: Config, source: &ConfigSource) -> anyhow::Result<ShutdownOutcome> {
         let control = ControlSignals::heeded().context("failed to install signal handlers")?;
         Self::run_with_signals(config, source, control)
     }
 
-    /// The same, where SIGHUP has been heeded since before `config` was read.
+    /// Like [`Self::run`], with signal handlers that were installed before `config` was read.
     ///
     /// # Errors
-    /// The same.
+    /// An address cannot be bound, or a part of the node failed.
     pub fn run_with_signals(config: Config, source: &ConfigSource, control: ControlSignals) -> anyhow::Result<ShutdownOutcome> {
         block_on(Self::run_until_signal(config, source, control))
     }
@@ -106,13 +105,13 @@ impl Gateway {
         let stop = tokio::select! {
             stop = signals.next() => stop,
             error = cluster.failed() => return Err(error.into()),
-            // A stop does not wait for a reload: that changes everything or nothing.
+            // A stop does not wait for a reload, which is applied either completely or not at all.
             never = gateway.reload_on(&mut reload, source) => match never {},
         };
         Ok(gateway.shut_down(stop, signals).await)
     }
 
-    /// Drains and stops after the signal `stop`. Further signals cut that short.
+    /// Drains and stops the node after the signal `stop`. Each further signal skips the current phase.
     pub(crate) async fn shut_down(self, stop: StopSignal, mut signals: StopSignals) -> ShutdownOutcome {
         if stop == StopSignal::Terminate {
             tokio::select! {
@@ -135,7 +134,7 @@ impl Gateway {
         Self::start_with(config, None).await
     }
 
-    /// The same. With `attachment`, the caller starts the rate limit service.
+    /// Like [`Self::start`]. With `attachment`, the caller starts the rate limit service.
     pub(crate) async fn start_with(config: Config, attachment: Option<StandaloneParts>) -> anyhow::Result<Self> {
         check_clock()?;
         if config.limits.rules.is_empty() && attachment.is_none() {
@@ -180,7 +179,7 @@ impl Gateway {
             format!("cannot listen on {address} for the rate limit service")
         })?;
 
-        // Peers are told where we really listen.
+        // Advertises the bound addresses to peers, not the configured ones.
         let mut config = config;
         config.admin.listen = admin.address();
         for (listener, address) in config.listen.iter_mut().zip(proxy.addresses()) {
@@ -262,14 +261,14 @@ impl Gateway {
         })
     }
 
-    /// Where it listens.
+    /// Returns the addresses that the node has bound.
     #[must_use]
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
     }
 
-    /// Says that it is not ready, and serves on for `proxy.drain_delay`, so that load balancers see it in time. In the
-    /// second half, when they send nobody new, clients that are still there are asked to go elsewhere.
+    /// Reports not ready, and keeps serving for `proxy.drain_delay` so that load balancers can react. In the second half of the
+    /// delay, when they send no new clients, remaining clients are asked to reconnect elsewhere.
     pub async fn begin_drain(&self) {
         self.parts.is_draining.store(true, Ordering::Release);
         if let Some(objects) = &self.kubernetes {
@@ -288,8 +287,8 @@ impl Gateway {
         tokio::time::sleep(delay / 2).await;
     }
 
-    /// Stops in order: tells load balancers by readiness, lets clients finish, hands the last counts to
-    /// the peers, leaves, and closes the admin API last, so that all of it can be watched.
+    /// Stops the node in order: reports not ready, drains clients, sends the final counts to the peers, and leaves the cluster.
+    /// The admin API closes last, so that the shutdown can be observed.
     pub async fn stop(self) {
         self.parts.is_draining.store(true, Ordering::Release);
         self.parts.is_closed.store(true, Ordering::Release);
@@ -330,8 +329,8 @@ impl Gateway {
         weir_telemetry::log::info!("stopped");
     }
 
-    /// The line that says that a node listens, read by people and by programs that start it. Who wrote no file is told how
-    /// to go on.
+    /// Prints the node's addresses, for people and for programs that start it. Adds first steps if there is no configuration
+    /// file.
     fn print_banner(&self, source: &ConfigSource) -> anyhow::Result<()> {
         let config = self.config.load();
         let mut lines = banner::listening_line(&config, &self.addresses);
@@ -342,7 +341,7 @@ impl Gateway {
     }
 }
 
-/// Runs `node` on a runtime of its own.
+/// Runs `node` on a new single-threaded runtime.
 pub(crate) fn block_on(node: impl Future<Output = anyhow::Result<ShutdownOutcome>>) -> anyhow::Result<ShutdownOutcome> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("failed to start the async runtime")?;
@@ -352,7 +351,7 @@ pub(crate) fn block_on(node: impl Future<Output = anyhow::Result<ShutdownOutcome
     outcome
 }
 
-/// The start time identifies an incarnation, so it must be representable.
+/// Checks that the system time is representable, because the start time identifies an incarnation.
 fn check_clock() -> anyhow::Result<()> {
     let micros = since_epoch().as_micros();
     anyhow::ensure!(micros > 0, "the system clock is set before 1970");
@@ -380,8 +379,8 @@ fn start_proxy(
         .with_context(|| format!("cannot open the access log {}", config.access_log.path))?;
     let tracer = RequestTracer::start(config).context("failed to set up tracing (`tracing.endpoint`)")?;
     let shared = Arc::new(shared.with_access_log(log).with_tracer(tracer));
-    // Clients wait until this node knows the counts of the others: whoever restarts fast is asked before any load balancer
-    // has heard that it is not ready, and would admit what the cluster has used up.
+    // Clients wait until this node has its peers' counts. After a fast restart, requests arrive before any load balancer
+    // notices that the node is not ready, and it would admit hits that the cluster has already used.
     let is_open = if config.shares_counters() {
         startup.ready()
     } else {
@@ -394,7 +393,7 @@ fn start_proxy(
     Ok((proxy, Arc::clone(shared.metrics())))
 }
 
-/// Makes room for the connections that may be: each to a client takes one to an upstream, as a rule.
+/// Raises the open file limit, and warns if it is too low. Each client connection usually needs an upstream connection too.
 fn raise_file_limit(connections_max: usize) {
     match raise_descriptor_limit() {
         Ok(files) if files / 2 < connections_max as u64 => weir_telemetry::log::warn!(

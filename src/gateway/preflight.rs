@@ -12,8 +12,8 @@ use weir_core::gossip::codec::FRAME_VERSION_LEASES;
 use weir_io::sockets;
 use weir_proxy::{AccessLog, FileFinding, inspect_files};
 
-/// What there is to say, at `now`, of the files and addresses that `config` names; blocks, and leaves no change. A node does
-/// not start where one is a fault. Addresses are none: somebody may listen there who is gone by then, or this very node.
+/// Checks the files and addresses of `config` at `now`; blocks, and changes nothing. A finding with `is_fault` prevents a
+/// start. Addresses cause only warnings, because their current listener may exit before the start, or be this node.
 #[must_use]
 pub fn preflight_check(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     let mut findings = inspect_files(config, now);
@@ -44,7 +44,7 @@ fn fatal(key: &str, problem: String, remedy: &'static str) -> FileFinding {
     }
 }
 
-/// Settings that need a Cargo feature that this build lacks.
+/// Reports settings that need a Cargo feature that this build lacks.
 fn check_features(config: &Config) -> impl Iterator<Item = FileFinding> {
     let lacks_kubernetes = config.kubernetes.enabled && !cfg!(feature = "kubernetes");
     let lacks_otlp = config.tracing.endpoint.is_some() && !cfg!(feature = "otlp");
@@ -59,7 +59,8 @@ fn check_features(config: &Config) -> impl Iterator<Item = FileFinding> {
     })
 }
 
-/// ingress-nginx decodes `%2F` before it matches a path, so the access controls of Ingresses rely on that.
+/// Warns if `%2F` is passed undecoded. ingress-nginx decodes it before it matches a path, and the access controls of Ingresses
+/// rely on that.
 fn check_escaped_slashes(config: &Config) -> Option<FileFinding> {
     (config.kubernetes.enabled && config.routing.escaped_slashes == EscapedSlashes::Pass).then(|| {
         warning(
@@ -87,7 +88,7 @@ fn check_gossip_keys(config: &Config) -> Option<FileFinding> {
     Some(fatal(key, problem, remedy))
 }
 
-/// A node serves despite a full disk or a damaged file, so only a missing directory is a fault.
+/// Checks the snapshot path. Only a missing directory is fatal, because a node serves despite a full disk or a damaged file.
 fn check_snapshot(config: &Config) -> Vec<FileFinding> {
     const KEY: &str = "limits.snapshot.path";
     let Some(file) = SnapshotFile::from_config(config) else {
@@ -125,7 +126,7 @@ fn check_access_log(config: &Config) -> Option<FileFinding> {
     Some(fatal("access_log.path", problem, remedy))
 }
 
-/// Routes whose requests all are answered with an error, since no upstream gets a share of them.
+/// Warns about routes whose upstream weights are all 0, so that every request fails.
 fn check_weights(config: &Config) -> Vec<FileFinding> {
     let routes = config.routes.iter().enumerate();
     let unserved = routes.filter(|(_, route)| match &route.action {

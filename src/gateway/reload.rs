@@ -24,14 +24,14 @@ use crate::config::source::{ConfigLoader, ConfigSource};
 use crate::kubernetes::{KubernetesState, KubernetesWatcher};
 use crate::lifecycle::Gateway;
 
-/// The pause after a reload. A request that was routed by the former rules reaches the limiter before they change again,
-/// and the limiter keeps those rules for it while it waits.
+/// The pause after a reload. It lets a request that was routed under the previous rules reach the limiter before they change
+/// again. The limiter retains those rules while the request waits.
 pub(super) const RELOAD_PAUSE: Duration = Duration::from_millis(10);
 
 /// How often Kubernetes resources that could not be applied as written are tried again, for example because a port was in use.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Why nothing changed.
+/// The reason why a reload failed and changed nothing.
 #[derive(Debug, Error)]
 enum ReloadFailure {
     #[error("{0}")]
@@ -63,8 +63,8 @@ impl Gateway {
         });
     }
 
-    /// Puts in force what `source` says, whenever one of `hangups` comes, or a file has changed where
-    /// `reload.interval` has it looked at. Those that come meanwhile count as one.
+    /// Reloads from `source` on each SIGHUP, on changes of Kubernetes resources, and on file changes if `reload.interval` is
+    /// set. Triggers that arrive during a reload are coalesced.
     pub(super) async fn reload_on(&mut self, hangups: &mut Signal, source: &ConfigSource) -> Infallible {
         let mut files = self.watch_files(source, source.file.clone()).await;
         let objects = self.kubernetes.as_ref().map(KubernetesWatcher::objects);
@@ -78,7 +78,7 @@ impl Gateway {
         retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             {
-                // It outlives changes of the objects, which may come more often than the files are polled.
+                // This future outlives changes of the resources, which may come more often than the files are polled.
                 let mut file_change = pin!(files_changed(&config, &mut files));
                 let file_error = self.parts.reloads.last_error.load_full();
                 loop {
@@ -110,7 +110,7 @@ impl Gateway {
                     tokio::time::sleep(RELOAD_PAUSE).await;
                 }
             }
-            // Before they are read, so that no later change is missed.
+            // Hashes the files before they are read, so that no later change is missed.
             let paths = files.paths();
             let before = run_blocking(move || FileDigests::at(paths)).await;
             must_retry &= !self.reload_with(objects.as_ref(), &load).await;
@@ -119,7 +119,7 @@ impl Gateway {
         }
     }
 
-    /// Reloads, and tells `objects` the outcome.
+    /// Reloads, and reports the outcome to `objects`. Returns whether the reload succeeded.
     async fn reload_with(&mut self, objects: Option<&Arc<KubernetesState>>, load: &ConfigLoader) -> bool {
         let outcome = self.try_reload(load).await;
         self.record_outcome(&outcome);
@@ -131,14 +131,14 @@ impl Gateway {
         outcome.is_ok()
     }
 
-    /// Follows the files that were read last, some of which were looked at before.
+    /// Returns a watcher for the files of the last load. `before` has digests from before that load.
     async fn watch_files(&self, source: &ConfigSource, before: FileDigests) -> FileWatcher {
         let paths = source.file.paths().chain(&self.referenced_files).cloned().collect();
         run_blocking(move || FileWatcher::new(&before, paths)).await
     }
 
-    /// Puts in force what `load` gives, or changes nothing; returns whether it did. The log says so, with every
-    /// error, and `weir_config_reloads_total` counts it.
+    /// Applies the configuration from `load`, or changes nothing, and returns whether it succeeded. Logs the outcome with every
+    /// error, and counts it in `weir_config_reloads_total`.
     pub async fn reload(&mut self, load: &ConfigLoader) -> bool {
         self.reload_with(None, load).await
     }
@@ -164,7 +164,7 @@ impl Gateway {
         self.parts.reloads.last_error.store(reasons.map(Arc::new).next());
     }
 
-    /// What was changed in the running cluster holds, whatever a file says: nobody should have to find out.
+    /// Logs a warning for each rule with a runtime override, because that takes precedence over the reloaded file.
     fn warn_about_overrides(&self) {
         let changes = self.cluster.limit_changes();
         let changed = changes.iter().filter(|(_, change)| change.windows.is_some());
@@ -182,7 +182,7 @@ impl Gateway {
         let (preparation, addresses) = (self.proxy.reloader(), self.addresses.clone());
         let read_config = move || LoadedConfig::new(&load, &preparation, &addresses);
         let LoadedConfig { files, prepared } = tokio::task::spawn_blocking(read_config).await??;
-        // Even if it is refused: it may be for one of them.
+        // Stored even if the reload fails, because one of these files may be the cause.
         self.referenced_files = files;
         let PreparedReload {
             next,
@@ -196,7 +196,7 @@ impl Gateway {
         next.wait_for_dns().await;
         let follower = self.ratelimit.as_ref().map(RatelimitService::reloader);
         let active = Arc::clone(&self.config);
-        // Once this has begun, it comes to its end, whoever waits for it.
+        // Once started, this runs to completion even if the caller is cancelled.
         let publish = move || {
             next.publish();
             // The limiter has its rules now.
@@ -224,14 +224,14 @@ impl Gateway {
     }
 }
 
-/// What came of reading a configuration that makes sense by itself.
+/// The result of loading and preparing a configuration that passed validation.
 struct LoadedConfig {
-    /// What was read beside it.
+    /// The files that the configuration refers to.
     files: Vec<PathBuf>,
     prepared: Result<PreparedReload, ReloadError>,
 }
 
-/// What can come into force.
+/// A configuration that is ready to be applied.
 struct PreparedReload {
     next: NextGeneration,
     bound: BoundConfig,
@@ -241,7 +241,7 @@ struct PreparedReload {
 }
 
 impl LoadedConfig {
-    /// Blocks.
+    /// Loads and prepares the configuration; blocks.
     fn new(load: &ConfigLoader, preparation: &Reloader, addresses: &Addresses) -> Result<Self, ConfigErrors> {
         let config = load()?;
         let files = config.files_read_at_reload();
@@ -262,7 +262,7 @@ impl LoadedConfig {
     }
 }
 
-/// Ends when the objects of a cluster ask for something else; never without any.
+/// Waits until the configuration from Kubernetes resources changes. Never completes without `objects`.
 async fn resources_changed(objects: Option<&KubernetesState>) {
     match objects {
         Some(objects) => objects.changed().await,
@@ -270,7 +270,7 @@ async fn resources_changed(objects: Option<&KubernetesState>) {
     }
 }
 
-/// Ends when a file of the configuration in force has changed; never where nobody is to look.
+/// Waits until a file of the active configuration changes. Never completes if `reload.interval` is not set.
 async fn files_changed(config: &ArcSwap<BoundConfig>, files: &mut FileWatcher) {
     let Some(interval) = config.load().reload.interval else {
         return pending().await;
@@ -285,7 +285,7 @@ async fn files_changed(config: &ArcSwap<BoundConfig>, files: &mut FileWatcher) {
     }
 }
 
-/// Files may be slow: on a network, say.
+/// Runs `task` on a blocking thread, because file access can be slow, for example over a network.
 async fn run_blocking<T: Send + 'static>(task: impl FnOnce() -> T + Send + 'static) -> T {
     let result = tokio::task::spawn_blocking(task).await;
     result.expect("looking at files does not panic")

@@ -8,9 +8,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 /// A signal that stops a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StopSignal {
-    /// From whoever runs the node (SIGTERM): clients are to notice nothing.
+    /// SIGTERM, from a supervisor. The node waits for the drain delay, so that clients are not affected.
     Terminate,
-    /// From a person at a terminal (SIGINT), who waits.
+    /// SIGINT, from a user at a terminal. The node skips the drain delay.
     Interrupt,
 }
 
@@ -23,7 +23,7 @@ impl StopSignal {
     }
 }
 
-/// The signals that stop a node.
+/// The listeners for SIGTERM and SIGINT.
 pub(crate) struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
@@ -38,7 +38,7 @@ impl StopSignals {
         })
     }
 
-    /// Waits for the next one.
+    /// Waits for the next stop signal.
     pub(crate) async fn next(&mut self) -> StopSignal {
         tokio::select! {
             _ = self.terminate.recv() => StopSignal::Terminate,
@@ -54,7 +54,7 @@ pub struct ControlSignals {
 }
 
 impl ControlSignals {
-    /// Installs their handlers for the life of the process. Signals are remembered from now on.
+    /// Installs the signal handlers for the life of the process. Signals that arrive from now on are not lost.
     ///
     /// # Errors
     /// The process has no free file descriptor.

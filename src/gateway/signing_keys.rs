@@ -12,7 +12,7 @@ use weir_node::Monitor;
 use weir_proxy::ProxyMetrics;
 use weir_telemetry::problem::Problem;
 
-/// Short enough that a URL is published to peers without further truncation.
+/// The maximum length of a URL in a problem, short enough to be published to peers without further truncation.
 const URL_BYTES_MAX: usize = 200;
 
 /// Returns a problem for each key set whose last fetch failed.
@@ -37,7 +37,7 @@ fn truncated_url(keys: &JwksCache) -> String {
     url
 }
 
-/// The last condition for a node's first readiness.
+/// Delays a node's first readiness while a ready peer has JWT signing keys that this node lacks.
 #[derive(Default)]
 pub(super) struct KeyWait {
     has_ended: AtomicBool,
@@ -53,7 +53,8 @@ impl KeyWait {
     }
 }
 
-/// A ready peer is assumed to have the keys that it does not report as missing.
+/// Returns whether a ready peer has keys that this node lacks. A peer is assumed to have all keys that it does not report as
+/// missing.
 fn peer_has_missing_keys(proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
     let keys = proxy.issuer_keys();
     let missing: Vec<_> = keys

@@ -32,9 +32,9 @@ pub struct Connector {
 /// A connection for plaintext HTTP requests.
 #[derive(Debug)]
 pub enum HttpConnection {
-    /// To the server.
+    /// A direct connection to the server.
     Direct(TcpStream),
-    /// To a proxy, which needs targets in absolute form, and this `Proxy-Authorization`.
+    /// A connection to a proxy, with the `Proxy-Authorization` value, if any. Request targets must be in absolute form.
     Proxied(TcpStream, Option<HeaderValue>),
 }
 
@@ -183,7 +183,7 @@ fn encode_credentials(url: &str) -> String {
     )
 }
 
-/// The URI of an [`Intercept`] has no credentials.
+/// Returns an error that names the proxy. This leaks nothing, because the URI of an [`Intercept`] has no credentials.
 fn proxy_error(variable: &str, proxy: &Intercept, error: &dyn std::fmt::Display) -> io::Error {
     io::Error::other(format!("proxy {} (from {variable}): {error}", proxy.uri()))
 }

@@ -8,29 +8,29 @@ use std::time::Duration;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use socket2::{Domain, Protocol, Socket, Type};
 
-/// Connections that wait to be accepted, per listener; the kernel caps it at `somaxconn` (4,096 by default).
+/// The length of each listener's accept queue. The kernel caps it at `somaxconn` (4,096 by default).
 const BACKLOG: i32 = 4096;
-/// The pause after an accept that failed for want of descriptors or memory, which only time brings back.
+/// The pause after an accept that failed for lack of descriptors or memory, when an immediate retry would fail too.
 pub const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
 
-/// Binds `address` once per thread; port 0 becomes the same free port for all.
+/// Binds `address` once per thread. Port 0 becomes the same free port for all threads.
 ///
 /// # Errors
-/// When the address cannot be bound, or another program listens on it: sharing a port with a stranger
-/// would split the clients between both.
+/// The address cannot be bound, or another program listens on it. Sharing the port would split the clients between both
+/// programs.
 pub fn bind(address: SocketAddr, threads: usize) -> io::Result<(SocketAddr, Vec<StdListener>)> {
     if address.port() != 0 {
-        // Without SO_REUSEPORT the kernel refuses an address that anybody listens on.
+        // Without SO_REUSEPORT, the kernel rejects an address that already has a listener.
         drop(open(address, false)?);
     }
     bind_shared(address, threads)
 }
 
-/// The same, for an address of which this process has a part already: whether another program of its user shares it, too,
-/// nobody can tell.
+/// Like [`bind`], for an address that overlaps one that this process already listens on. Cannot detect whether another program
+/// of the same user shares it too.
 ///
 /// # Errors
-/// When the address cannot be bound.
+/// The address cannot be bound.
 pub fn bind_shared(address: SocketAddr, threads: usize) -> io::Result<(SocketAddr, Vec<StdListener>)> {
     let first = open(address, true)?;
     let bound = first.local_addr()?;
@@ -41,21 +41,21 @@ pub fn bind_shared(address: SocketAddr, threads: usize) -> io::Result<(SocketAdd
     Ok((bound, listeners))
 }
 
-/// Whether this process could listen at `address` now. Nobody notices who listens there, or begins to.
+/// Checks whether this process could listen on `address` now, without disturbing a current or starting listener.
 ///
 /// # Errors
-/// Why it could not.
+/// The address cannot be bound.
 pub fn probe(address: SocketAddr) -> io::Result<()> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    // So others can bind the address, too, as long as nobody listens there; and this one never does.
+    // Lets others bind the address too while it has no listener. This socket never listens.
     socket.set_reuse_address(true)?;
     socket.bind(&address.into())
 }
 
-/// Whether this host has the address `ip`.
+/// Checks that `ip` is an address of this host.
 ///
 /// # Errors
-/// Why nothing can be bound there.
+/// No socket can be bound to it.
 pub fn probe_host(ip: IpAddr) -> io::Result<()> {
     UdpSocket::bind((ip, 0)).map(drop)
 }
@@ -72,7 +72,7 @@ fn open(address: SocketAddr, reuse_port: bool) -> io::Result<StdListener> {
     Ok(socket.into())
 }
 
-/// Whether a connection failed since this machine has no descriptor, port or memory left for it.
+/// Returns whether a connection failed because this host ran out of descriptors, ports or memory.
 pub fn is_local_exhaustion(error: &io::Error) -> bool {
     use libc::{EADDRNOTAVAIL, EMFILE, ENFILE, ENOBUFS, ENOMEM};
     let code = error.raw_os_error();
@@ -95,8 +95,8 @@ pub fn is_routable(address: SocketAddr) -> bool {
         .is_some_and(|code| unroutable.contains(&code))
 }
 
-/// Has this process open as many files as the system allows it, and returns how many that is. What shells and systemd
-/// give at first is 1,024, for the sake of programs that wait by `select`.
+/// Raises the soft limit of open files to the hard limit, and returns it. Shells and systemd default to 1,024, for the sake of
+/// programs that use `select`.
 pub fn raise_descriptor_limit() -> io::Result<u64> {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(
@@ -109,8 +109,7 @@ pub fn raise_descriptor_limit() -> io::Result<u64> {
     Ok(limit.maximum.unwrap_or(u64::MAX))
 }
 
-/// Errors that Linux reports at accept although they concern only the connection that would have been
-/// accepted (accept(2), "Error handling").
+/// Returns whether an accept error concerns only the new connection and not the listener (accept(2), "Error handling").
 pub fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
     [ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted].contains(&error.kind())

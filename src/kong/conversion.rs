@@ -10,33 +10,32 @@ use crate::model::Model;
 use crate::plugins::PolicyMapping;
 use crate::summary::{RouteOutline, Summary};
 
-/// What came of a file.
+/// The result of converting Kong files.
 #[derive(Clone, Debug)]
 pub struct Conversion {
-    /// The configuration as a file, with comments.
+    /// The Weir configuration as YAML text, with comments.
     pub yaml: String,
-    /// The same without a file. Errors in it name the place in Kong's.
+    /// The Weir configuration as a layer. Errors in it point to locations in the Kong file.
     pub layer: Layer,
-    /// What has no equivalent, and what happens instead, in the order of the file.
+    /// The Kong settings that have no equivalent, each with Weir's behavior, in file order.
     pub findings: Vec<ConfigError>,
-    /// What became of the routes.
+    /// The summary of how the routes were converted.
     pub summary: Summary,
 }
 
-/// What came of a tree.
+/// The result of converting an in-memory Kong configuration.
 #[derive(Clone, Debug)]
 pub struct TreeConversion {
-    /// The configuration.
+    /// The Weir configuration.
     pub document: Item,
-    /// What has no equivalent, and what happens instead.
+    /// The Kong settings that have no equivalent, each with Weir's behavior.
     pub findings: Vec<ConfigError>,
 }
 
-/// Converts `text`. `name` is what errors and findings call the file.
+/// Converts the Kong configuration in `text`. `name` is the file name in errors and findings.
 ///
 /// # Errors
-/// When the text is too large, no YAML or no configuration of Kong's, when it contradicts itself, or when Weir refuses
-/// what it comes to.
+/// The text is too large, is not YAML, is not a consistent Kong configuration, or converts to an invalid Weir configuration.
 pub fn convert(name: &str, text: &str, policies: PolicyMapping) -> Result<Conversion, ConfigErrors> {
     let source = KongFile {
         name: name.to_owned(),
@@ -45,8 +44,7 @@ pub fn convert(name: &str, text: &str, policies: PolicyMapping) -> Result<Conver
     convert_all(&[source], policies, &|_| None)
 }
 
-/// Converts files that are one configuration together, with `variables` of the environment filled in where they have `$NAME`
-/// and the like.
+/// Converts several files as one configuration, and replaces placeholders such as `$NAME` with `variables`.
 ///
 /// # Errors
 /// As [`convert`].
@@ -61,7 +59,7 @@ pub fn convert_all(
 }
 
 /// Converts files to the text of a configuration file, in which the variables of secret settings remain references and need not
-/// be set. The layer of the result has stand-ins for unset ones, so it must not serve requests.
+/// be set. The layer of the result has dummy values for unset variables, so it must not serve requests.
 ///
 /// # Errors
 /// As [`convert`], and if the value of a vault reference would be written.
@@ -102,7 +100,7 @@ fn to_conversion(
     })
 }
 
-/// Converts a configuration of Kong's that is no file, but a tree whose values know what they come from.
+/// Converts an in-memory Kong configuration whose values carry their origins.
 ///
 /// # Errors
 /// As [`convert`].

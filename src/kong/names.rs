@@ -2,11 +2,11 @@
 
 use std::collections::HashSet;
 
-/// Longest name, less room for a number that tells it from others. Counts are kept by the names of rules: another length
-/// would begin those anew whose names it cuts.
+/// The maximum length of a name, which leaves room for a numeric suffix. Counters are keyed by rule name, so changing this
+/// would reset the counters of rules with truncated names.
 const CHARS_MAX: usize = 58;
 
-/// The names that are taken among routes, upstreams or rules.
+/// The names already used by routes, upstreams or rules.
 #[derive(Default)]
 pub(crate) struct UniqueNames(HashSet<String>);
 

@@ -5,26 +5,26 @@ use std::fmt;
 
 use weir_config::ConfigError;
 
-/// What became of all routes of a file.
+/// The number of converted routes, by result.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// How many do as in Kong.
+    /// The number of routes that behave as in Kong.
     pub same: usize,
-    /// How many differ in what the findings say.
+    /// The number of routes with differences, which the findings describe.
     pub different: usize,
-    /// How many answer 503 until somebody decides, by what keeps them closed.
+    /// The number of routes that return 503 until an operator resolves the cause, by cause.
     pub closed: BTreeMap<String, usize>,
 }
 
-/// One of Kong's routes, with the places in the file that say something of it.
+/// A Kong route, with the key paths of the records that configure it.
 pub(super) struct RouteOutline {
     pub(super) key_paths: Vec<String>,
-    /// What keeps it closed.
+    /// The cause that closes the route, if any.
     pub(super) closed_by: Option<String>,
 }
 
 impl Summary {
-    /// That of `routes`, of which `findings` say what differs.
+    /// Counts `routes` by result. A route is different if one of `findings` concerns it.
     pub(super) fn new(routes: &[RouteOutline], findings: &[&ConfigError]) -> Self {
         let mut summary = Self::default();
         for route in routes {
@@ -39,14 +39,14 @@ impl Summary {
         summary
     }
 
-    /// How many routes answer 503.
+    /// Returns the number of routes that respond with 503.
     #[must_use]
     pub fn closed_count(&self) -> usize {
         self.closed.values().sum()
     }
 }
 
-/// Whether `key` is `place`, or in it; the routes of a service have places of their own.
+/// Whether the key path `key` is `parent` or nested in it. The routes nested in a service do not count as part of it.
 fn is_within(key: &str, parent: &str) -> bool {
     match key.strip_prefix(parent) {
         Some(rest) => rest.is_empty() || (rest.starts_with('.') && !rest.starts_with(".routes[")),

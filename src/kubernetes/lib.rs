@@ -1,7 +1,7 @@
 //! Translates Kubernetes objects into a configuration, Services, statuses and Events.
 //!
-//! This crate does no I/O and reads no clock. `weir-controller` supplies the objects and writes the results. An invalid object affects
-//! only itself. Start at [`translate`], which runs all steps.
+//! This crate does no I/O and reads no clock. `weir-controller` supplies the objects and writes the results. An invalid object
+//! affects only itself. Start at [`translate()`], which runs all steps.
 //!
 //! Each module depends only on those before it:
 //!

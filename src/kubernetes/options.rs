@@ -16,41 +16,41 @@ const INSTANCE_LABEL: &str = "weir-gateway.github.io/instance";
 /// The inputs of the translation other than the objects.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The `controllerName` of the classes whose Gateways are Weir's.
+    /// The `controllerName` of the GatewayClasses that Weir manages.
     pub controller: String,
-    /// The names of other controllers whose objects are Weir's as well: `kong`, `nginx`.
+    /// The other controllers whose objects Weir also manages: `kong`, `nginx`.
     pub take_over: BTreeSet<String>,
     /// The cluster's sync mode, which restricts the valid rules.
     pub mode: String,
-    /// Whether rules in bounded mode may have windows above an hour.
+    /// Whether rules in bounded mode may have windows longer than an hour.
     pub allows_long_windows: bool,
-    /// Whether routes may lead to Services of type `ExternalName`.
+    /// Whether routes may forward to Services of type `ExternalName`.
     pub allows_external_names: bool,
     /// Whether `routing.escaped_slashes` is `pass`.
     pub passes_escaped_slashes: bool,
     /// The ConfigMap with the defaults of Ingresses that are taken over from ingress-nginx.
     pub nginx_config_map: NginxConfigMap,
-    /// The TLS Secret for Ingress hosts without their own.
+    /// The TLS Secret for Ingress hosts that have no certificate of their own.
     pub default_certificate: Option<Name>,
-    /// The namespace of Weir's pods, in which the Gateways' Services are.
+    /// The namespace of Weir's pods and of the Gateways' Services.
     pub namespace: String,
     /// The name of this installation within the namespace; a valid label value.
     pub instance: String,
     /// Whether another controller still serves the objects. Then no status is written, and the Gateways' Services take neither the
     /// addresses nor the annotations that the Gateways request, which could move DNS records.
     pub is_trial: bool,
-    /// The labels that Weir's pods have and no others.
+    /// The labels that select exactly Weir's pods.
     pub pod_labels: BTreeMap<String, String>,
-    /// The `spec` fields of each Service other than selector and ports, such as `externalTrafficPolicy`.
+    /// The `spec` fields of each Gateway's Service other than selector and ports, such as `externalTrafficPolicy`.
     pub service_spec: Map<String, Value>,
-    /// The annotations of each Service.
+    /// The annotations of each Gateway's Service.
     pub service_annotations: BTreeMap<String, String>,
     /// The annotation and label keys that a Gateway may set on its Service, each with an optional final `*`. If empty, it may set
     /// all but those of `service_annotations`.
     pub gateway_keys: Vec<String>,
     /// The hosts on which namespaces trust each other: `NAME`, `*.NAME` or `*`.
     pub shared_hosts: Vec<String>,
-    /// Whether every other host is reserved for the namespace with its oldest route.
+    /// Whether each host outside `shared_hosts` is reserved for the namespace that has its oldest route.
     pub has_exclusive_hosts: bool,
     /// The [`crate::Translation::nginx_settings`] of the previous translation.
     pub last_nginx_settings: Option<String>,
@@ -62,7 +62,7 @@ pub struct Options {
     pub reserved_ports: BTreeSet<u16>,
     /// Whether the node has system CA certificates. Without them, routes to backends that need them are closed.
     pub has_system_roots: bool,
-    /// Rules whose runtime override conflicts with them. They are enforced as written, under another name.
+    /// The names of rules that conflict with their runtime override. These rules are enforced as written, under another name.
     pub conflicting_overrides: BTreeSet<String>,
     /// The current time in RFC 3339, for the `lastTransitionTime` of conditions.
     pub now: String,
@@ -99,14 +99,14 @@ impl Default for Options {
     }
 }
 
-/// The controller of Kong's own GatewayClass.
+/// The `controllerName` of Kong's GatewayClass.
 pub(crate) const KONG_CONTROLLER: &str = "konghq.com/kic-gateway-controller";
 
 /// The class annotation, for objects without a class in their `spec`.
 pub(crate) const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 
 impl Options {
-    /// The controllers of the classes whose Gateways are Weir's.
+    /// Returns the `controllerName`s of the GatewayClasses that Weir manages.
     pub(crate) fn controllers(&self) -> impl Iterator<Item = &str> {
         let kong = Some(KONG_CONTROLLER).filter(|_| self.take_over.contains("kong"));
         std::iter::once(&*self.controller).chain(kong)
@@ -125,7 +125,7 @@ impl Options {
         modes
     }
 
-    /// Whether an object with `annotations` has no class, or one of Weir's.
+    /// Whether Weir manages an object with these `annotations`: the object has no class, or one of Weir's.
     pub(crate) fn manages(&self, annotations: &BTreeMap<String, String>) -> bool {
         let is_known = |class: &String| class == "weir" || self.take_over.contains(class);
         annotations.get(CLASS_ANNOTATION).is_none_or(is_known)
@@ -144,7 +144,7 @@ pub enum NginxConfigMap {
     /// `ingress-nginx/ingress-nginx-controller`, if it exists. If it is deleted, its last settings still apply.
     #[default]
     Standard,
-    /// This one, which must exist.
+    /// The named ConfigMap, which must exist.
     Named(Name),
 }
 

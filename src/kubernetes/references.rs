@@ -11,7 +11,7 @@ use crate::resources::spec::gateway::{BackendTlsPolicySpec, GatewaySpec, Listene
 use crate::resources::spec::kong::{Consumer, Plugin};
 use crate::resources::{Grants, Kind, Name, Objects, Lenient, Reference, has_name_characters};
 
-/// The longest name of an object (RFC 1123 subdomain).
+/// The maximum length of an object name (RFC 1123 subdomain).
 const NAME_BYTES_MAX: usize = 253;
 
 impl Kind {

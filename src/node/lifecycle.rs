@@ -18,8 +18,8 @@ use crate::decision::announce::{FlushFuture, GossipWaker};
 use crate::memory::usage::default_budget_bytes;
 use crate::monitor::{Monitor, MonitorSources};
 
-/// The longest wait for peers to acknowledge the final counts and the token handoff: many rounds of repair, and well below the
-/// 30 s that Kubernetes grants.
+/// The longest wait for peers to acknowledge the final counts and the token handoff: many anti-entropy rounds, and well below
+/// the 30 s grace period of Kubernetes.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A node that has not joined its cluster yet. Entry points bind their listeners in this phase, so that an address in use is a

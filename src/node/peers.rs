@@ -1,4 +1,4 @@
-//! The other nodes as this node sees them. The admin API serializes these types. Pure.
+//! Describes the other nodes from this node's point of view. The admin API serializes these types. Pure.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
@@ -15,29 +15,29 @@ pub type Incarnation = (String, u64);
 /// One node as the queried node sees it. Values that it has not published yet are `null`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeView {
-    /// Its name.
+    /// The node's ID.
     pub node_id: String,
-    /// Its start time in Unix microseconds.
+    /// The node's start time in Unix microseconds.
     pub generation: u64,
-    /// Its gossip address.
+    /// The node's gossip address.
     pub gossip_address: Option<String>,
-    /// The address of its admin API.
+    /// The address of the node's admin API.
     pub admin_address: Option<String>,
-    /// The address of its first listener for clients.
+    /// The address of the node's first listener for clients.
     pub listen_address: Option<String>,
-    /// Its membership state.
+    /// The node's membership state.
     pub state: NodeState,
-    /// Milliseconds since its last frame; `null` before the first one.
+    /// Milliseconds since the last frame from the node; `null` before the first one.
     pub last_row_age_ms: Option<u64>,
-    /// The offset of its wall clock in milliseconds; positive if it is ahead.
+    /// The offset of the node's wall clock in milliseconds; positive if it is ahead.
     pub clock_offset_ms: Option<i64>,
     /// The digest of the settings that must agree across nodes.
     pub config_digest: Option<String>,
-    /// Whether that digest equals the queried node's; `true` while unknown.
+    /// Whether `config_digest` equals that of the queried node; `true` while unknown.
     pub config_matches: bool,
-    /// The version of its program.
+    /// The node's Weir version.
     pub version: Option<String>,
-    /// Its active cluster-wide sync mode.
+    /// The node's active cluster-wide sync mode.
     pub mode: Option<SyncMode>,
 }
 
@@ -45,16 +45,16 @@ pub struct NodeView {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeState {
-    /// It takes part in gossip.
+    /// The node takes part in gossip.
     Live,
-    /// It has left, or stopped answering.
+    /// The node has left, or stopped responding.
     Dead,
-    /// It has announced its shutdown.
+    /// The node has announced its shutdown.
     Leaving,
 }
 
 impl NodeView {
-    /// Returns its node ID and generation.
+    /// Returns the node ID and generation.
     #[doc(hidden)]
     #[must_use]
     pub fn incarnation(&self) -> Incarnation {

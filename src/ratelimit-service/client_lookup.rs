@@ -11,58 +11,60 @@ use weir_core::{CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Ro
 use crate::client_lookup;
 use crate::validation::RequestError;
 
-/// The clients of a node, by its configuration and by what it has counted.
+/// Resolves client names to counter keys, using a node's configuration and counters.
 #[derive(Clone, Copy)]
 pub struct ClientLookup<'n> {
-    /// What it has counted, and whom.
+    /// The limiter, which holds the counters and the client names.
     pub limiter: &'n Limiter,
-    /// The configuration in force.
+    /// The active configuration.
     pub config: &'n Config,
-    /// Now.
+    /// The current time.
     pub now: UnixMillis,
 }
 
-/// Why a name stands for no client.
+/// The reason why a name cannot be resolved to one client.
 #[derive(Debug, Error)]
 pub enum ClientLookupError {
-    /// It stands for several.
+    /// Several clients have this display name.
     #[error(
         "{count} clients are shown as `{name}`: select one by its `key` from `weir limits top \
          --json`"
     )]
     Ambiguous {
-        /// What was given.
+        /// The name that was looked up.
         name: String,
-        /// How many.
+        /// The number of clients with that name.
         count: usize,
     },
-    /// The rule counts by path.
+    /// The rule counts by path, and the name is not a valid path.
     #[error("invalid path `{0}`: {1}")]
     NoPath(String, PathError),
-    /// The rule counts by something that cannot be given so.
+    /// The rule's key cannot be derived from a name.
     #[error(
         "rule `{rule}` counts by `{by}`: use the client name from `weir limits top` on this node, or \
          the `key` from `weir limits top --json`"
     )]
     NotNamed {
-        /// The rule.
+        /// The name of the rule.
         rule: String,
-        /// What it counts by.
+        /// The kind of key that the rule counts by.
         by: String,
     },
 }
 
 impl ClientLookup<'_> {
-    /// The key that `rule` counts the client `name` under; without a name, all of them.
+    /// Returns the key under which `rule` counts the client `name`. Without a name, returns the key of a rule that counts all
+    /// clients together.
     ///
     /// # Errors
-    /// [`ClientLookupError`].
+    /// [`ClientLookupError`] if `name` does not identify exactly one client.
     pub fn resolve_key(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, ClientLookupError> {
         let shown = name.map_or(Ok(None), |name| self.key_by_display_name(rule, name))?;
         shown.map_or_else(|| self.compute_key(rule, name), Ok)
     }
 
-    /// Whether this node knows of hits of `key` in a window of `rule` that runs, or of its tokens, slots or ban.
+    /// Returns whether this node has state for `key` under `rule`: hits in a current window, used bucket tokens or concurrency
+    /// slots, or a ban.
     #[must_use]
     pub fn has_counted(&self, rule: &Rule, key: KeyHash) -> bool {
         let mut rows = rule.counted_windows().map(|window| RowKey {
@@ -92,7 +94,8 @@ impl ClientLookup<'_> {
             .any(|state| state.is_ban() || !state.is_window() && state.remaining < state.limit)
     }
 
-    /// As `weir limits top` of this node names it. That may be less than the client has said of itself.
+    /// Returns the key of the client that `weir limits top` shows as `name` on this node. That name may be shorter than the
+    /// value that the client sent.
     fn key_by_display_name(&self, rule: &Rule, name: &str) -> Result<Option<KeyHash>, ClientLookupError> {
         let mut keys = self.limiter.names().keys(name);
         keys.retain(|key| self.has_counted(rule, *key));
@@ -106,7 +109,7 @@ impl ClientLookup<'_> {
         }
     }
 
-    /// As the rule would count it, if it came now.
+    /// Computes the key that `rule` would use for a request from the client `name`.
     fn compute_key(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, ClientLookupError> {
         let path;
         let identity = match (&rule.count_by, name) {
@@ -131,7 +134,7 @@ impl ClientLookup<'_> {
     }
 }
 
-/// Who `key` is to a rule of the file: the same as for a request that the proxy forwards.
+/// Converts `key` into the identity that `rule` counts, which is the same as for a proxied request.
 pub(super) fn identity<'k>(
     rule: &Rule,
     key: Option<&'k [u8]>,
@@ -161,10 +164,11 @@ pub(super) fn identity<'k>(
     }
 }
 
-/// Who `key` is to a rule of the file, as for `POST /v1/check`. `None` where the rule counts everybody together.
+/// Converts `key` into the identity that `rule` counts, as `POST /v1/check` does. `key` is `None` for a rule that counts all
+/// requests together.
 ///
 /// # Errors
-/// Why it is nobody, in a sentence.
+/// A message that explains why `key` is not valid for the rule.
 pub fn parse_identity<'k>(
     rule: &Rule,
     key: Option<&'k [u8]>,

@@ -12,23 +12,23 @@ use weir_telemetry::clock::wall_clock;
 
 use crate::descriptors::tree::{Descriptor, Entry, Tree};
 
-/// Most keys that contain values from requests. Further ones are counted under the configured key.
+/// The maximum number of keys that contain values from requests. Further values are counted under the configured key.
 const REQUEST_KEYS_MAX: usize = 32_768;
-/// Most keys in all.
+/// The maximum number of keys of any kind.
 const KEYS_MAX: usize = 4 * REQUEST_KEYS_MAX;
-/// In a full table, keys from requests make room after this time without a call. It far exceeds scrape and flush intervals.
+/// The idle time after which a key from a request can be evicted from a full table. It far exceeds scrape and flush intervals.
 const IDLE_MAX: Duration = Duration::from_secs(3600);
-/// The least time between two searches for idle keys, which calls wait for.
+/// The minimum time between two sweeps for idle keys. A sweep blocks calls.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
-/// Longer keys are cut.
+/// The maximum length of a key; longer keys are truncated.
 const KEY_BYTES_MAX: usize = 2048;
-/// Response times are kept in whole milliseconds, as in the original. Slower calls count as this many.
+/// The cap on recorded response times, which are stored in whole milliseconds as in envoyproxy/ratelimit.
 const RESPONSE_MILLIS_MAX: usize = 250;
 
 /// The statsd name of the response time.
 pub(super) const RESPONSE_TIME: &str = "ratelimit_server.ShouldRateLimit.response_time";
 
-/// A counter of each limit.
+/// A counter that is reported for each limit.
 #[derive(Clone, Copy)]
 pub(crate) enum LimitStat {
     TotalHits,
@@ -50,7 +50,7 @@ pub(super) const LIMIT_STATS: [&str; 7] = [
     "domain_not_found",
 ];
 
-/// A counter of the whole service.
+/// A counter that is reported once for the whole service.
 #[derive(Clone, Copy)]
 pub(crate) enum ServiceStat {
     TotalRequests,
@@ -83,7 +83,7 @@ struct LimitStatsTable {
     swept_at: UnixMillis,
 }
 
-/// All statistics.
+/// The statistics of envoyproxy/ratelimit: counters per limit, service counters and response times.
 pub(crate) struct EnvoyStats {
     near_limit_ratio: f32,
     limits: RwLock<LimitStatsTable>,
@@ -92,7 +92,7 @@ pub(crate) struct EnvoyStats {
     response_micros: AtomicU64,
 }
 
-/// The hits of one descriptor, and the count after them.
+/// The hits of one descriptor, and the counter's value after they were added.
 #[derive(Clone, Copy)]
 pub(crate) struct HitSample {
     pub(crate) hits: u64,
@@ -213,7 +213,8 @@ impl EnvoyStats {
         (limits.by_key.len() < keys_max).then(|| Arc::clone(limits.by_key.entry(key.into()).or_default()))
     }
 
-    /// Splits the hits as the original does (`GetResponseDescriptorStatus` in src/limiter/base_limiter.go).
+    /// Splits the hits into within, near and over the limit, as envoyproxy/ratelimit does (`GetResponseDescriptorStatus` in
+    /// src/limiter/base_limiter.go).
     pub(crate) fn record(&self, stats: &LimitStats, hit: HitSample) {
         let HitSample { hits, limit, .. } = hit;
         // A denial can come from a peer's count that has not been replicated yet.
@@ -316,7 +317,7 @@ fn configured_key(path: &[&Descriptor]) -> String {
     key(path.first().map_or("", |domain| &domain.key), levels)
 }
 
-/// Returns `DOMAIN.KEY_VALUE.KEY`.
+/// Builds a statistics key of the form `DOMAIN.KEY_VALUE.KEY`.
 pub(super) fn key<'a>(domain: &str, parts: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> String {
     let mut text = String::with_capacity(128);
     let mut push = |part: &str| text.push_str(&part[..part.floor_char_boundary(KEY_BYTES_MAX - text.len())]);

@@ -23,10 +23,10 @@ pub enum Api {
 }
 
 impl Api {
-    /// Every interface, in the order of [`RatelimitSnapshot::requests`].
+    /// Every API, in the order of [`RatelimitSnapshot::requests`].
     pub const ALL: [Self; 2] = [Self::Envoy, Self::Check];
 
-    /// The name in metrics.
+    /// Returns the label value for metrics.
     #[must_use]
     pub fn label(self) -> &'static str {
         match self {
@@ -39,15 +39,15 @@ impl Api {
 /// The outcome of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallOutcome {
-    /// It may pass, and was counted.
+    /// The call was admitted and counted.
     Admitted,
     /// No limit applies.
     Unlimited,
-    /// It is over a limit.
+    /// The call exceeded a limit.
     Denied,
-    /// It cannot be answered: it is malformed or too large, or came too slowly.
+    /// The call was malformed or too large, or arrived too slowly.
     Malformed,
-    /// It came without the token.
+    /// The call lacked the required token.
     Unauthorized,
 }
 
@@ -61,7 +61,7 @@ impl CallOutcome {
         Self::Unauthorized,
     ];
 
-    /// The name in metrics.
+    /// Returns the label value for metrics.
     #[must_use]
     pub fn label(self) -> &'static str {
         match self {
@@ -96,7 +96,7 @@ struct ProblemCounter {
 }
 
 impl ProblemCounter {
-    /// Raises `problem` once a second at most, because that takes a lock.
+    /// Counts an occurrence, and raises `problem` at most once per second, because raising takes a lock.
     fn add(&self, problems: &Problems, problem: impl FnOnce() -> Problem) {
         self.total.fetch_add(1, Relaxed);
         let now = wall_clock().0 / 1000;
@@ -106,28 +106,28 @@ impl ProblemCounter {
     }
 }
 
-/// One reading of [`RatelimitMetrics`]. Counts are totals since the start.
+/// A snapshot of [`RatelimitMetrics`]. Counts are totals since startup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RatelimitSnapshot {
-    /// Calls, in the orders of [`Api::ALL`] and [`CallOutcome::ALL`].
+    /// The number of calls by API and outcome, in the order of [`Api::ALL`] and [`CallOutcome::ALL`].
     pub requests: [[u64; CallOutcome::ALL.len()]; Api::ALL.len()],
     /// Descriptors in shadow mode that were over their limit.
     pub shadow_denied: u64,
     /// Connections open now.
     pub connections: u64,
-    /// Denied only for lack of local tokens.
+    /// Calls that were denied only for lack of local tokens (bounded mode).
     pub denied_short: u64,
-    /// Denied in windows of which the node had no share.
+    /// Calls that were denied because this node had no share of the window's tokens (bounded mode).
     pub denied_without_share: u64,
     /// Calls that began to wait for tokens.
     pub waits_started: u64,
-    /// Calls that found too many waiting.
+    /// Calls that could not wait for tokens because too many were already waiting.
     pub turned_away: u64,
-    /// Waits that ended, in the order of [`WaitOutcome::ALL`].
+    /// Completed waits for tokens by outcome, in the order of [`WaitOutcome::ALL`].
     pub waits: [u64; WaitOutcome::ALL.len()],
-    /// Waits by how long they were, in the order of [`LATENCY_BUCKETS`], and at last what is slower.
+    /// A histogram of wait durations: one count for each of [`LATENCY_BUCKETS`], then one for longer waits.
     pub wait_time: [u64; LATENCY_BUCKETS.len() + 1],
-    /// The time of all waits.
+    /// The total duration of all waits, in microseconds.
     pub wait_micros: u64,
 }
 
@@ -173,7 +173,7 @@ impl RatelimitMetrics {
         &self.problems
     }
 
-    /// Returns the longest wait of Envoy's calls for a lease, if any limit applies to them.
+    /// Returns the maximum time that Envoy's calls wait for a lease; `None` if no limit applies to them.
     #[doc(hidden)]
     #[must_use]
     pub fn envoy_lease_wait(&self) -> Option<Duration> {
@@ -227,7 +227,7 @@ impl RatelimitMetrics {
             .add(&self.problems, || Problem::CheckIncomplete { why: setting() });
     }
 
-    /// Reports a check of `rule` that has no counter of its own.
+    /// Reports a check of `rule` that used a shared counter because it had neither a key nor an address.
     pub(super) fn without_key(&self, rule: &str) {
         self.without_key.add(&self.problems, || Problem::CheckWithoutKey {
             rule: rule.to_owned(),
@@ -263,7 +263,7 @@ impl WaitLog for RatelimitMetrics {
     }
 }
 
-/// The result of [`RatelimitMetrics::connection`].
+/// A guard that counts a connection as open until it is dropped.
 pub(crate) struct OpenConnection<'m>(&'m AtomicU64);
 
 impl Drop for OpenConnection<'_> {

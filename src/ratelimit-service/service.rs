@@ -16,7 +16,7 @@ use crate::metrics::RatelimitMetrics;
 use crate::server;
 use crate::server::listener::{Server, Socket};
 
-/// The running service. Dropping it without [`RatelimitService::stop`] leaves its threads to end by themselves.
+/// The running rate limit service. If it is dropped without [`RatelimitService::stop`], its threads stop in the background.
 pub struct RatelimitService {
     pub(crate) address: SocketAddr,
     pub(crate) evaluator: Arc<Evaluator>,
@@ -25,10 +25,10 @@ pub struct RatelimitService {
 }
 
 impl RatelimitService {
-    /// Binds the address that `config` names and starts one thread for each worker; `None` where it names none.
+    /// Binds `ratelimit.listen` and starts one thread for each worker. Returns `None` if no address is configured.
     ///
     /// # Errors
-    /// When the address cannot be bound or is in use, or a thread or its runtime cannot be made.
+    /// The address cannot be bound or is in use, or a thread or its runtime cannot be created.
     pub fn start(
         config: &Config,
         limiter: Arc<Limiter>,
@@ -58,30 +58,30 @@ impl RatelimitService {
         }))
     }
 
-    /// Where it really listens.
+    /// Returns the address that the service is bound to.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// What it counts about itself.
+    /// Returns the metrics of the service.
     #[must_use]
     pub fn metrics(&self) -> Arc<RatelimitMetrics> {
         Arc::clone(&self.evaluator.metrics)
     }
 
-    /// Puts `config` in force for the requests that begin from now on. The limiter has its rules already.
+    /// Activates `config` for new requests. Its rules must already be loaded in the limiter.
     pub fn reload(&self, config: &Config) {
         self.reloader()(config);
     }
 
-    /// What does the same on another thread.
+    /// Returns a closure that does the same as [`RatelimitService::reload`], for use on another thread.
     pub fn reloader(&self) -> impl Fn(&Config) + Send + 'static {
         let evaluator = Arc::clone(&self.evaluator);
         move |config| evaluator.reload(config)
     }
 
-    /// Stops accepting, lets requests in flight finish, for two seconds at most, and ends the threads.
+    /// Stops accepting connections, waits up to two seconds for requests in flight, and ends the threads.
     pub async fn stop(self) {
         self.stop.send_replace(true);
         let threads = self.threads;

@@ -3,24 +3,24 @@
 use thiserror::Error;
 use weir_core::Hits;
 
-/// Most descriptors of one question. Envoy Gateway sends one for each rule: up to 256 per policy.
+/// The maximum number of descriptors in one call. Envoy Gateway sends one for each rule: up to 256 per policy.
 pub(super) const DESCRIPTORS_MAX: usize = 4096;
-/// Most entries of one descriptor. Envoy Gateway sends one for each condition of a rule: up to about 1,160.
+/// The maximum number of entries in one descriptor. Envoy Gateway sends one for each condition of a rule: up to about 1,160.
 pub(super) const ENTRIES_MAX: usize = 4096;
 
-/// The longest name of a limit that comes with a check, as for a domain.
+/// The maximum length of the name of a request-supplied limit, the same as for a domain.
 pub(super) const NAME_BYTES_MAX: usize = 256;
 
-/// What is asked about: one descriptor.
+/// One descriptor of a `/v1/check` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct CheckDescriptor {
-    /// Keys and values.
+    /// The key-value pairs of the descriptor.
     pub entries: Vec<(String, String)>,
-    /// How much it costs; 0 only looks.
+    /// The cost in hits; 0 checks the limit without counting.
     pub hits: u64,
 }
 
-/// Why a question cannot be answered, and what to do. Nothing was counted.
+/// The reason why a call cannot be decided, with advice in the message. Nothing was counted.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(super) enum RequestError {
     #[error("missing domain")]
@@ -81,7 +81,7 @@ pub(super) fn validate_call(domain: &str, descriptors: usize) -> Result<(), Requ
     }
 }
 
-/// Whether a question about descriptors is one: within bounds, and with all that it needs.
+/// Validates the domain and descriptors of a check: all counts are within bounds, and every entry has a key.
 pub(super) fn validate_descriptors(domain: &str, descriptors: &[CheckDescriptor]) -> Result<(), RequestError> {
     validate_call(domain, descriptors.len())?;
     for CheckDescriptor { entries, .. } in descriptors {
@@ -95,5 +95,5 @@ pub(super) fn validate_descriptors(domain: &str, descriptors: &[CheckDescriptor]
     Ok(())
 }
 
-/// The most names in use on a node.
+/// The maximum number of request-supplied limit names in use on a node.
 pub(crate) const NAMES_MAX: usize = 1024;

@@ -1,13 +1,13 @@
 //! Escapes untrusted text for logs and terminals.
 //!
-//! Names of clients, header fields, messages of peers and files: whoever writes them could otherwise end a line and forge the
-//! next, move the cursor, or have characters read in another order than they stand in.
+//! Client names, headers, peer messages and files could otherwise forge log lines, move the cursor, or reorder the displayed
+//! text.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// Whether `c` stays text wherever it is written: no control character (C0, DEL, C1), no separator of lines or paragraphs, and
-/// nothing that changes the direction of what follows (UAX #9, "explicit directional formatting").
+/// Returns whether `c` needs no escaping: it is not a control character (C0, DEL, C1), a line or paragraph separator, or an
+/// explicit directional formatting character (UAX #9).
 #[must_use]
 pub const fn is_safe_char(c: char) -> bool {
     !matches!(
@@ -21,32 +21,31 @@ pub const fn is_safe_char(c: char) -> bool {
     )
 }
 
-/// `text` with all else escaped as Rust does: `\n`, `\u{1b}`.
+/// Escapes the unsafe characters of `text` in Rust syntax: `\n`, `\u{1b}`.
 #[must_use]
 pub fn sanitize(text: &str) -> Cow<'_, str> {
     escaped(text, is_safe_char, |c, to| to.extend(c.escape_default()))
 }
 
-/// The same of a text that has lines, and columns.
+/// Escapes the unsafe characters of `text` in Rust syntax, except newlines and tabs.
 #[must_use]
 pub fn sanitize_lines(text: &str) -> Cow<'_, str> {
     let is_safe = |c| is_safe_char(c) || matches!(c, '\n' | '\t');
     escaped(text, is_safe, |c, to| to.extend(c.escape_default()))
 }
 
-/// The JSON document `json` with all else escaped as JSON does, so that it still says the same. The space between its values
-/// stays.
+/// Escapes the unsafe characters of `json` in JSON syntax, preserving its meaning and the whitespace between its values.
 #[must_use]
 pub fn sanitize_json(json: &str) -> Cow<'_, str> {
     let is_safe = |c| is_safe_char(c) || matches!(c, '\n' | '\t' | '\r');
     escaped(json, is_safe, |c, to| {
-        // All of them are in the basic plane.
+        // All unsafe characters are in the Basic Multilingual Plane.
         let _ = write!(to, "\\u{:04x}", u32::from(c));
     })
 }
 
 fn escaped(text: &str, is_safe: impl Fn(char) -> bool, escape: impl Fn(char, &mut String)) -> Cow<'_, str> {
-    // Nearly every text is plain ASCII, which is told many bytes at a time.
+    // Fast path: nearly all text is printable ASCII, which is checked many bytes at a time.
     if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) || text.chars().all(&is_safe) {
         return Cow::Borrowed(text);
     }
@@ -67,7 +66,7 @@ mod tests {
 
     use super::*;
 
-    /// Any text, in which what is not plain comes often.
+    /// Generates text with many unsafe characters.
     fn texts() -> impl Strategy<Value = String> {
         let hostile = prop::sample::select(
             "\n\r\t\u{1b}\u{7f}\u{85}\u{9b}\u{2028}\u{2029}\u{202e}\u{2066}\"\\a "

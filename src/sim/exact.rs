@@ -9,10 +9,10 @@ use weir_core::{LimitKind, SyncMode, WindowLimit};
 /// The default of `--upstream-delay`.
 pub const UPSTREAM_DELAY: Duration = Duration::from_millis(500);
 
-/// The state of one client.
+/// An exact limiter for one client.
 #[derive(Clone, Debug)]
 pub enum ExactLimiter {
-    /// Times are in nanoseconds multiplied by `rate`, so that the cost of a token is an integer.
+    /// A token bucket. Times are in nanoseconds multiplied by `rate`, so that the cost of a token is an integer.
     Bucket {
         /// Tokens per period.
         rate: u128,
@@ -25,11 +25,11 @@ pub enum ExactLimiter {
     },
     /// A limit on requests in flight.
     Concurrency {
-        /// The most requests in flight.
+        /// The maximum number of requests in flight.
         limit: u64,
         /// The duration of each request.
         upstream_delay: Duration,
-        /// When the requests in flight end, in order.
+        /// The end times of the requests in flight, in order.
         ends: VecDeque<Duration>,
     },
 }
@@ -53,7 +53,7 @@ impl ExactLimiter {
         }
     }
 
-    /// Decides a request that arrives `at` this time. Times must not decrease.
+    /// Returns whether a request that arrives at `at` is admitted. Times must not decrease.
     pub fn admits(&mut self, at: Duration) -> bool {
         match self {
             Self::Bucket {

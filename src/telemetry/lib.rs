@@ -1,4 +1,4 @@
-//! The means by which a node reports on itself: logs, metrics and problems.
+//! A node's telemetry: logs, metrics and problems.
 //!
 //! - [`log`]: logging macros with stable targets.
 //! - [`output`]: writes lines without blocking the caller.

@@ -1,7 +1,7 @@
 //! Declares each metric once: its name, kind, labels, description and the source of its samples.
 //!
-//! A part of a node describes what it counts by a table of [`Metric`]s of itself. The lines of a scrape and the rows of
-//! `docs/metrics.md` follow from it. The format of a scrape is for `weir-admin` to know.
+//! Each component of a node has a table of [`Metric`]s, which generates both the scrape and the rows of `docs/metrics.md`.
+//! `weir-admin` owns the exposition format.
 
 use std::time::Duration;
 
@@ -34,42 +34,43 @@ pub fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// One metric of an `S`, which is a part of a node or a reading of one. Made by [`gauge`], [`counter`] and [`histogram`].
+/// A metric that is read from `S`, a component of a node or a snapshot of one. Created by [`gauge`], [`counter`] and
+/// [`histogram`].
 pub struct Metric<S> {
-    /// Its name, without the `weir_` before all of them and the `_total` behind counters.
+    /// The metric's name, without the prefix `weir_` and a counter's suffix `_total`.
     pub name: &'static str,
-    /// What its numbers mean in time.
+    /// The metric's type.
     pub kind: MetricKind,
-    /// The names of its labels.
+    /// The names of the metric's labels.
     pub labels: Labels,
-    /// What it says to an operator.
+    /// The description for operators.
     pub help: &'static str,
     is_there: fn(&S) -> bool,
     read: ReadSamples<S>,
 }
 
-/// What the numbers of a metric mean in time.
+/// The type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetricKind {
-    /// How it is now.
+    /// A current value.
     Gauge,
-    /// A total since the start.
+    /// A total since the process started.
     Counter,
-    /// How many were how long since the start.
+    /// A distribution of durations since the process started.
     Histogram,
 }
 
-/// Says how something is now.
+/// Declares a gauge.
 pub const fn gauge<S>(name: &'static str, labels: Labels, help: &'static str, read: ReadSamples<S>) -> Metric<S> {
     Metric::new(MetricKind::Gauge, name, labels, help, read)
 }
 
-/// Counts since the start.
+/// Declares a counter.
 pub const fn counter<S>(name: &'static str, labels: Labels, help: &'static str, read: ReadSamples<S>) -> Metric<S> {
     Metric::new(MetricKind::Counter, name, labels, help, read)
 }
 
-/// Counts by how long things took.
+/// Declares a histogram of durations.
 pub const fn histogram<S>(
     name: &'static str,
     labels: Labels,
@@ -79,10 +80,10 @@ pub const fn histogram<S>(
     Metric::new(MetricKind::Histogram, name, labels, help, read)
 }
 
-/// The names of labels, of which each sample has a value.
+/// The label names of a metric.
 pub type Labels = &'static [&'static str];
 
-/// Hands over the samples of an `S`.
+/// A function that emits a metric's samples from an `S`.
 pub type ReadSamples<S> = fn(&S, &mut Samples<'_>);
 
 impl<S> Metric<S> {
@@ -103,19 +104,19 @@ impl<S> Metric<S> {
         }
     }
 
-    /// Left out of a scrape where `is_there` says so, as when what it is about is switched off.
+    /// Omits the metric from a scrape unless `is_there` returns true, as for a feature that can be disabled.
     #[must_use]
     pub const fn only_where(mut self, is_there: fn(&S) -> bool) -> Self {
         self.is_there = is_there;
         self
     }
 
-    /// Whether a scrape of `source` has it.
+    /// Returns whether a scrape of `source` includes this metric.
     pub fn is_there(&self, source: &S) -> bool {
         (self.is_there)(source)
     }
 
-    /// Hands each sample of `source` to `write`, with its labels.
+    /// Calls `write` with the labels and value of each sample of `source`.
     pub fn read(&self, source: &S, mut write: impl FnMut(&[(&str, &str)], SampleValue<'_>)) {
         let mut samples = Samples {
             label_names: self.labels,
@@ -125,22 +126,22 @@ impl<S> Metric<S> {
     }
 }
 
-/// Takes one sample: its labels and its value.
+/// A callback that receives the labels and value of one sample.
 type WriteSample<'a> = dyn FnMut(&[(&str, &str)], SampleValue<'_>) + 'a;
 
-/// Takes the samples of one metric.
+/// A sink for the samples of one metric.
 pub struct Samples<'a> {
     label_names: Labels,
     write: &'a mut WriteSample<'a>,
 }
 
 impl Samples<'_> {
-    /// The only one, of a metric without labels.
+    /// Emits the only sample of a metric without labels.
     pub fn one<'v>(&mut self, value: impl Into<SampleValue<'v>>) {
         (self.write)(&[], value.into());
     }
 
-    /// The one with these `labels`, in the order in which the metric names them. It lacks those that are `None`.
+    /// Emits a sample with the values `labels`, in the order of the metric's label names. Labels that are `None` are omitted.
     pub fn labeled<'l, 'v, const N: usize>(
         &mut self,
         labels: [impl Into<Option<&'l str>>; N],
@@ -152,7 +153,7 @@ impl Samples<'_> {
         (self.write)(&labels, value.into());
     }
 
-    /// One for each of `counts`, of a metric with one label.
+    /// Emits one sample for each of `counts`, for a metric with one label.
     pub fn each<L: AsRef<str>>(&mut self, counts: &[(L, u64)]) {
         for (label, count) in counts {
             self.labeled([label.as_ref()], *count);
@@ -167,7 +168,7 @@ pub enum SampleValue<'a> {
     Whole(u64),
     /// A ratio, or seconds.
     Real(f64),
-    /// How many were how long.
+    /// A histogram of durations.
     Durations(&'a HistogramSnapshot),
 }
 
@@ -195,7 +196,7 @@ impl<'a> From<&'a HistogramSnapshot> for SampleValue<'a> {
     }
 }
 
-/// One reading of a histogram of durations.
+/// A snapshot of a histogram of durations.
 #[derive(Clone, Debug, Default)]
 pub struct HistogramSnapshot {
     /// Upper bound in seconds (inclusive) and count of each bucket, not cumulative; the last is infinite.
@@ -205,7 +206,7 @@ pub struct HistogramSnapshot {
 }
 
 impl HistogramSnapshot {
-    /// Of `counts` by [`LATENCY_BUCKETS`], and at last what took longer.
+    /// Creates a snapshot from one count for each of [`LATENCY_BUCKETS`], followed by the count of longer durations.
     #[must_use]
     pub fn new(counts: [u64; LATENCY_BUCKETS.len() + 1], sum_micros: u64) -> Self {
         let bounds = LATENCY_BUCKETS.iter().map(Duration::as_secs_f64);

@@ -5,7 +5,8 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use crate::constraints::{KEY_CERT_SIGN, Purpose, check_issuer, check_leaf};
 use crate::x509_fields::CertFields;
 
-/// Describes each certificate that cannot issue at `now`, unless it is evidently meant to be pinned or has been replaced.
+/// Returns a warning for each certificate that is not a valid issuer at `now`, unless it is evidently meant to be pinned or has
+/// been replaced.
 #[must_use]
 pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, now: UnixTime) -> Vec<String> {
     let all: Vec<_> = certificates.iter().map(|der| CertFields::parse(der)).collect();
@@ -37,9 +38,10 @@ pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, n
     all.iter().enumerate().filter_map(describe).collect()
 }
 
-/// Returns the subjects of an issuer and of an unrelated certificate whose client names it can issue too.
+/// Returns the subjects of a CA and of an unrelated trusted certificate whose client identities that CA could also issue.
 ///
-/// Name constraints do not prevent this, because a name can be any subject, and those on subjects are not supported.
+/// Name constraints do not prevent this, because a client's name can be any subject, and constraints on subjects are not
+/// supported.
 #[must_use]
 pub fn overlapping_issuer(certificates: &[CertificateDer<'_>], now: UnixTime) -> Option<[String; 2]> {
     let all: Vec<_> = certificates

@@ -9,10 +9,10 @@ use rustls::{Error, InconsistentKeys};
 use crate::errors::{SUPPORTED_KEYS, rejection};
 use crate::{provider, public_key};
 
-/// ring signs with RSA keys up to this size.
+/// The largest RSA key size with which ring can sign.
 const RSA_SIGNING_BITS_MAX: usize = 4096;
 
-/// rustls does not say why it cannot load a key, so this lists the valid keys that ring rejects.
+/// The message for a key that rustls cannot load. rustls gives no reason, so this lists ring's requirements.
 const UNREADABLE_KEY: &str = "the private key is damaged or has an unsupported form: RSA keys must have 2048, 3072 or 4096 bits, \
                               and ECDSA keys must include the uncompressed public key";
 

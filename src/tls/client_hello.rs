@@ -11,23 +11,23 @@ const HOST_NAME: u8 = 0;
 #[derive(Debug, Default)]
 pub struct HelloReader {
     message: Vec<u8>,
-    /// The bytes of the records in `message`.
+    /// The number of input bytes whose records have been added to `message`.
     consumed: usize,
 }
 
-/// The state of a ClientHello.
+/// The result of reading a ClientHello.
 #[derive(Debug, PartialEq, Eq)]
 pub enum HelloState {
     /// More bytes are needed.
     Incomplete,
-    /// The bytes are no ClientHello.
+    /// The bytes are not a ClientHello.
     Invalid,
-    /// It is complete, with its server name in lower case if it has one.
+    /// The ClientHello is complete. Contains its server name in lowercase, if it has one.
     Complete(Option<String>),
 }
 
 impl HelloReader {
-    /// Continues with `received`, which is all that the client has sent so far.
+    /// Continues parsing. `received` must contain all bytes that the client has sent so far.
     pub fn read(&mut self, received: &[u8]) -> HelloState {
         loop {
             let mut rest = Input(received.get(self.consumed..).unwrap_or_default());
@@ -73,7 +73,7 @@ impl<'i> Input<'i> {
         self.0.split_off(..count)
     }
 
-    /// Takes a vector whose length has `length_bytes` (RFC 8446 §3.4).
+    /// Reads a vector with a length prefix of `length_bytes` bytes (RFC 8446 §3.4).
     fn vector(&mut self, length_bytes: usize) -> Option<Self> {
         let length = self
             .take(length_bytes)?

@@ -13,7 +13,7 @@ const COMMON_NAME: Oid = Oid::new_unwrap("2.5.4.3");
 const EMAIL_ADDRESS: Oid = Oid::new_unwrap("1.2.840.113549.1.9.1");
 
 const CLIENT_USAGES: &[Oid] = &[Oid::new_unwrap("1.3.6.1.5.5.7.3.2")];
-/// serverAuth, and the Server Gated Cryptography of Microsoft and Netscape.
+/// The extended key usages of a server: serverAuth, and the Server Gated Cryptography of Microsoft and Netscape.
 const SERVER_USAGES: &[Oid] = &[
     Oid::new_unwrap("1.3.6.1.5.5.7.3.1"),
     Oid::new_unwrap("1.3.6.1.4.1.311.10.3.3"),
@@ -155,7 +155,7 @@ fn format_date(time: UnixTime) -> String {
     date.map(|date| date.to_string()).unwrap_or_default()
 }
 
-/// Without a DNS name among the alternative names, DNS constraints apply to common names that look like one.
+/// Checks the common names that look like host names against the DNS constraints, unless the leaf has a DNS alternative name.
 fn permits_common_names(subtrees: &[Subtree], leaf: &CertFields) -> bool {
     let is_label = |label: &[u8]| {
         let is_valid = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
@@ -176,7 +176,7 @@ fn permits_common_names(subtrees: &[Subtree], leaf: &CertFields) -> bool {
         })
 }
 
-/// Email constraints also apply to the addresses in a subject (RFC 5280 §4.2.1.10).
+/// Checks the email addresses in a subject against the email constraints (RFC 5280 §4.2.1.10).
 fn permits_emails(subtrees: &[Subtree], certificate: &CertFields) -> bool {
     let is_within = |address: &[u8], base: &[u8]| {
         let (mailbox, host) = match base.iter().rposition(|byte| *byte == b'@') {
@@ -206,7 +206,7 @@ fn permits(subtrees: &[Subtree], form: u32, is_within: impl Fn(&[u8]) -> bool) -
     (permitted.is_empty() || matches(&permitted)) && !matches(&excluded)
 }
 
-/// Ignores ASCII case.
+/// Strips `suffix` from `name`, ignoring ASCII case.
 fn without_suffix<'n>(name: &'n [u8], suffix: &[u8]) -> Option<&'n [u8]> {
     let (rest, end) = name.split_at(name.len().checked_sub(suffix.len())?);
     end.eq_ignore_ascii_case(suffix).then_some(rest)

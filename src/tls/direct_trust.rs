@@ -17,7 +17,7 @@ use crate::public_key::{self, Certificate};
 use crate::trust_anchors::{Anchor, PeerRole};
 use crate::x509_fields::CertFields;
 
-/// Decides on a certificate for which the rules of the web PKI have resulted in `error`.
+/// Verifies a certificate that the web PKI rules rejected with `error`. Returns that error if no exception applies.
 pub(crate) fn verify_fallback(
     anchors: &[Anchor],
     der: &CertificateDer<'_>,
@@ -97,7 +97,7 @@ fn has_signed(anchor: &Anchor, leaf: &Certificate, der: &[u8]) -> bool {
     public_key::verify(&signer, algorithms, &signed, signature).is_ok()
 }
 
-/// A wildcard stands for exactly one label (RFC 6125 §6.4.3).
+/// Checks that the common name of `leaf` matches `name`. A wildcard matches exactly one label (RFC 6125 §6.4.3).
 fn check_common_name(leaf: &Certificate, name: &ServerName<'_>) -> Result<(), Error> {
     let common = leaf.tbs_certificate().subject().common_name().ok().flatten();
     let (common, host) = (common.map(String::from).unwrap_or_default(), name.to_str());

@@ -6,13 +6,13 @@ use rustls::{AlertDescription, CertificateError, Error};
 
 pub(crate) const SUPPORTED_KEYS: &str = "RSA with 2048, 3072 or 4096 bits, ECDSA P-256 or P-384, or Ed25519";
 
-/// An error of this crate, whose text [`explain`] returns as it is.
+/// Creates a certificate error whose `text` [`explain`] returns unchanged.
 pub(crate) fn rejection(text: String) -> Error {
     let error: Box<dyn std::error::Error + Send + Sync> = text.into();
     CertificateError::Other(rustls::OtherError(error.into())).into()
 }
 
-/// Converts the errors that have their own alert or explanation. The conversion of rustls is private.
+/// Converts a webpki error, preserving those that have their own alert or explanation. The conversion in rustls is private.
 pub(crate) fn from_webpki(error: webpki::Error) -> Error {
     use webpki::Error as Webpki;
     Error::InvalidCertificate(match error {

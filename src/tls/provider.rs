@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 use rustls::crypto::ring::{default_provider, kx_group};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 
-/// Returns the cryptography of all TLS connections.
+/// Returns the crypto provider for all TLS connections.
 pub fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
         // A server follows the client's order. A client sends a share only for the first group, which keeps its hello within one

@@ -19,7 +19,7 @@ const P521: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.35");
 /// The first byte of an uncompressed curve point (SEC 1, section 2.3.3).
 const UNCOMPRESSED: u8 = 4;
 
-/// ring verifies signatures of RSA keys up to this size.
+/// The largest RSA key size with which ring can verify signatures.
 const RSA_VERIFIED_BITS_MAX: usize = 8192;
 
 /// A parsed certificate. Like OpenSSL, this profile accepts serial numbers of more than 20 bytes.
@@ -71,13 +71,13 @@ pub(crate) fn unsupported_type(certificate: &Certificate, rsa_bits_max: usize) -
     }
 }
 
-/// Whether `algorithm` has the content `expected`, which is the form that rustls uses.
+/// Returns whether the DER content of `algorithm` equals `expected`. rustls identifies algorithms in this form.
 pub(crate) fn is_algorithm(algorithm: &AlgorithmIdentifierOwned, expected: &[u8]) -> bool {
     let der = algorithm.to_der().unwrap_or_default();
     AnyRef::from_der(&der).is_ok_and(|sequence| sequence.value() == expected)
 }
 
-/// Verifies `signature` with the key of `signer`, by the one of `algorithms` that is for its key type.
+/// Verifies `signature` with the key of `signer`, using those of `algorithms` that match its key type.
 pub(crate) fn verify<'a>(
     signer: &Certificate,
     algorithms: impl IntoIterator<Item = &'a &'static dyn SignatureVerificationAlgorithm>,
@@ -98,7 +98,7 @@ pub(crate) fn verify<'a>(
     }
 }
 
-/// The certificate, if rustls cannot read its key because of its version.
+/// Parses a certificate if it has X.509 version 1, whose key rustls cannot read.
 pub(crate) fn parse_version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
     parse(der)
         .ok()

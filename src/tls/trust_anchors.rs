@@ -34,7 +34,7 @@ pub(crate) enum AnchorSource {
 #[derive(Debug)]
 pub(crate) struct Anchors {
     store: RootCertStore,
-    /// In the order of `store`.
+    /// The parsed certificates, in the same order as in `store`.
     anchors: Vec<Anchor>,
     source: AnchorSource,
 }
@@ -42,7 +42,7 @@ pub(crate) struct Anchors {
 #[derive(Debug)]
 pub(crate) struct Anchor {
     pub(crate) fields: CertFields,
-    /// `None` for a system CA, which no peer may present. Each upstream has its own copy of those.
+    /// The encoded certificate; `None` for a system CA, which no peer may present, and of which each upstream has its own copy.
     pub(crate) der: Option<CertificateDer<'static>>,
 }
 

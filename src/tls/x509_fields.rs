@@ -41,9 +41,9 @@ pub(crate) const DIRECTORY: u32 = 4;
 #[derive(Debug)]
 pub(crate) struct CertFields {
     pub(crate) is_version_1: bool,
-    /// In DER.
+    /// The issuer's name, in DER.
     pub(crate) issuer: Vec<u8>,
-    /// In DER.
+    /// The subject's name, in DER.
     pub(crate) subject: Vec<u8>,
     pub(crate) validity: RangeInclusive<UnixTime>,
     pub(crate) extensions: Extensions,
@@ -53,15 +53,15 @@ pub(crate) struct CertFields {
 pub(crate) struct Extensions {
     pub(crate) is_ca: Option<bool>,
     pub(crate) path_length_max: Option<u64>,
-    /// The first eight bits.
+    /// The first eight bits of keyUsage.
     pub(crate) key_usage: Option<u8>,
     pub(crate) netscape_type: Option<u8>,
-    /// The contents of the object identifiers.
+    /// The encoded object identifiers of extendedKeyUsage.
     pub(crate) extended_key_usage: Option<Vec<Vec<u8>>>,
-    /// The forms of the subject's alternative names.
+    /// The type tag of each subject alternative name.
     pub(crate) san_types: Option<Vec<u32>>,
     pub(crate) name_constraints: Option<Vec<Subtree>>,
-    /// An unknown critical extension, or that of a proxy certificate (RFC 3820).
+    /// Whether there is an unknown critical extension, or that of a proxy certificate (RFC 3820).
     pub(crate) has_unsupported: bool,
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct Subtree {
 }
 
 impl CertFields {
-    /// Returns `None` if the certificate is malformed.
+    /// Parses a DER certificate. Returns `None` if it is malformed.
     pub(crate) fn parse(der: &[u8]) -> Option<Self> {
         let content = elements(*elements(AnyRef::from_der(der).ok()?)?.first()?)?;
         let is_version_1 = content.first()?.tag() == Tag::Integer;
@@ -189,7 +189,7 @@ fn has_true(parts: &[AnyRef<'_>]) -> bool {
         .any(|part| part.tag() == Tag::Boolean && part.value() != [0])
 }
 
-/// Earlier dates become 1970.
+/// Parses an ASN.1 time. Dates before 1970 become the Unix epoch.
 fn parse_time(value: AnyRef<'_>) -> Option<UnixTime> {
     let text = value.value();
     let is_early = match value.tag() {

@@ -104,7 +104,7 @@ impl Server {
         )
     }
 
-    /// Each kind that is known: the group and version, and the plural.
+    /// Returns the group version and the plural name of each installed resource.
     fn served_resources(&self) -> Vec<(String, &'static str)> {
         let store = self.store();
         let resources = resource::RESOURCES.into_iter();
@@ -139,7 +139,7 @@ impl Server {
                 });
                 let objects = objects.map(|(_, object)| {
                     let mut object = representation(call, object);
-                    // Lists of what is built in leave out what it is.
+                    // Lists of built-in resources omit `kind` and `apiVersion` from their items.
                     if !group_version.contains("gateway") {
                         let object = object.as_object_mut().unwrap();
                         object.retain(|key, _| !matches!(key.as_str(), "kind" | "apiVersion"));
@@ -199,7 +199,7 @@ impl Server {
         };
         let stored = store.objects.get(&(plural.clone(), name.clone())).cloned();
         let Some(mut stored) = stored else {
-            // What is applied is made.
+            // Server-side apply creates a missing object.
             if call.method != Method::PATCH || subresource.is_some() {
                 return code(StatusCode::NOT_FOUND);
             }

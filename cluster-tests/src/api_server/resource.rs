@@ -3,11 +3,11 @@
 const GATEWAY_API: &str = "gateway.networking.k8s.io";
 const KONG: &str = "configuration.konghq.com";
 
-/// A kind of object, and the resource that holds it.
+/// A Kubernetes resource type and the kind of its objects.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Resource {
     pub(super) kind: &'static str,
-    /// Empty for the core group.
+    /// The API group; empty for the core group.
     pub(super) group: &'static str,
     pub(super) version: &'static str,
     pub(super) plural: &'static str,
@@ -70,17 +70,17 @@ pub(super) fn by_kind(kind: &str) -> Resource {
     found.unwrap_or_else(|| panic!("the API server has no kind {kind}"))
 }
 
-/// The name of an object.
+/// The namespace and name of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
-    /// Empty for a cluster-scoped object.
+    /// The namespace; empty for a cluster-scoped object.
     pub namespace: String,
     /// The name within the namespace.
     pub name: String,
 }
 
 impl Name {
-    /// Returns `name` in `namespace`.
+    /// Creates the name of the object `name` in `namespace`.
     pub fn new(namespace: impl Into<String>, name: impl Into<String>) -> Self {
         Self {
             namespace: namespace.into(),

@@ -25,7 +25,7 @@ pub(super) fn is_selected(call: &Call, namespace: &str, object: &Value) -> bool 
     selector.split(',').all(is_met) && (namespace.is_empty() || object["metadata"]["namespace"] == namespace)
 }
 
-/// `object` in the form that `call` asks for.
+/// Returns `object`, or only its metadata if `call` requests that.
 pub(super) fn representation(call: &Call, object: &Value) -> Value {
     if call.is_metadata_only {
         return json!({"kind": "PartialObjectMetadata", "metadata": object["metadata"]});

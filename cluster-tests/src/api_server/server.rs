@@ -18,10 +18,10 @@ use super::resource::Name;
 use crate::api_server::resource;
 use crate::api_server::store::{Call, Fault, Store};
 
-/// One of them. Copies are the same.
+/// A handle to a fake Kubernetes API server. Clones share the same server.
 #[derive(Clone)]
 pub struct Server {
-    /// Where it listens.
+    /// The listen address.
     pub address: SocketAddr,
     pub(super) state: Arc<State>,
 }
@@ -32,7 +32,7 @@ pub(super) struct State {
     is_down: watch::Sender<bool>,
 }
 
-/// By it a node in the namespace `weir` finds the API server at `address`.
+/// Returns a kubeconfig for the API server at `address`, with `weir` as the namespace.
 #[must_use]
 pub fn kubeconfig(address: SocketAddr) -> Value {
     json!({
@@ -46,17 +46,17 @@ pub fn kubeconfig(address: SocketAddr) -> Value {
 }
 
 impl Server {
-    /// On loopback.
+    /// Starts a plaintext server on a free loopback port.
     pub async fn start() -> Self {
         Self::start_with(None).await
     }
 
-    /// On loopback; with `tls`, it speaks nothing else.
+    /// Starts a server on a free loopback port. With `tls`, it accepts only TLS connections.
     pub async fn start_with(tls: Option<TlsAcceptor>) -> Self {
         Self::start_at((Ipv4Addr::LOCALHOST, 0).into(), tls).await
     }
 
-    /// At `address`.
+    /// Starts a server at `address`. With `tls`, it accepts only TLS connections.
     pub async fn start_at(address: SocketAddr, tls: Option<TlsAcceptor>) -> Self {
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -97,7 +97,7 @@ impl Server {
         });
         let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
         tokio::select! {
-            // Also where it is back already.
+            // Any change closes the connection, even if the outage has already ended.
             _ = is_down.changed() => {}
             _ = connection => {}
         }
@@ -107,18 +107,18 @@ impl Server {
         self.state.store.lock().unwrap()
     }
 
-    /// Has watches look.
+    /// Wakes all watches, so that they check for new events.
     pub(super) fn notify_watches(&self) {
         let revision = self.store().revision;
         self.state.revision.send_replace(revision);
     }
 
-    /// Breaks all connections, and those that are made until it is back.
+    /// Starts or ends an outage, which closes all open connections and every new one.
     pub fn set_down(&self, is_down: bool) {
         self.state.is_down.send_replace(is_down);
     }
 
-    /// What goes wrong with objects of `kind` from now on.
+    /// Sets or clears the fault for requests about objects of `kind`.
     pub fn set_fault(&self, kind: &str, fault: impl Into<Option<Fault>>) {
         let plural = resource::by_kind(kind).plural.to_owned();
         let mut store = self.store();
@@ -128,12 +128,12 @@ impl Server {
         }
     }
 
-    /// Answers all writes of routes and their statuses with this code.
+    /// Makes all writes of HTTPRoutes and their statuses fail with the status `code`. `None` clears the fault.
     pub fn set_write_fault(&self, code: impl Into<Option<u16>>) {
         self.store().write_fault = code.into();
     }
 
-    /// As if another node had just got the lease.
+    /// Overwrites the Lease `weir/weir` as if `holder` had just acquired it for `seconds`.
     pub fn steal_lease(&self, holder: &str, seconds: u64) {
         let name = Name::new("weir", "weir");
         let mut lease = self.objects("leases")[&name].clone();
@@ -142,7 +142,7 @@ impl Server {
         self.store().write("MODIFIED", "leases", &name, lease);
     }
 
-    /// How often a fault of `kind` did something so far.
+    /// Returns how often a fault for objects of `kind` has been triggered.
     pub fn fault_count(&self, kind: &str) -> usize {
         self.store()
             .fault_counts
@@ -151,7 +151,7 @@ impl Server {
             .unwrap_or_default()
     }
 
-    /// Forgets all events, so that watches can only begin now.
+    /// Discards all events, so that watches from earlier revisions expire.
     pub fn compact(&self) {
         let mut store = self.store();
         store.revision += 1;
@@ -159,7 +159,7 @@ impl Server {
         store.events.clear();
     }
 
-    /// Puts an object there, as `kubectl apply` does.
+    /// Creates or replaces an object, like `kubectl apply`.
     pub fn put(&self, kind: &str, namespace: &str, name: &str, fields: Value) {
         let resource = resource::by_kind(kind);
         let mut object = fields;
@@ -185,7 +185,7 @@ impl Server {
         self.notify_watches();
     }
 
-    /// Makes the Gateway `web` and the Service `app` in the namespace `shop`.
+    /// Creates the Gateway `web` and the Service `app` in the namespace `shop`, and their GatewayClass.
     pub fn put_gateway(&self) {
         let class = json!({"spec": {"controllerName": "weir-gateway.github.io/gateway"}});
         self.put("GatewayClass", "", "weir", class);
@@ -212,7 +212,7 @@ impl Server {
         self.notify_watches();
     }
 
-    /// All objects of a resource.
+    /// Returns all objects of the resource named `plural`.
     pub fn objects(&self, plural: &str) -> BTreeMap<Name, Value> {
         let store = self.store();
         let objects = store.objects.iter().filter(|((of, _), _)| of == plural);
@@ -221,7 +221,7 @@ impl Server {
             .collect()
     }
 
-    /// All requests so far.
+    /// Returns all resource requests received so far.
     pub fn calls(&self) -> Vec<Call> {
         self.store().calls.clone()
     }

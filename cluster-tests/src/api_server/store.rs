@@ -7,26 +7,26 @@ use serde_json::{Value, json};
 
 use super::resource::Name;
 
-/// What goes wrong with the objects of a kind.
+/// A fault that is injected into the requests for one kind of object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Every request is answered with this code.
+    /// Every request fails with this status code.
     Status(u16),
-    /// As `Code(429)`, with the header field that says when to come back.
+    /// Every request fails with 429 and a `Retry-After` header.
     Throttled,
-    /// The kind is not known.
+    /// The resource is not installed, so requests fail with 404.
     NotInstalled,
-    /// The kind is not installed, and the role does not mention it.
+    /// The resource is not installed and RBAC does not allow it, so requests fail with 403.
     Forbidden,
-    /// The second page is gone, whenever it is asked for.
+    /// Every request for the second page of a list fails with 410 Gone.
     ExpiredPages,
-    /// Each watch breaks off in the middle of its next line.
+    /// Each watch ends in the middle of its next event.
     TruncatedWatch,
-    /// Each watch ends after its next line.
+    /// Each watch ends after its next event.
     ShortWatch,
-    /// Watches say nothing.
+    /// Watches stay open but send nothing.
     SilentWatch,
-    /// Just before a status is written, another changes the object.
+    /// Another client modifies the object just before the next status write, which fails with 409.
     StatusConflict,
 }
 
@@ -35,11 +35,11 @@ pub(super) struct Store {
     pub(super) revision: u64,
     pub(super) objects: BTreeMap<(String, Name), Value>,
     pub(super) events: Vec<Event>,
-    /// Events up to here are forgotten.
+    /// The revision up to which events have been discarded.
     pub(super) compacted: u64,
     pub(super) pages: BTreeMap<String, (u64, Vec<Value>)>,
     pub(super) faults: BTreeMap<String, Fault>,
-    /// How often the fault of a kind did something.
+    /// The number of times that a fault was triggered, by plural resource name.
     pub(super) fault_counts: BTreeMap<String, usize>,
     pub(super) calls: Vec<Call>,
     pub(super) write_fault: Option<u16>,
@@ -53,20 +53,20 @@ pub(super) struct Event {
     pub(super) object: Value,
 }
 
-/// A request that arrived.
+/// A request that the API server received.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// Its method.
+    /// The HTTP method.
     pub method: Method,
-    /// The kind of objects that it is about.
+    /// The plural name of the requested resource.
     pub plural: String,
-    /// The object, if it is about one.
+    /// The name of the requested object, if the path has one.
     pub name: Option<Name>,
-    /// The parameters.
+    /// The query parameters.
     pub query: BTreeMap<String, String>,
-    /// Who asks.
+    /// The value of the `Authorization` header.
     pub authorization: Option<String>,
-    /// Whether it asks for metadata only.
+    /// Whether the request accepts `PartialObjectMetadata` instead of whole objects.
     pub is_metadata_only: bool,
 }
 

@@ -11,20 +11,20 @@ use crate::api_server::Server;
 use crate::api_server::responses::{is_selected, line, representation};
 use crate::api_server::store::{Call, Fault};
 
-/// How often a watch says how far it is.
+/// The idle time after which a watch sends a bookmark.
 const BOOKMARK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// One watch.
+/// The state of one watch request.
 pub(super) struct Watch {
     pub(super) server: Server,
     pub(super) call: Call,
     pub(super) namespace: String,
-    /// All up to here was told.
+    /// The revision up to which events have been sent to the client.
     pub(super) sent_revision: u64,
-    /// Nothing up to here is still to be told.
+    /// The revision up to which no event remains to be sent.
     pub(super) scanned_revision: u64,
     pub(super) revisions: watch::Receiver<u64>,
-    /// What comes after a last line: the end, or the end of the connection.
+    /// Set after the last line: `Some(None)` ends the response, and `Some(Some(error))` breaks the connection.
     pub(super) end: Option<Option<&'static str>>,
 }
 
@@ -34,7 +34,7 @@ impl Watch {
             if let Some(end) = self.end {
                 return end.map(Err);
             }
-            // What comes after this look is announced.
+            // Changes after this point trigger a new notification.
             self.revisions.borrow_and_update();
             if let Some(line) = self.next_line(false) {
                 return Some(Ok(line));
@@ -47,7 +47,7 @@ impl Watch {
         }
     }
 
-    /// The next line. Where there is none, it may be a bookmark.
+    /// Returns the next event as a line. If there is none and `with_bookmark` is set, returns a bookmark.
     fn next_line(&mut self, with_bookmark: bool) -> Option<Bytes> {
         let plural = &self.call.plural;
         let mut store = self.server.store();
@@ -62,7 +62,7 @@ impl Watch {
             let status = json!({"kind": "Status", "code": 410, "reason": "Expired", "message": "too old resource version"});
             return Some(line("ERROR", &status));
         }
-        // A watch of one kind among thousands of events of others looks at each once.
+        // Skip the scanned events, so that thousands of events of other kinds are each examined only once.
         let seen = self.sent_revision.max(self.scanned_revision);
         let first = store.events.partition_point(|event| event.revision <= seen);
         let next = store.events[first..]
@@ -82,7 +82,7 @@ impl Watch {
         match fault {
             Some(Fault::TruncatedWatch) => {
                 store.record_fault(plural);
-                // By turns the answer ends as it should, and the connection breaks.
+                // Alternate between ending the response normally and breaking the connection.
                 self.end = Some((store.fault_counts[plural].is_multiple_of(2)).then_some("cut"));
                 Some(line.slice(..line.len() / 2))
             }

@@ -16,7 +16,7 @@ pub struct Burst {
 }
 
 impl Burst {
-    /// Opens `connections` to `nodes` in turn.
+    /// Opens the given number of `connections`, round robin over `nodes`.
     ///
     /// # Panics
     /// A node does not listen.
@@ -40,10 +40,10 @@ impl Burst {
         self.run(|_| vec![identity.to_owned()]).await
     }
 
-    /// Sends `requests` in all, each connection one after the other. `identity` names the client of each by its number.
+    /// Sends `requests` in total, sequentially on each connection. `identity` maps a request's number to its client.
     ///
     /// # Panics
-    /// As [`Burst::send`].
+    /// A response is missing, or is neither 200 nor 429.
     pub async fn flood(
         &mut self,
         requests: usize,

@@ -25,22 +25,22 @@ impl NodeAddresses {
     }
 }
 
-/// One client behind a balancer that asks a node whether it is ready before each request. Where the
-/// connection has gone it reconnects, elsewhere if need be, as RFC 9112, 9.3.1 lets it with a GET.
+/// A client behind a load balancer that checks a node's readiness before each request. If the connection is closed, it
+/// reconnects, to another node if necessary, as RFC 9112, 9.3.1 allows for a GET.
 #[derive(Debug)]
 pub struct FailoverClient {
     client: Client,
     nodes: Vec<NodeAddresses>,
     next_node: usize,
-    /// By node and whether it was admitted.
+    /// The number of responses, by node ID and by whether the request was admitted.
     responses: BTreeMap<(String, bool), u64>,
-    /// How often a node was not ready or its connection broke.
+    /// The number of times that a node was not ready or its connection broke.
     failovers: u64,
 }
 
 impl FailoverClient {
-    /// A client that is counted as `identity`, the only one that the limits of `nodes` know. Not all of them have to
-    /// run yet.
+    /// Creates a client that is counted as `identity`, which must be the only client of `nodes`. The nodes need not all be
+    /// running yet.
     #[must_use]
     pub fn new(identity: &str, nodes: &[Node]) -> Self {
         Self {
@@ -52,24 +52,23 @@ impl FailoverClient {
         }
     }
 
-    /// How many requests each node answered, by whether it admitted them.
+    /// Returns the number of responses, by node ID and by whether the request was admitted.
     #[must_use]
     pub fn responses(&self) -> &BTreeMap<(String, bool), u64> {
         &self.responses
     }
 
-    /// How often a node was not ready or its connection broke.
+    /// Returns the number of times that a node was not ready or its connection broke.
     #[must_use]
     pub fn failovers(&self) -> u64 {
         self.failovers
     }
 
-    /// Calls as long as less than the allowance was admitted, until so many nodes have denied three times.
-    /// Every node that takes requests gets the time to hear of each before the next one; `known` says how many they
-    /// know.
+    /// Sends requests until `denying_nodes` nodes have each denied three, pausing while the admitted count has reached
+    /// `allowance`. After each request, waits until every ready node has counted it, and publishes the count to `replicated`.
     ///
     /// # Panics
-    /// Nobody takes a request, some answer is neither 200 nor 429, or a request was admitted that was not answered.
+    /// No node accepts a request, a response is neither 200 nor 429, or an admitted request got no response.
     pub async fn call_until_denied(
         &mut self,
         denying_nodes: usize,
@@ -96,7 +95,7 @@ impl FailoverClient {
         }
     }
 
-    /// One request, answered with 200 or 429 by a node that is ready.
+    /// Sends one request to the next ready node, which must respond with 200 or 429.
     async fn call(&mut self) {
         for _ in 0..self.nodes.len() * 2 {
             let node = self.nodes[self.next_node % self.nodes.len()];
@@ -122,7 +121,7 @@ impl FailoverClient {
         panic!("no node took the request");
     }
 
-    /// How many were admitted.
+    /// Returns the number of admitted requests.
     #[must_use]
     pub fn admitted(&self) -> u64 {
         let admitted = self.responses.iter().filter(|((_, admitted), _)| *admitted);
@@ -138,7 +137,7 @@ impl FailoverClient {
                     if !is_ready(node.admin).await {
                         return Ok(());
                     }
-                    // Gone between two questions: the next look will tell.
+                    // If the node stops between the two requests, the next poll detects it.
                     match total_hits(node.admin).await? {
                         total_hits if total_hits == admitted => Ok(()),
                         total_hits => Err(format!("{} knows {total_hits} of {admitted}", node.admin)),
@@ -150,16 +149,16 @@ impl FailoverClient {
     }
 }
 
-/// Whether the node whose admin API is at `admin` takes requests.
+/// Returns whether the node with the admin API at `admin` is ready.
 pub async fn is_ready(admin: SocketAddr) -> bool {
     let response = fetch(admin, "/readyz").await;
     response.is_ok_and(|response| response.status == StatusCode::OK)
 }
 
-/// The hits of the only client that a node knows of.
+/// Returns a node's total hits for its only client.
 ///
 /// # Errors
-/// Its admin API does not answer.
+/// The request to the admin API fails.
 pub async fn total_hits(admin: SocketAddr) -> Result<u64, String> {
     let response = fetch(admin, "/v1/limits?limit=1").await;
     let body = response.map_err(|error| format!("{error:#}"))?.body;

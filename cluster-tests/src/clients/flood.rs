@@ -10,7 +10,7 @@ use super::keep_alive::Client;
 use super::tally::Tally;
 use crate::host::clock::Window;
 
-/// What is left of its window when a client stops, in milliseconds: its last request is then counted in it.
+/// A client stops this many milliseconds before the window ends, so that its last request still counts in that window.
 const END_MARGIN_MS: u64 = 250;
 
 /// Requests of one identity over many connections, all within one window.
@@ -25,7 +25,7 @@ pub struct Flood {
 }
 
 impl Flood {
-    /// Requests of `identity` to `addresses`, to which the clients are dealt out in turn, in `window`.
+    /// Creates a flood of requests from `identity` during `window`. Clients are assigned to `addresses` round robin.
     #[must_use]
     pub fn new(identity: impl Into<String>, addresses: Vec<SocketAddr>, window: Window) -> Self {
         Self {
@@ -38,27 +38,26 @@ impl Flood {
         }
     }
 
-    /// How many clients, each with a connection: two for each address, unless told otherwise.
+    /// Sets the number of clients, each with one connection. The default is two per address.
     #[must_use]
     pub fn clients(self, clients: usize) -> Self {
         Self { clients, ..self }
     }
 
-    /// How many requests in all, at most.
+    /// Sets the maximum total number of requests.
     #[must_use]
     pub fn requests(self, requests: usize) -> Self {
         Self { requests, ..self }
     }
 
-    /// How long each client is silent between two requests.
+    /// Sets the pause between two requests of a client.
     #[must_use]
     pub fn pause(self, pause: Duration) -> Self {
         Self { pause, ..self }
     }
 
-    /// Connects all clients, lets them go at once when the window has started, and counts what they see.
-    /// Each sends one request after the other, over a new connection where the old one broke, until its part is
-    /// sent or the window is about to end.
+    /// Connects all clients, starts them together when the window starts, and counts their responses. Each client sends
+    /// requests sequentially, reconnecting if necessary, until it has sent its share or the window is about to end.
     pub async fn run(self) -> Tally {
         let mut running = JoinSet::new();
         for number in 0..self.clients {
@@ -84,7 +83,7 @@ async fn send(
     pause: Duration,
 ) -> Tally {
     let mut tally = Tally::default();
-    // Who cannot connect yet does so with the first request.
+    // A client that cannot connect yet connects with its first request.
     let _ = client.connect(address).await;
     window.await_start().await;
     let mut send_at = Instant::now();
@@ -94,7 +93,7 @@ async fn send(
         }
         match client.try_get(address).await {
             Ok(response) => tally.record(&response),
-            // Nobody listens there for now: no reason to spin.
+            // The node is not listening, so back off.
             Err(_) => {
                 tally.record_unanswered();
                 send_at += Duration::from_millis(20);

@@ -14,8 +14,8 @@ use super::tally::Tally;
 use crate::http_client::{HttpResponse, CLIENT_HEADER, TIMEOUT, connect, read};
 use crate::{Cluster, Node};
 
-/// One client with its own identity. It keeps one connection to each node and sends one request at a
-/// time, so every request starts after the last answer was read.
+/// A client with its own identity. It keeps one connection to each node and sends one request at a time, so every request
+/// starts after the previous response was read.
 #[derive(Debug)]
 pub struct Client {
     identity: String,
@@ -23,7 +23,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client that is counted as `identity`, which a scenario uses once.
+    /// Creates a client that is counted as `identity`, which must be unique within a scenario.
     #[must_use]
     pub fn new(identity: impl Into<String>) -> Self {
         Self {
@@ -32,7 +32,7 @@ impl Client {
         }
     }
 
-    /// Who this client is counted as.
+    /// Returns the identity that this client is counted as.
     #[must_use]
     pub fn identity(&self) -> &str {
         &self.identity
@@ -43,10 +43,10 @@ impl Client {
         self.identity = identity;
     }
 
-    /// `GET /` through `node`.
+    /// Sends `GET /` through `node`.
     ///
     /// # Panics
-    /// No answer came; a 429 or 502 is an answer.
+    /// No response arrives. A 429 or 502 counts as a response.
     pub async fn get(&mut self, node: &Node) -> HttpResponse {
         self.try_get(node.listen()).await.unwrap_or_else(|error| {
             panic!(
@@ -57,10 +57,10 @@ impl Client {
         })
     }
 
-    /// `count` requests, one after the other, round robin over `nodes`.
+    /// Sends `count` requests sequentially, round robin over `nodes`.
     ///
     /// # Panics
-    /// Some request got no answer.
+    /// A request gets no response.
     pub async fn round_robin(&mut self, nodes: &[Node], count: usize) -> Tally {
         let mut tally = Tally::default();
         for index in 0..count {
@@ -69,11 +69,11 @@ impl Client {
         tally
     }
 
-    /// Like [`Client::round_robin`], but every node of `cluster` gets the time to hear of each request
-    /// before the next one: what is admitted then does not depend on how the machine schedules threads.
+    /// Like [`Client::round_robin`], but waits after each request until every node of `cluster` has counted it. The admitted
+    /// count then does not depend on thread scheduling.
     ///
     /// # Panics
-    /// Some request got no answer, or some node did not hear of it.
+    /// A request gets no response, or is not replicated to some node.
     pub async fn synced_round_robin(&mut self, cluster: &Cluster, nodes: &[Node], count: usize) -> Tally {
         let mut tally = Tally::default();
         for index in 0..count {
@@ -83,18 +83,17 @@ impl Client {
         tally
     }
 
-    /// `GET /` at `address`, over the kept connection if it still lives. A request that may have been
-    /// sent is never sent again.
+    /// Sends `GET /` to `address`, reusing the connection if it is still open. Never retries a request that may have been sent.
     ///
     /// # Errors
-    /// The connection was refused, or broke before the whole answer was read.
+    /// The connection was refused, or broke before the whole response was read.
     pub async fn try_get(&mut self, address: SocketAddr) -> anyhow::Result<HttpResponse> {
         tokio::time::timeout(TIMEOUT, self.exchange(address))
             .await
             .unwrap_or_else(|_| Err(anyhow!("no answer within {TIMEOUT:?}")))
     }
 
-    /// Connects to `address` unless a connection is kept, so that the next request costs no handshake.
+    /// Connects to `address` unless a connection is open, so that the next request needs no handshake.
     ///
     /// # Errors
     /// The connection was refused.

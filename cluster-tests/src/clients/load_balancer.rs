@@ -16,10 +16,10 @@ use tokio::task::JoinSet;
 use crate::http_client::fetch;
 use crate::{DEADLINE, Node, wait_until};
 
-/// How often each node is asked whether it is ready.
+/// The interval between readiness probes of each node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A service in front of some nodes. Its probes end with it.
+/// A load balancer in front of a set of nodes. Dropping it stops its readiness probes.
 #[derive(Debug)]
 pub struct Service {
     endpoints: Arc<Endpoints>,
@@ -41,7 +41,7 @@ struct Endpoint {
 }
 
 impl Endpoints {
-    /// These addresses, which are always ready.
+    /// Creates endpoints for `addresses` that are always ready.
     #[must_use]
     pub fn fixed(addresses: &[SocketAddr]) -> Arc<Self> {
         let endpoint = |address: &SocketAddr| Endpoint {
@@ -57,7 +57,7 @@ impl Endpoints {
 }
 
 impl Service {
-    /// A service in front of `nodes`. Those that were started are ready.
+    /// Creates a service in front of `nodes`. Nodes that have been started are initially ready.
     #[must_use]
     pub fn new(nodes: &[Node]) -> Self {
         let endpoint = |node: &Node| Endpoint {
@@ -80,16 +80,16 @@ impl Service {
         }
     }
 
-    /// What clients choose from.
+    /// Returns the endpoints that clients connect to.
     #[must_use]
     pub fn endpoints(&self) -> &Arc<Endpoints> {
         &self.endpoints
     }
 
-    /// Waits until the node number `index` is an endpoint, or is none.
+    /// Waits until the readiness of the node at `index` equals `is_endpoint`.
     ///
     /// # Panics
-    /// That takes longer than [`DEADLINE`].
+    /// The wait exceeds [`DEADLINE`].
     pub async fn await_readiness(&self, index: usize, is_endpoint: bool) {
         let what = format!("node {index} is an endpoint: {is_endpoint}");
         wait_until(&what, DEADLINE, async || {
@@ -103,10 +103,10 @@ impl Service {
 }
 
 impl Endpoints {
-    /// Where the next new connection goes: to the endpoints in turn.
+    /// Returns the address for the next new connection, round robin over the ready endpoints.
     ///
     /// # Panics
-    /// There is none.
+    /// No endpoint is ready.
     #[must_use]
     pub fn next(&self) -> SocketAddr {
         let start = self.next_index.fetch_add(1, Relaxed);
@@ -122,8 +122,8 @@ impl Endpoint {
             match fetch(self.admin, "/readyz").await {
                 Ok(response) => self.is_ready.store(response.status == StatusCode::OK, Relaxed),
                 Err(error) if is_refused(&error) => self.is_ready.store(false, Relaxed),
-                // A node hangs up on who connects and does not ask within a second. Where the test is that late, it has
-                // learnt nothing about the node.
+                // A node closes a connection that sends no request within a second. If the test was that slow, the error says
+                // nothing about the node.
                 Err(_) => {}
             }
             tokio::time::sleep(PROBE_INTERVAL).await;
@@ -131,7 +131,7 @@ impl Endpoint {
     }
 }
 
-/// Whether nobody listens there.
+/// Returns whether `error` is a refused connection.
 fn is_refused(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<std::io::Error>();
     error.is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused)

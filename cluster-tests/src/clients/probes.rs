@@ -7,18 +7,18 @@ use tokio::time::timeout;
 use super::raw_connection::{RawConnection, WEBSOCKET};
 use crate::DEADLINE;
 
-/// The keys of a rule for [`ban`]. It denies a request without a cost only by a ban, so [`is_banned`] cannot cause one.
+/// The YAML fields of a rule for [`ban`]. Only a ban denies a request without a cost, so [`is_banned`] cannot cause a ban.
 pub const BAN_RULE: &str =
     "windows: 1000000/year, hits: {request_header: x-cost}, ban: {after: 1/year, for: 24h}";
 
-/// Returns a configuration with a route and a rule by client for each name and its further keys.
+/// Returns a configuration with a route and a per-client rule for each pair of a name and extra YAML fields.
 #[must_use]
 pub fn configuration(rules: &[(&str, &str)]) -> String {
     let (routes, rules): (String, String) = rules.iter().map(|(name, keys)| yaml(name, keys)).unzip();
     format!("routes:\n{routes}rules:\n{rules}")
 }
 
-/// Returns the list items of the route `/name` and of its rule.
+/// Returns the YAML list items for the route `/name` and for its rule.
 pub(crate) fn yaml(name: &str, keys: &str) -> (String, String) {
     (
         format!("- {{name: {name}, path_prefix: /{name}, upstream: default}}\n"),

@@ -11,7 +11,7 @@ use crate::http_client::CLIENT_HEADER;
 /// The header lines of a WebSocket handshake.
 pub const WEBSOCKET: &str = "connection: upgrade\r\nupgrade: websocket\r\n";
 
-/// See the module. Dropping it disconnects.
+/// A minimal HTTP/1.1 client connection. Dropping it disconnects.
 #[derive(Debug)]
 pub struct RawConnection(BufReader<TcpStream>);
 
@@ -58,7 +58,7 @@ impl RawConnection {
     /// Sends a request and returns the status of its response.
     ///
     /// # Errors
-    /// See [`RawConnection::status`].
+    /// The connection is broken, or the response is malformed.
     pub async fn get(&mut self, route: &str, identity: &str, headers: &str) -> io::Result<u16> {
         self.send(route, identity, headers).await?;
         self.status().await

@@ -9,16 +9,16 @@ use hyper::StatusCode;
 
 use crate::http_client::HttpResponse;
 
-/// How the requests of one window ended.
+/// The numbers of admitted and denied requests in one window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WindowCount {
-    /// Requests that passed.
+    /// The number of requests that were admitted.
     pub admitted: u64,
-    /// Requests that were denied with 429.
+    /// The number of requests that were denied with 429.
     pub denied: u64,
 }
 
-/// What one client saw.
+/// The responses that a client received, counted by window.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
     windows: BTreeMap<u64, WindowCount>,
@@ -27,10 +27,10 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Counts `answer` in the window that it names.
+    /// Counts `response` in the window that its headers report.
     ///
     /// # Panics
-    /// The answer is a 200 or 429 that names no window: the node runs without `--debug-headers`.
+    /// A 200 or 429 response reports no window, because the node runs without `--debug-headers`.
     pub fn record(&mut self, response: &HttpResponse) {
         if !matches!(response.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS) {
             self.unexpected.push(response.status);
@@ -45,12 +45,12 @@ impl Tally {
         }
     }
 
-    /// Counts a request that was sent and not answered: it may have passed.
+    /// Counts a request that got no response. It may have been admitted.
     pub fn record_unanswered(&mut self) {
         self.unanswered += 1;
     }
 
-    /// Adds what another client saw.
+    /// Adds the counts of another client.
     pub fn add(&mut self, other: Self) {
         for (window, count) in other.windows {
             let sum = self.windows.entry(window).or_default();
@@ -60,37 +60,37 @@ impl Tally {
         self.unanswered += other.unanswered;
     }
 
-    /// The counts by window: its start in Unix milliseconds.
+    /// Returns the counts by window start, in Unix milliseconds.
     #[must_use]
     pub fn windows(&self) -> &BTreeMap<u64, WindowCount> {
         &self.windows
     }
 
-    /// Requests that were sent and not answered.
+    /// Returns the number of requests that got no response.
     #[must_use]
     pub fn unanswered(&self) -> u64 {
         self.unanswered
     }
 
-    /// Answers that were neither 200 nor 429.
+    /// Returns the statuses that were neither 200 nor 429.
     #[must_use]
     pub fn unexpected(&self) -> &[StatusCode] {
         &self.unexpected
     }
 
-    /// Requests that passed, in the one window of this tally.
+    /// Returns the number of admitted requests in the only window of this tally.
     ///
     /// # Panics
-    /// The tally spans windows or holds other statuses than 200 and 429, so the figure would mislead.
+    /// The tally does not have exactly one window, or has statuses other than 200 and 429, so the number would mislead.
     #[must_use]
     pub fn admitted(&self) -> u64 {
         self.single_window().admitted
     }
 
-    /// Requests that were denied, in the one window of this tally.
+    /// Returns the number of denied requests in the only window of this tally.
     ///
     /// # Panics
-    /// See [`Tally::admitted`].
+    /// Under the same conditions as [`Tally::admitted`].
     #[must_use]
     pub fn denied(&self) -> u64 {
         self.single_window().denied

@@ -19,30 +19,30 @@ use tokio::task::JoinSet;
 use super::load_balancer::Endpoints;
 use crate::http_client::CLIENT_HEADER;
 
-/// Between two requests of a client: a load that leaves a debug build time for all else.
+/// The pause between two requests of a client, long enough that a debug build has time for its other work.
 const PAUSE: Duration = Duration::from_millis(5);
-/// Longest wait for an answer.
+/// The maximum wait for a response.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How often one request may find that its connection takes none any more.
+/// The maximum number of connections on which a client tries to send one request.
 const ATTEMPTS_MAX: usize = 10;
 
-/// How a client connects.
+/// The HTTP version and connection reuse of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientKind {
-    /// HTTP/1.1, one connection for as long as it is open.
+    /// HTTP/1.1, reusing one connection for as long as it is open.
     KeepAlive,
-    /// HTTP/1.1, a connection for each request.
+    /// HTTP/1.1, with a new connection for each request.
     NewConnection,
-    /// HTTP/2 by prior knowledge, one connection for as long as it is open.
+    /// HTTP/2 with prior knowledge, reusing one connection for as long as it is open.
     Http2,
 }
 
 impl ClientKind {
-    /// All of them.
+    /// All client kinds.
     pub const ALL: [Self; 3] = [Self::KeepAlive, Self::NewConnection, Self::Http2];
 }
 
-/// What clients have seen.
+/// The request and connection counts of the clients of one kind.
 #[derive(Debug, Default)]
 pub struct ClientStats {
     answered: AtomicU64,
@@ -51,40 +51,40 @@ pub struct ClientStats {
 }
 
 impl ClientStats {
-    /// Requests answered with 200.
+    /// Returns the number of requests that were answered with 200.
     #[must_use]
     pub fn answered(&self) -> u64 {
         self.answered.load(Relaxed)
     }
 
-    /// Connections made.
+    /// Returns the number of connections opened.
     #[must_use]
     pub fn connections(&self) -> u64 {
         self.connections.load(Relaxed)
     }
 
-    /// Times that a connection ended before a byte of a request had been written to it. Such a request goes out on
-    /// another one: nobody can have received it.
+    /// Returns how often a connection closed before any byte of a request was written. No server can have received such a
+    /// request, so it is sent on another connection.
     #[must_use]
     pub fn unsent(&self) -> u64 {
         self.unsent.load(Relaxed)
     }
 }
 
-/// Running clients.
+/// A set of clients that send requests continuously.
 #[derive(Debug)]
 pub struct Traffic {
     clients: JoinSet<anyhow::Result<()>>,
     is_stopped: Arc<AtomicBool>,
-    /// By kind.
+    /// The counts of each client kind.
     stats: [Arc<ClientStats>; ClientKind::ALL.len()],
 }
 
 impl Traffic {
-    /// Who the clients are counted as.
+    /// The identity that all the clients are counted as.
     pub const IDENTITY: &str = "traffic";
 
-    /// Starts as many clients of each kind.
+    /// Starts `per_kind` clients of each kind.
     #[must_use]
     pub fn start(per_kind: usize, endpoints: &Arc<Endpoints>) -> Self {
         let mut traffic = Self {
@@ -106,26 +106,26 @@ impl Traffic {
         traffic
     }
 
-    /// How many requests were answered so far.
+    /// Returns the number of requests answered so far.
     #[must_use]
     pub fn answered(&self) -> u64 {
         self.stats.iter().map(|stats| stats.answered()).sum()
     }
 
-    /// Panics if a request has failed.
+    /// Asserts that all clients are still running.
     ///
     /// # Panics
-    /// One has.
+    /// A request has failed.
     pub fn assert_no_failure(&mut self) {
         if let Some(ended) = self.clients.try_join_next() {
             panic!("a client has ended: {ended:?}");
         }
     }
 
-    /// Waits until so many more requests have been answered.
+    /// Waits until the given number of additional `requests` have been answered.
     ///
     /// # Panics
-    /// One failed.
+    /// A request fails.
     pub async fn await_more(&mut self, requests: u64) {
         let enough = self.answered() + requests;
         while self.answered() < enough {
@@ -134,10 +134,10 @@ impl Traffic {
         }
     }
 
-    /// Waits until the clients of each kind have had so many requests answered since they started.
+    /// Waits until the clients of each kind have received `per_kind` responses since they started.
     ///
     /// # Panics
-    /// One failed.
+    /// A request fails.
     pub async fn await_total(&mut self, per_kind: u64) {
         while self.stats.iter().any(|stats| stats.answered() < per_kind) {
             self.assert_no_failure();
@@ -145,10 +145,10 @@ impl Traffic {
         }
     }
 
-    /// Stops, and gives what the clients have seen by kind. Not one request has failed.
+    /// Stops the clients and returns the counts of each kind.
     ///
     /// # Panics
-    /// One has.
+    /// A request has failed.
     pub async fn stop(mut self) -> Vec<(ClientKind, Arc<ClientStats>)> {
         self.is_stopped.store(true, Relaxed);
         while let Some(client) = self.clients.join_next().await {
@@ -169,7 +169,7 @@ impl Connection {
         let stream = TcpStream::connect(address).await.context("connecting")?;
         stream.set_nodelay(true)?;
         let io = TokioIo::new(stream);
-        // Both tasks end with the sender or the server.
+        // Either task ends when the sender is dropped or the server closes the connection.
         Ok(if kind == ClientKind::Http2 {
             let (sender, connection) = http2::handshake(TokioExecutor::new(), io).await?;
             tokio::spawn(connection);
@@ -219,7 +219,7 @@ impl Client {
         Ok(())
     }
 
-    /// One request, answered with 200 and read to its end.
+    /// Sends one request and reads the whole response, which must be a 200.
     async fn exchange(&mut self) -> anyhow::Result<()> {
         let mut request = Request::get("http://app.example/")
             .header(CLIENT_HEADER, Traffic::IDENTITY)

@@ -7,18 +7,18 @@ use crate::Cluster;
 use crate::clients::tally::Tally;
 use crate::host::clock::Window;
 
-/// How far the clocks of two members may differ, here. Short, since a node that starts waits so long.
+/// The maximum clock skew between members in these tests. It is short, because a starting node waits this long.
 pub const SKEW: Duration = Duration::from_millis(500);
 
-/// What the nodes are configured with. The scenarios see to it that a process has ended before its successor starts,
-/// as a supervisor does. Requests wait a hundred times as long as they do by default for the rights of other nodes, so that
-/// what is admitted does not depend on how soon a busy machine lets those answer.
+/// The configuration of the nodes. Like a supervisor, the scenarios ensure that a process has exited before it is restarted.
+/// Requests wait 100 times longer than the default for tokens from other nodes, so that the admitted count does not depend on
+/// the machine's load.
 const CONFIG: &str = "bounded: {skew: 500ms, retire_on_restart: true, wait: 2s}\n";
 
-/// Most windows that pass until nodes that nothing blocks have a share again.
+/// The maximum number of windows until nodes that are not blocked have a share again.
 pub const WINDOWS_MAX: usize = 3;
 
-/// Three nodes in bounded mode that admit `limit` requests in each window of `length`, a whole number of seconds.
+/// Returns a builder for three nodes in bounded mode that admit `limit` requests per window of `length`, in whole seconds.
 #[must_use]
 pub fn cluster(limit: u64, length: Duration) -> ClusterBuilder {
     Cluster::with_limit(limit)
@@ -27,12 +27,12 @@ pub fn cluster(limit: u64, length: Duration) -> ClusterBuilder {
         .config(CONFIG)
 }
 
-/// Holds what the clients of `identity` saw against the limit and against what the upstream received, and gives how
-/// many were admitted in `window`.
+/// Checks the responses to `identity` against the limit and against the upstream's count. Returns the number of requests
+/// admitted in `window`.
 ///
 /// # Panics
-/// More than `limit` were admitted in some window, some answer was neither 200 nor 429, or the upstream received
-/// other requests than the clients know of.
+/// More than `limit` were admitted in some window, a response was neither 200 nor 429, or the upstream's count does not match
+/// the responses.
 #[must_use]
 pub fn check_tally(cluster: &Cluster, identity: &str, tally: &Tally, limit: u64, window: Window) -> u64 {
     println!("{identity}: {tally:?}");
@@ -66,10 +66,10 @@ pub fn check_tally(cluster: &Cluster, identity: &str, tally: &Tally, limit: u64,
         .map_or(0, |count| count.admitted)
 }
 
-/// Fails unless nearly all of `limit` was admitted: at least 99 %.
+/// Asserts that at least 99% of `limit` was admitted.
 ///
 /// # Panics
-/// Less was.
+/// Fewer requests were admitted.
 pub fn assert_used(admitted: u64, limit: u64) {
     assert!(
         admitted * 100 >= limit * 99,

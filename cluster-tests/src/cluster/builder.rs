@@ -13,17 +13,17 @@ use crate::{Cluster, Node, Upstream};
 /// The configuration file, in the cluster's directory.
 pub(crate) const CONFIG_FILE: &str = "weir.yaml";
 
-/// Where hosts have their disks, in the cluster's directory.
+/// The mount point of each host's disk, in the cluster's directory.
 const DISK: &str = "disk";
-/// What stands for that folder in a configuration.
+/// The placeholder in a configuration that is replaced with the mount point of the host's disk.
 pub const DISK_MARKER: &str = "DISK";
 
-/// Kong's file, in the cluster's directory.
+/// The Kong configuration file, in the cluster's directory.
 const KONG_FILE: &str = "kong.yml";
-/// The server that Kong's files name, in whose place the cluster's upstream comes.
+/// The server address in Kong configurations that is replaced with the address of the cluster's upstream.
 const KONG_UPSTREAM: &str = "127.0.0.1:9000";
 
-/// What a cluster is started with.
+/// The settings with which a cluster is started.
 #[derive(Clone, Debug)]
 pub struct ClusterBuilder {
     nodes: usize,
@@ -32,22 +32,22 @@ pub struct ClusterBuilder {
     drain_delay: &'static str,
     limit: Option<String>,
     args: Vec<String>,
-    /// What the configuration file of every node says.
+    /// The contents of every node's configuration file.
     config: String,
-    /// It says where clients connect.
+    /// Whether the configuration file sets the listen address, instead of a flag.
     has_config_listener: bool,
-    /// What Kong's file says, which every node runs instead of an upstream and a limit.
+    /// The Kong configuration that every node runs instead of the upstream and limit flags.
     kong: Option<String>,
     proxy_seed: Option<u64>,
     hosts: usize,
-    /// Bytes of the disk of each host, if it has one.
+    /// The size of each host's disk in bytes, if hosts have disks.
     disks: Option<usize>,
-    /// Variables in the environment of some nodes.
+    /// Environment variables by node index.
     environments: HashMap<usize, Vec<(String, String)>>,
 }
 
 impl ClusterBuilder {
-    /// See [`Cluster::with_limit`].
+    /// Creates a builder for three nodes in gossip mode that admit `limit` requests per year to each client.
     pub(crate) fn with_limit(limit: u64) -> Self {
         Self {
             nodes: 3,
@@ -66,7 +66,7 @@ impl ClusterBuilder {
         }
     }
 
-    /// See [`Cluster::with_kong`].
+    /// Creates a builder for three nodes that run the Kong configuration `yaml`.
     pub(crate) fn with_kong(yaml: &str) -> Self {
         Self {
             kong: Some(yaml.to_owned()),
@@ -74,41 +74,41 @@ impl ClusterBuilder {
         }
     }
 
-    /// Writes Kong's file to `directory`, with `upstream` as its server.
+    /// Writes the Kong configuration to `directory`, with `upstream` as its server.
     pub(crate) fn write_kong(yaml: &str, directory: &Path, upstream: &Upstream) {
         let yaml = yaml.replace(KONG_UPSTREAM, &upstream.address().to_string());
         fs::write(directory.join(KONG_FILE), yaml).expect("the temporary directory is writable");
     }
 
-    /// The further flags.
+    /// Returns the extra flags of every node.
     pub(crate) fn extra_args(&self) -> Vec<String> {
         self.args.clone()
     }
 
-    /// These further flags in place of those given before.
+    /// Replaces the extra flags of every node.
     pub(crate) fn replace_args(self, args: Vec<String>) -> Self {
         Self { args, ..self }
     }
 
-    /// How many nodes.
+    /// Sets the number of nodes.
     #[must_use]
     pub fn nodes(self, nodes: usize) -> Self {
         Self { nodes, ..self }
     }
 
-    /// The sync mode at start.
+    /// Sets the initial sync mode.
     #[must_use]
     pub fn mode(self, mode: &'static str) -> Self {
         Self { mode, ..self }
     }
 
-    /// Worker threads of every node: 2 unless told otherwise.
+    /// Sets the number of worker threads per node. The default is 2.
     #[must_use]
     pub fn workers(self, workers: usize) -> Self {
         Self { workers, ..self }
     }
 
-    /// How long a node that gets SIGTERM serves on: not at all unless told otherwise.
+    /// Sets how long a node keeps serving after SIGTERM. The default is zero.
     #[must_use]
     pub fn drain_delay(self, drain_delay: &'static str) -> Self {
         Self { drain_delay, ..self }
@@ -121,20 +121,20 @@ impl ClusterBuilder {
         Self { limit, ..self }
     }
 
-    /// Limits nothing.
+    /// Removes the default rate limit.
     #[must_use]
     pub fn unlimited(self) -> Self {
         Self { limit: None, ..self }
     }
 
-    /// What the configuration file of every node says.
+    /// Sets the contents of every node's configuration file.
     #[must_use]
     pub fn config(self, yaml: &str) -> Self {
         let config = yaml.to_owned();
         Self { config, ..self }
     }
 
-    /// Leaves it to the configuration file where clients connect: for one node.
+    /// Takes the listen address from the configuration file instead of a flag. Works only with a single node.
     #[must_use]
     pub fn listen_from_config(self) -> Self {
         Self {
@@ -143,36 +143,35 @@ impl ClusterBuilder {
         }
     }
 
-    /// Runs every node on a host of its own, of a network with `hosts` hosts: see [`Network`]. The runtime of the
-    /// caller may have no thread but its own.
+    /// Runs each node on its own host in a [`Network`] of `hosts` hosts. The caller's runtime must be single-threaded.
     #[must_use]
     pub fn on_hosts(self, hosts: usize) -> Self {
         Self { hosts, ..self }
     }
 
-    /// Gives every host a disk of so many bytes: see [`Host::disk`](crate::host::network::Host::disk). A configuration names its folder by
-    /// [`DISK_MARKER`].
+    /// Gives every host a [disk](crate::host::network::Host::disk) of the given size. A configuration refers to its mount point
+    /// as [`DISK_MARKER`].
     #[must_use]
     pub fn disks(self, bytes: usize) -> Self {
         let disks = Some(bytes);
         Self { disks, ..self }
     }
 
-    /// Sets variables of the environment of the node number `index`.
+    /// Sets the environment variables of the node at `index`.
     #[must_use]
     pub fn environment(mut self, index: usize, variables: Vec<(String, String)>) -> Self {
         self.environments.insert(index, variables);
         self
     }
 
-    /// Further flags of every node.
+    /// Adds flags for every node.
     #[must_use]
     pub fn args(mut self, args: &[&str]) -> Self {
         self.args.extend(args.iter().map(|&arg| arg.to_owned()));
         self
     }
 
-    /// Puts a [`GossipProxy`] between the nodes, whose choices follow from `seed`.
+    /// Routes gossip through a [`GossipProxy`], whose random choices are derived from `seed`.
     #[must_use]
     pub fn with_proxy(self, seed: u64) -> Self {
         Self {
@@ -242,7 +241,7 @@ impl ClusterBuilder {
         cluster
     }
 
-    /// The node number `index`, not started yet.
+    /// Creates the node at `index` without starting it.
     pub(crate) fn node(
         &self,
         index: usize,
@@ -272,7 +271,7 @@ impl ClusterBuilder {
             .with_args(self.args.clone())
     }
 
-    /// The flags that all nodes have in common.
+    /// Returns the flags that all nodes share.
     fn flags(&self, directory: &Path, upstream: &Upstream) -> Vec<String> {
         let mut flags = vec!["--debug-headers".to_owned()];
         let mut flag = |name: &str, value: String| flags.extend([name.to_owned(), value]);
@@ -295,7 +294,7 @@ impl ClusterBuilder {
     }
 }
 
-/// Flags by which a node knows `nodes`.
+/// Returns a `--seed` flag for each of `nodes`.
 pub(crate) fn seeds(nodes: &[Node]) -> Vec<String> {
     nodes
         .iter()

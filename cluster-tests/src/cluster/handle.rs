@@ -22,67 +22,66 @@ use crate::{DEADLINE, Node, Upstream, wait_until};
 pub struct Cluster {
     /// The nodes `a`, `b`, `c`, … in order of their start.
     pub nodes: Vec<Node>,
-    /// What they forward to.
+    /// The upstream that the nodes forward to.
     pub upstream: Upstream,
     pub(crate) proxy: Option<GossipProxy>,
     pub(crate) builder: ClusterBuilder,
     pub(crate) directory: TempDir,
     pub(crate) network: Option<Network>,
-    /// What the nodes call each client: the hash by identity.
+    /// The key hash of each client, by identity.
     pub(crate) keys: Mutex<HashMap<String, Value>>,
 }
 
 impl Cluster {
-    /// A cluster of three nodes in `gossip` mode, unless the builder is told otherwise, that admits
-    /// `limit` requests a year to each client.
+    /// Returns a builder that defaults to three nodes in `gossip` mode, which admit `limit` requests per year to each client.
     ///
-    /// A year, since no scenario then meets the end of its window, and counts are exact.
+    /// The period is a year so that no scenario reaches the end of a window, and counts are exact.
     #[must_use]
     pub fn with_limit(limit: u64) -> ClusterBuilder {
         ClusterBuilder::with_limit(limit)
     }
 
-    /// A cluster of three nodes that run `yaml`, a declarative configuration of Kong, whose server at
-    /// `127.0.0.1:9000` is the cluster's upstream.
+    /// Returns a builder for three nodes that run `yaml`, a declarative Kong configuration. The cluster's upstream replaces its
+    /// server `127.0.0.1:9000`.
     #[must_use]
     pub fn with_kong(yaml: &str) -> ClusterBuilder {
         ClusterBuilder::with_kong(yaml)
     }
 
-    /// Has Kong's file say `yaml` from now on.
+    /// Overwrites the Kong configuration file with `yaml`.
     pub fn configure_kong(&self, yaml: &str) {
         ClusterBuilder::write_kong(yaml, self.directory.path(), &self.upstream);
     }
 
-    /// The network on whose hosts the nodes run.
+    /// Returns the network of the hosts that the nodes run on.
     ///
     /// # Panics
-    /// The builder was not told to make one: see [`ClusterBuilder::on_hosts`].
+    /// The cluster was built without [`ClusterBuilder::on_hosts`].
     #[must_use]
     pub fn network(&self) -> &Network {
         self.network.as_ref().expect("a cluster on hosts")
     }
 
-    /// Where the nodes' logs are, by name and life. They stay there when the cluster is gone.
+    /// Keeps the log directory after the cluster is dropped, and returns its path. It has one file per node and incarnation.
     #[must_use]
     pub fn keep_logs(&mut self) -> PathBuf {
         self.directory.disable_cleanup(true);
         self.directory.path().to_owned()
     }
 
-    /// What is between the nodes.
+    /// Returns the gossip proxy between the nodes.
     ///
     /// # Panics
-    /// The builder was not told to put a wire there: see [`ClusterBuilder::with_proxy`].
+    /// The cluster was built without [`ClusterBuilder::with_proxy`].
     #[must_use]
     pub fn proxy(&self) -> &GossipProxy {
         self.proxy.as_ref().expect("a wired cluster")
     }
 
-    /// Has the configuration file of every node say `yaml` from now on.
+    /// Overwrites the configuration file of every node with `yaml`.
     ///
     /// # Panics
-    /// The cluster was started without one, or its directory is not writable.
+    /// The cluster was started without a configuration file, or its directory is not writable.
     pub fn configure(&self, yaml: &str) {
         let file = self.directory.path().join(builder::CONFIG_FILE);
         let previous = std::fs::read(&file).expect("the file can be read");
@@ -90,7 +89,7 @@ impl Cluster {
         std::fs::write(file, yaml).expect("the directory is writable");
     }
 
-    /// Where clients connect, node by node.
+    /// Returns the listen address of each node.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.nodes.iter().map(Node::listen).collect()
@@ -105,19 +104,18 @@ impl Cluster {
         self.start_node(args)
     }
 
-    /// Starts one more node that calls the others with `args` in place of what [`ClusterBuilder::args`]
-    /// gave them, and does not wait for it.
+    /// Starts one more node, with `args` instead of the flags from [`ClusterBuilder::args`], and does not wait for it.
     ///
     /// # Panics
-    /// It cannot be started.
+    /// The node cannot be started.
     pub fn join_with(&mut self, args: &[&str]) -> &mut Node {
         self.start_node(args.iter().map(|&arg| arg.to_owned()).collect())
     }
 
-    /// Waits until every node that was not stopped knows all that was admitted to `identity`.
+    /// Waits until every started node has counted all admitted requests of `identity`.
     ///
     /// # Panics
-    /// That takes longer than [`DEADLINE`].
+    /// The wait exceeds [`DEADLINE`].
     pub async fn await_count(&self, identity: &str) {
         let admitted = self.upstream.count(identity);
         let what = format!("every node knows the {admitted} hits of {identity}");
@@ -131,7 +129,7 @@ impl Cluster {
                     .iter()
                     .flat_map(|view| view["limits"].as_array().into_iter().flatten())
             };
-            // A node that heard of a client by gossip first knows it only by its hash.
+            // A node that first learned of a client through gossip knows only its hash.
             let mut keys = self.keys.lock().expect("no holder of this lock panics");
             if let Some(named) = limits().find(|limit| limit["name"] == identity) {
                 keys.insert(identity.to_owned(), named["key"].clone());
@@ -151,11 +149,10 @@ impl Cluster {
         .await;
     }
 
-    /// Waits for a window, of those that last `length`, of which every started node has a share, and gives it. No
-    /// more than `windows` pass until then.
+    /// Waits for a window of `length` in which every started node has a share, and returns it. Skips at most `windows` windows.
     ///
     /// # Panics
-    /// Some node has none for so long; the message says what keeps it.
+    /// A node still has no share after that; the message gives the reason.
     pub async fn shared_window(&self, length: Duration, windows: usize) -> Window {
         let mut window = Window::current(length);
         let mut missing = Vec::new();
@@ -170,8 +167,8 @@ impl Cluster {
         panic!("after {windows} windows of {length:?}, nodes without a share: {missing:?}");
     }
 
-    /// The started nodes that have no share of `window`, which is in progress, with the reasons. What is decided
-    /// at all is decided when it starts; a node that has not come to it yet gets until the middle.
+    /// Returns the started nodes that have no share of the current `window`, with the reasons. Shares are decided at the start
+    /// of a window, but slow nodes get until its midpoint.
     async fn missing_shares(&self, window: Window) -> Vec<String> {
         loop {
             let mut missing = Vec::new();
@@ -216,10 +213,10 @@ impl Cluster {
         self.nodes.iter().map(|node| node.process().cpu_time()).sum()
     }
 
-    /// Waits until every node sees all others alive, and is ready.
+    /// Waits until every node is ready and sees all others as live.
     ///
     /// # Panics
-    /// That takes longer than [`DEADLINE`], or a node ends.
+    /// The wait exceeds [`DEADLINE`], or a node exits.
     pub async fn await_formed(&mut self) {
         let all: Vec<String> = self.nodes.iter().map(|node| node.id().to_owned()).collect();
         for node in &mut self.nodes {
@@ -233,7 +230,7 @@ impl Cluster {
 /// Waits until the live peers of `node` are exactly `others`.
 ///
 /// # Panics
-/// They are not after [`DEADLINE`].
+/// The wait exceeds [`DEADLINE`].
 pub async fn await_peers(node: &Node, others: &[impl AsRef<str>]) {
     let expected: Vec<&str> = others.iter().map(AsRef::as_ref).collect();
     let what = format!("node {} sees {expected:?}", node.id());

@@ -1,4 +1,4 @@
-//! Trials of a limit, in which a wrong result needs a cause that the cluster itself has reported.
+//! Repeats trials of a limit. A failed trial is tolerated only if the cluster has reported a cause.
 
 use std::time::Instant;
 

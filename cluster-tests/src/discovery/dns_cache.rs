@@ -12,34 +12,34 @@ use tokio::time::timeout;
 
 use crate::gossip::sender::DATAGRAM_BYTES_MAX;
 
-/// How long an answer is kept, with records or without.
+/// The time for which positive and negative responses are cached.
 const CACHE_TTL: Duration = Duration::from_secs(30);
-/// Longest wait for the name server behind it.
+/// The maximum wait for the upstream name server.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Of a DNS message (RFC 1035, section 4.1.1).
+/// The size of a DNS message header (RFC 1035, section 4.1.1).
 const HEADER_BYTES: usize = 12;
 
-/// A running cache. It ends with this.
+/// A running DNS cache. Dropping it stops it.
 #[derive(Debug)]
 pub(crate) struct DnsCache {
     task: JoinHandle<()>,
 }
 
-/// What a question is told from others by.
+/// The parts of a query that select a cached response.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct CacheKey {
-    /// Name, type and class, as they are on the wire.
+    /// The name, type and class in wire format.
     question: Vec<u8>,
     dnssec_ok: bool,
     checking_disabled: bool,
 }
 
 impl DnsCache {
-    /// Listens at `address`, and asks `server` what it does not know.
+    /// Listens at `address`, and forwards cache misses to `server`.
     ///
     /// # Panics
-    /// The address is taken.
+    /// The address is in use.
     pub(crate) async fn start(address: SocketAddr, server: SocketAddr) -> Self {
         let socket = UdpSocket::bind(address).await.expect("the address is free");
         let task = tokio::spawn(async move { serve(&socket, server).await });
@@ -57,7 +57,7 @@ async fn serve(socket: &UdpSocket, server: SocketAddr) {
     let mut cache: HashMap<CacheKey, (Instant, Vec<u8>)> = HashMap::new();
     let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
     loop {
-        // An error is the echo of an answer to a pod that is gone.
+        // An error here stems from an earlier response to a pod that has stopped.
         let Ok((length, client)) = socket.recv_from(&mut buffer).await else {
             continue;
         };
@@ -89,7 +89,7 @@ async fn forward(query: &[u8], server: SocketAddr) -> std::io::Result<Vec<u8>> {
 }
 
 impl CacheKey {
-    /// Of a message with one question.
+    /// Returns the cache key of a query with one question.
     fn parse(query: &[u8]) -> Option<Self> {
         let (header, rest) = query.split_at_checked(HEADER_BYTES)?;
         let mut name = 0;
@@ -97,8 +97,8 @@ impl CacheKey {
             name += 1 + usize::from(rest[name]);
         }
         let (question, others) = rest.split_at_checked(name + 5)?;
-        // What may follow is one record that belongs to the root and says what the client can do (RFC 6891, 6.1.2): a byte
-        // of name, two of type, two of class, two of codes, and the flags, of which DO is the first.
+        // An OPT record may follow (RFC 6891, 6.1.2): one byte for the root name, two for the type, two for the class, two for
+        // the codes, and then the flags, of which DO is the first.
         let dnssec_ok = others.get(7).is_some_and(|flags| flags & 0x80 != 0);
         Some(Self {
             question: question.to_ascii_lowercase(),

@@ -1,6 +1,6 @@
-//! A real DNS server, Knot, with one zone whose records change while it runs, as those of a headless Service do.
+//! A real DNS server, Knot, with one zone whose records change at runtime, like those of a headless Service.
 //!
-//! It stands at the test's own address of a [`Network`]. Needs knotd and knsupdate (Debian: knot, knot-dnsutils).
+//! It listens at the test's address in a [`Network`]. Needs knotd and knsupdate (Debian: knot, knot-dnsutils).
 
 use std::fs;
 use std::io::Write as _;
@@ -16,24 +16,23 @@ use crate::host::network::Network;
 use crate::prerequisite::Prerequisite;
 use crate::{DEADLINE, wait_until};
 
-/// Where the tools are, whatever the shell that runs the tests says.
+/// The search path for tools, independent of the `PATH` of the calling shell.
 const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// The zone of the records: what Kubernetes calls the cluster domain.
+/// The DNS zone, which Kubernetes calls the cluster domain.
 const ZONE: &str = "cluster.local";
-/// Seconds that answers hold, and that the lack of one does: longer than any test, so whoever keeps them for so long sees
-/// no change.
+/// The TTL of positive and negative responses, in seconds. It outlasts any test, so a resolver that honors it sees no change.
 const TTL: u32 = 3_600;
 
-/// Where the cache is.
+/// The address of the DNS cache.
 const CACHE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 2);
 
-/// A running name server. It ends with this.
+/// A running name server. Dropping it kills the process.
 #[derive(Debug)]
 pub struct NameServer {
     process: Child,
     address: IpAddr,
-    /// What hosts ask instead.
+    /// The cache that hosts query instead of the server, if one was added.
     cache: Option<DnsCache>,
     directory: TempDir,
 }
@@ -42,7 +41,7 @@ impl NameServer {
     /// The namespace of the pods, for the search domains.
     pub const NAMESPACE: &str = "ns";
 
-    /// Starts it on `network`, with an empty zone, and waits until it answers.
+    /// Starts a server with an empty zone on `network`, and waits until it responds.
     ///
     /// # Panics
     /// Knot is not installed, or does not start.
@@ -52,7 +51,7 @@ impl NameServer {
         let config = directory.path().join("knot.conf");
         fs::write(&config, configuration(directory.path(), network.test_address()))
             .expect("the temporary directory is writable");
-        // With the root it also knows that no other name exists, as the servers know that CoreDNS asks.
+        // With the root zone, the server reports that no other name exists, like the upstream servers of CoreDNS.
         for (file, origin) in [("cluster.zone", ZONE), ("root.zone", "")] {
             fs::write(directory.path().join(file), zone(origin))
                 .expect("the temporary directory is writable");
@@ -86,7 +85,7 @@ impl NameServer {
         server
     }
 
-    /// Has the hosts ask a cache that keeps every answer for half a minute, as CoreDNS does in many clusters. The hosts have to
+    /// Makes the hosts query a cache that keeps every response for 30 seconds, as CoreDNS does in many clusters. The hosts must
     /// have IPv4 addresses.
     pub async fn add_cache(&mut self, network: &Network) {
         network.add_test_address(CACHE_ADDRESS);
@@ -95,13 +94,13 @@ impl NameServer {
         self.write_resolv_conf();
     }
 
-    /// What is to be `/etc` on the hosts: it has nothing but the `resolv.conf` that Kubernetes gives to a pod.
+    /// Returns the directory to mount as `/etc` on the hosts. It contains only a Kubernetes-style `resolv.conf`.
     #[must_use]
     pub fn etc_dir(&self) -> PathBuf {
         self.directory.path().join("etc")
     }
 
-    /// Has `resolv.conf` say on all hosts what Kubernetes says in a pod.
+    /// Writes the `resolv.conf` of a Kubernetes pod for all hosts.
     pub fn write_resolv_conf(&self) {
         let server = self.cache.as_ref().map_or(self.address, |_| CACHE_ADDRESS.into());
         let namespace = Self::NAMESPACE;
@@ -110,7 +109,7 @@ impl NameServer {
         )));
     }
 
-    /// Has `resolv.conf` be `text` on all hosts, or be missing.
+    /// Replaces `resolv.conf` on all hosts with `text`, or deletes it for `None`.
     ///
     /// # Panics
     /// The temporary directory is not writable.
@@ -123,18 +122,18 @@ impl NameServer {
         replaced.expect("the temporary directory is writable");
     }
 
-    /// Has it answer nobody until [`NameServer::resume`].
+    /// Suspends the server until [`NameServer::resume`].
     ///
     /// # Panics
-    /// It has ended.
+    /// The server has exited.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
     }
 
-    /// Has it answer again, also what it was asked meanwhile.
+    /// Resumes the server, which then also answers the queries that arrived in the meantime.
     ///
     /// # Panics
-    /// It has ended.
+    /// The server has exited.
     pub fn resume(&self) {
         self.signal(Signal::CONT);
     }
@@ -143,10 +142,10 @@ impl NameServer {
         kill_process(Pid::from_child(&self.process), signal).expect("the name server runs");
     }
 
-    /// Has `service` list exactly `addresses`; with none, the name does not exist.
+    /// Sets the records of `service` to exactly `addresses`. Without addresses, the name does not exist.
     ///
     /// # Panics
-    /// The server refuses.
+    /// The server rejects the update.
     pub fn publish(&self, service: &str, addresses: &[IpAddr]) {
         let name = fqdn(service);
         let mut commands = format!("del {name}\n");
@@ -157,11 +156,11 @@ impl NameServer {
         self.update(&commands);
     }
 
-    /// Has `service` list `targets` as SRV records, each a host name of its own with one address, and the addresses
-    /// beside them, as Kubernetes does where the port of the Service has a name.
+    /// Publishes `targets` as SRV records of `service`, each with its own host name and one address, and also as address
+    /// records. Kubernetes does this for a Service with a named port.
     ///
     /// # Panics
-    /// The server refuses.
+    /// The server rejects the update.
     pub fn publish_targets(&self, service: &str, targets: &[SocketAddr]) {
         let name = fqdn(service);
         let mut commands = format!("del {name}\n");
@@ -175,10 +174,10 @@ impl NameServer {
         self.update(&commands);
     }
 
-    /// Has `service` exist without an address, as a Service with no pods does in some clusters.
+    /// Makes the name of `service` exist without an address, like a Service without pods in some clusters.
     ///
     /// # Panics
-    /// The server refuses.
+    /// The server rejects the update.
     pub fn publish_empty(&self, service: &str) {
         let name = fqdn(service);
         self.update(&format!("del {name}\nadd {name} {TTL} TXT empty\n"));
@@ -190,11 +189,11 @@ impl NameServer {
         }
     }
 
-    /// One transaction of RFC 2136.
+    /// Sends `commands` as one dynamic update (RFC 2136).
     fn try_update(&self, commands: &str) -> Result<(), String> {
         let server = self.address;
         let send = if commands.is_empty() {
-            // Only a question, so that a server that is starting can be told from one that refuses.
+            // A dummy update, to distinguish a server that is still starting from one that rejects updates.
             format!("add alive.{ZONE}. {TTL} TXT yes\nsend\n")
         } else {
             format!("{commands}send\n")
@@ -228,7 +227,7 @@ impl NameServer {
 
 impl Drop for NameServer {
     fn drop(&mut self) {
-        // Both fail only if it has ended already.
+        // Both calls fail only if the process has already exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

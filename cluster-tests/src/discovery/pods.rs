@@ -17,49 +17,49 @@ use crate::host::network::Network;
 use crate::http_client::ADMIN_TOKEN;
 use crate::{DEADLINE, Node, Upstream, binary, wait_until};
 
-/// The headless Service of the pods.
+/// The name of the pods' headless Service.
 pub const SERVICE: &str = "weir-peers";
 
-/// The pods that there can be, each on a host of its own, of which some run.
+/// A set of pods, each on its own host, that can be started and stopped individually.
 #[derive(Debug)]
 pub struct Pods {
-    /// By host. A pod is not started before the scenario says so.
+    /// The pods by host index. Each runs only after the scenario starts it.
     pub all: Vec<Node>,
-    /// What they forward to.
+    /// The upstream that the pods forward to.
     pub upstream: Arc<Upstream>,
-    /// What lists them.
+    /// The DNS server that lists the pods.
     pub dns: NameServer,
-    /// Configuration and logs.
+    /// The directory for the configuration and the logs.
     directory: TempDir,
-    /// The last to be dropped: the others live in it.
+    /// The network of the hosts. It is dropped last, because the other fields use it.
     pub network: Network,
 }
 
-/// Which addresses the pods have, and no others.
+/// The only IP version for which the pods have addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IpFamily {
-    /// Such as 10.77.0.11.
+    /// IPv4 addresses, such as 10.77.0.11.
     Ipv4,
-    /// Such as fd00:77::b.
+    /// IPv6 addresses, such as fd00:77::b.
     Ipv6,
 }
 
-/// What the pods are configured with beside what every pod has.
+/// The pod settings that a scenario can vary.
 #[derive(Clone, Copy, Debug)]
 pub struct PodSettings {
-    /// Hits in each window, of every client but [`Traffic`], which has no limit.
+    /// The hits per window for every client except [`Traffic`], which has no limit.
     pub limit: u64,
-    /// How long windows last.
+    /// The length of a window, such as `year`.
     pub period: &'static str,
     /// The sync mode.
     pub mode: &'static str,
-    /// Where gossip listens.
+    /// The listen address for gossip.
     pub gossip: &'static str,
-    /// The port that goes with the name of the Service.
+    /// The gossip port that is configured with the DNS name of the Service.
     pub port: u16,
-    /// The name of the upstream, where the pods are not told its address.
+    /// The DNS name of the upstream, if the pods use it instead of the address.
     pub upstream_host: Option<&'static str>,
-    /// Which addresses the pods have.
+    /// The IP version of the pods' addresses.
     pub family: IpFamily,
 }
 
@@ -78,11 +78,10 @@ impl Default for PodSettings {
 }
 
 impl Pods {
-    /// As many pods as there are hosts; none runs, and DNS lists none. The runtime of the caller may have no thread but
-    /// its own.
+    /// Creates one pod per host, without starting it or listing it in DNS. The caller's runtime must be single-threaded.
     ///
     /// # Panics
-    /// The network, the name server or the configuration cannot be made.
+    /// The network, the name server or the configuration cannot be created.
     pub async fn prepare(hosts: usize, settings: PodSettings) -> Self {
         let directory = tempfile::tempdir().expect("the temporary directory is writable");
         let mut network = Network::with_hosts(hosts);
@@ -110,28 +109,28 @@ impl Pods {
         }
     }
 
-    /// The addresses of some pods.
+    /// Returns the IP addresses of the pods at the given indices.
     #[must_use]
     pub fn addresses(&self, pods: &[usize]) -> Vec<IpAddr> {
         let address = |pod: &usize| self.network.host(*pod).address();
         pods.iter().map(address).collect()
     }
 
-    /// Has DNS list exactly these pods.
+    /// Sets the DNS records of the Service to exactly these pods.
     pub fn publish(&self, pods: impl IntoIterator<Item = usize>) {
         let pods: Vec<usize> = pods.into_iter().collect();
         self.dns.publish(SERVICE, &self.addresses(&pods));
     }
 
-    /// Starts some pods at once.
+    /// Starts the given pods together.
     pub fn start(&mut self, pods: Range<usize>) {
         self.all[pods].iter_mut().for_each(Node::start);
     }
 
-    /// Stops some pods at once, as Kubernetes does, and waits until all have ended in order.
+    /// Sends SIGTERM to the given pods together, as Kubernetes does, and waits until all have exited.
     ///
     /// # Panics
-    /// One does not.
+    /// A pod does not exit successfully.
     pub async fn stop(&mut self, pods: Range<usize>) {
         let pods = &mut self.all[pods];
         pods.iter().for_each(Node::terminate);
@@ -140,11 +139,11 @@ impl Pods {
         }
     }
 
-    /// Has all pods be configured by a file of `docs/examples` as it stands, but for these texts in it, at their next start.
-    /// Their keys are in the file that it names.
+    /// Configures all pods, from their next start, with a file from `docs/examples` after applying the text `replacements`. The
+    /// gossip key comes from the key file that the example refers to.
     ///
     /// # Panics
-    /// There is no such file, or it has no such text.
+    /// The file does not exist, or lacks a text to replace.
     pub fn use_example(&mut self, example: &str, replacements: &[(&str, &str)]) {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples");
         let mut yaml = fs::read_to_string(folder.join(example)).expect("the example exists");
@@ -163,25 +162,25 @@ impl Pods {
         }
     }
 
-    /// Has the pod number `index` be told at its next start that it has the address `ip`, or none.
+    /// Sets or removes `POD_IP` for the next start of the pod at `index`.
     pub fn set_pod_ip(&mut self, index: usize, ip: Option<IpAddr>) {
         self.all[index].change_environment("POD_IP", ip.map(|ip| ip.to_string()));
     }
 
-    /// Has the pod number `index` belong to another cluster, with a key of its own, at its next start.
+    /// Gives the pod at `index` a different cluster ID and gossip key for its next start.
     ///
     /// # Panics
-    /// There is no binary that makes a key.
+    /// The `weir` binary cannot generate a key.
     pub fn move_to_other_cluster(&mut self, index: usize) {
         let pod = &mut self.all[index];
         pod.change_environment("WEIR_GOSSIP_KEY", Some(gossip_key()));
         pod.change_environment("WEIR_CLUSTER_ID", Some("other".to_owned()));
     }
 
-    /// How long after the last of the running pods listened the last of them had heard of another, by their logs.
+    /// Returns the time from the last start of gossip to the last peer join, according to the pods' logs.
     ///
     /// # Panics
-    /// None has.
+    /// No pod has logged a peer join.
     #[must_use]
     pub fn discovery_time(&self) -> Duration {
         let logs: Vec<String> = self.all.iter().map(Node::log).collect();
@@ -195,10 +194,10 @@ impl Pods {
         took.try_into().unwrap_or_default()
     }
 
-    /// Waits until each of `pods` sees exactly the others, and says how long that took since `since`.
+    /// Waits until the live peers of each of `pods` are exactly the others, and returns the time elapsed since `since`.
     ///
     /// # Panics
-    /// That takes longer than [`DEADLINE`].
+    /// The wait exceeds [`DEADLINE`].
     pub async fn await_peers(&self, pods: &[usize], since: Instant) -> Duration {
         for pod in pods {
             let node = &self.all[*pod];
@@ -221,7 +220,7 @@ fn gossip_key() -> String {
     gossip_key.expect("a key is text").trim_end().to_owned()
 }
 
-/// What Kubernetes' downward API and the Secret of the Deployment say.
+/// Returns the environment variables that the Kubernetes downward API and the Deployment's Secret would set.
 fn environment(index: usize, address: IpAddr, key: &str) -> Vec<(String, String)> {
     let variables = [
         ("POD_NAME", format!("weir-{index}")),

@@ -4,50 +4,50 @@ use std::collections::BTreeMap;
 
 use super::rules::TestRule;
 
-/// A window of one client.
+/// Identifies one window of one client under one rule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WindowKey {
-    /// By which rule.
+    /// The rule that counts the requests.
     pub rule: TestRule,
-    /// Whose.
+    /// The identity of the client.
     pub client: String,
-    /// The start of the window, as the node said it, in Unix milliseconds.
+    /// The start of the window as reported by the node, in Unix milliseconds.
     pub window: u64,
 }
 
 /// A request that reached the upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Admission {
-    /// When it did, in Unix milliseconds.
+    /// The time of arrival at the upstream, in Unix milliseconds.
     pub arrived: u64,
-    /// When the client sent it.
+    /// The time at which the client sent the request, in Unix milliseconds.
     pub sent: u64,
-    /// Through which node.
+    /// The index of the node that forwarded the request.
     pub node: usize,
 }
 
-/// What was seen since the last look.
+/// The request outcomes observed since the last check.
 #[derive(Debug, Default)]
 pub struct History {
     windows: BTreeMap<WindowKey, Vec<Admission>>,
-    /// Requests that were denied.
+    /// The number of denied requests.
     pub denied: u64,
-    /// Requests that got no answer, or one that says neither yes nor no.
+    /// The number of requests that got no response, or one that neither admits nor denies them.
     pub failed: u64,
-    /// Requests that reached the upstream and got no answer, of which nobody knows the window.
+    /// The number of requests that reached the upstream but got no response, and whose window is unknown.
     pub unknown_window: u64,
-    /// What can not be, whatever goes wrong.
+    /// Descriptions of outcomes that no fault can explain, such as a denied request that reached the upstream.
     pub contradictions: Vec<String>,
 }
 
 impl History {
-    /// Notes a request that reached the upstream and was counted in `place`.
+    /// Records a request that reached the upstream and was counted in the window `key`.
     pub fn record(&mut self, key: WindowKey, admission: Admission) {
         self.windows.entry(key).or_default().push(admission);
     }
 
-    /// Notes a request that reached the upstream through a node that did not live to say in which window it was counted.
-    /// Nobody needs to be told, if no other has begun meanwhile.
+    /// Records a request that reached the upstream through a node that died before reporting its window. The window is inferred
+    /// if the request was sent and arrived within the same one.
     pub fn record_unanswered(&mut self, rule: TestRule, client: &str, admission: Admission) {
         let window = rule.window_start(admission.sent);
         if window == rule.window_start(admission.arrived) {
@@ -65,8 +65,8 @@ impl History {
         }
     }
 
-    /// Takes out the windows that are over at `now`, and all of which is known, in order of their admissions. Those of
-    /// [`TestRule::Quota`] are over when their client is.
+    /// Removes and returns the windows that have ended at `now`, each with its sorted admissions. Windows of
+    /// [`TestRule::Quota`] are always returned, because their client lasts only one round.
     pub fn take_completed(&mut self, now: u64) -> Vec<(WindowKey, Vec<Admission>)> {
         let is_over =
             |key: &WindowKey| key.rule == TestRule::Quota || key.window + key.rule.window_ms() <= now;
@@ -81,7 +81,7 @@ impl History {
         closed.into_iter().map(sorted).collect()
     }
 
-    /// How many requests of `client` were admitted that are not taken out yet.
+    /// Returns the number of admitted requests of `client` in the windows that have not been removed yet.
     #[must_use]
     pub fn admitted(&self, rule: TestRule, client: &str) -> usize {
         let of_client = |key: &WindowKey| key.rule == rule && key.client == client;

@@ -13,14 +13,14 @@ use crate::gossip::proxy::Impairment;
 use crate::host::clock::SettableClock;
 use crate::{Cluster, Node};
 
-/// Connections that take the files which a process is still allowed.
+/// The number of connections opened to use up the remaining file descriptors of a process.
 const FILLER_CONNECTIONS: usize = 40;
-/// On the same machine a connection takes less than a millisecond.
+/// The timeout for connecting to a node. On the same machine, connecting takes less than a millisecond.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(50);
-/// A node answers within some milliseconds.
+/// The timeout for an admin request. A node normally responds within a few milliseconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// What is wrong with a cluster.
+/// Injects faults into a cluster, and tracks the active ones.
 #[derive(Debug)]
 pub struct FaultInjector {
     clocks: Vec<SettableClock>,
@@ -29,17 +29,17 @@ pub struct FaultInjector {
     confirmed: BTreeMap<FaultKind, u64>,
 }
 
-/// A process that can open no more files.
+/// The state of a fault that leaves a process unable to open more files.
 #[derive(Debug)]
 struct FileExhaustion {
     file_limit: u64,
-    /// What it was allowed before.
+    /// The open file limit before the fault.
     previous_limit: u64,
     _connections: Vec<TcpStream>,
 }
 
 impl FaultInjector {
-    /// None yet. The clocks of so many nodes are kept in `folder`.
+    /// Creates an injector without active faults. The clock files of the `nodes` are stored in `folder`.
     #[must_use]
     pub fn new(nodes: usize, folder: &Path) -> Self {
         let clock = |node| SettableClock::new(folder.join(format!("clock-{}", node_letter(node))));
@@ -51,19 +51,19 @@ impl FaultInjector {
         }
     }
 
-    /// What each node goes by.
+    /// Returns the wall clock of each node.
     #[must_use]
     pub fn clocks(&self) -> &[SettableClock] {
         &self.clocks
     }
 
-    /// How often each kind was seen to have happened.
+    /// Returns how often each kind of fault was confirmed to have taken effect.
     #[must_use]
     pub fn confirmed(&self) -> &BTreeMap<FaultKind, u64> {
         &self.confirmed
     }
 
-    /// Has `fault` begin.
+    /// Injects `fault`.
     pub async fn begin(&mut self, fault: Fault, cluster: &mut Cluster, load: &Load) {
         let Fault { kind, node, amount } = fault;
         match kind {
@@ -91,7 +91,7 @@ impl FaultInjector {
         }
     }
 
-    /// Has `fault` end, and notes whether it had happened.
+    /// Removes `fault`, and records whether it took effect.
     pub async fn end(&mut self, fault: Fault, cluster: &mut Cluster, load: &Load) {
         let Fault { kind, node, amount } = fault;
         match kind {
@@ -134,7 +134,7 @@ impl FaultInjector {
         }
     }
 
-    /// Adds what the wire has seen.
+    /// Adds the gossip proxy's datagram counts to the confirmed faults.
     pub fn count_datagrams(&mut self, cluster: &Cluster) {
         let traffic = cluster.proxy().stats();
         let seen = [
@@ -170,7 +170,7 @@ impl FileExhaustion {
         let previous_limit = process.set_file_limit(file_limit);
         let mut connections = Vec::new();
         for _ in 0..FILLER_CONNECTIONS {
-            // Once it takes no more, a connection would wait for half a minute, and other faults for their end.
+            // Once the node stops accepting, a connect would block for 30 seconds and delay the end of other faults.
             let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(node.listen())).await;
             connections.extend(connected.into_iter().flatten());
         }
@@ -182,13 +182,13 @@ impl FileExhaustion {
     }
 }
 
-/// Whether some node knows that this one's clock is wrong by about so many milliseconds, or it takes those of others for wrong.
-/// A clock that is behind is known for sure only after the time that it is compared over, longer than faults last; but the others
-/// seem ahead to it at once.
+/// Returns whether a peer measures the clock of `node` as about `ahead` milliseconds ahead, or `node` measures the opposite
+/// offset for a peer. Peers detect a slow clock only after the measurement interval, which outlasts a fault, but the slow node
+/// sees their clocks as ahead immediately.
 async fn is_skew_detected(ahead: i64, node: usize, cluster: &Cluster) -> bool {
     let id = cluster.nodes[node].id();
     for observer in &cluster.nodes {
-        // One that stands still or takes no connections does not answer, and other faults wait for their end.
+        // A node that is paused or accepts no connections does not respond, and would delay the end of other faults.
         let offsets = timeout(RESPONSE_TIMEOUT, observer.clock_offsets()).await;
         let offsets = offsets.unwrap_or_else(|_| Ok(Vec::new())).unwrap_or_default();
         let is_itself = observer.id() == id;

@@ -19,17 +19,17 @@ use crate::clients::probes;
 use crate::clients::raw_connection::RawConnection;
 use crate::upstream::DELAY_HEADER;
 
-/// Tokens per second, and the size of both buckets.
+/// The refill rate of both buckets, in tokens per second.
 const RATE: f64 = 4.0;
 const BURST: f64 = 5.0;
 const SLOTS: usize = 6;
 /// The slots that the first node holds throughout a round.
 const HELD_SLOTS: usize = 2;
-/// Between two requests of a client. Each node alone gets more than the rate.
+/// The pause between two requests of a client. It is short enough that each node alone receives more than `RATE`.
 const PAUSE: Duration = Duration::from_millis(150);
 const DISCONNECT_CHANCE: f64 = 0.2;
 
-/// Returns the routes and the rules.
+/// Returns the YAML of the route and the rule for each kind of limit.
 pub(super) fn yaml() -> [(String, String); 4] {
     let bucket = format!("rate: {RATE}/second, burst: {BURST}");
     [

@@ -22,18 +22,18 @@ use crate::http_client::{HttpResponse, CLIENT_HEADER, connect, fetch, read};
 use crate::upstream::{Arrivals, NUMBER_HEADER};
 use crate::{Node, Upstream};
 
-/// Between two requests for the same rule at the same node. Five nodes then get five times the limit.
+/// The pause between two requests for the same rule at the same node. Five nodes then receive five times the limit.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Most requests for one rule that wait at a node: as many as come while it stands still for some seconds.
+/// The maximum number of requests in flight per rule and node: as many as arrive while the node is paused for a few seconds.
 const IN_FLIGHT_MAX: usize = 24;
-/// Above every pause, so that what waited at a node that stood still is answered.
+/// The request timeout. It exceeds every pause fault, so that requests queued at a paused node get their response.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// How often nodes are asked whether they are ready, as a balancer does.
+/// The interval between readiness probes of each node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
-/// A beat of the heart, which tells how long this machine makes everybody wait.
+/// The sleep interval of the thread that detects stalls of the test machine.
 const STALL_TICK: Duration = Duration::from_millis(20);
 
-/// Clients of all rules at all nodes. They end with this.
+/// Clients that send requests for every rule to every node. Dropping this stops them.
 #[derive(Debug)]
 pub struct Load {
     shared: Arc<Shared>,
@@ -45,13 +45,13 @@ struct Shared {
     arrivals: Arrivals,
     targets: Vec<Target>,
     history: Mutex<History>,
-    /// The round, of which the clients of [`TestRule::Quota`] have their name.
+    /// The current round, which is part of the client name for [`TestRule::Quota`].
     round: AtomicUsize,
     next_number: AtomicU64,
     is_paused: AtomicBool,
-    /// Requests that wait for an answer.
+    /// The number of requests that await a response.
     in_flight: AtomicUsize,
-    /// Since the last look.
+    /// The stalls detected since the last call of [`Load::take_stalls`].
     stalls: Mutex<Vec<Stall>>,
 }
 
@@ -60,13 +60,13 @@ struct Target {
     listen: SocketAddr,
     admin: SocketAddr,
     is_ready: AtomicBool,
-    /// Counts its lives, so that the last word of the former one is not believed.
+    /// Counts the node's restarts, so that a late probe response from the previous process is ignored.
     incarnation: AtomicUsize,
     idle: Mutex<Vec<SendRequest<Empty<Bytes>>>>,
 }
 
 impl Load {
-    /// Starts to ask `nodes`, which forward to `upstream`.
+    /// Starts sending requests to `nodes`, which forward to `upstream`.
     #[must_use]
     pub fn start(nodes: &[Node], upstream: &Upstream) -> Self {
         let target = |node: &Node| Target {
@@ -86,7 +86,7 @@ impl Load {
             in_flight: AtomicUsize::new(0),
             stalls: Mutex::default(),
         });
-        // A thread of its own, so that only the machine holds it up.
+        // A dedicated thread, so that only the machine can delay it.
         let weak = Arc::downgrade(&shared);
         std::thread::spawn(move || detect_stalls(&weak));
         let mut tasks = JoinSet::new();
@@ -102,7 +102,7 @@ impl Load {
         }
     }
 
-    /// What was seen.
+    /// Locks and returns the recorded request outcomes.
     ///
     /// # Panics
     /// Never: no holder of the lock panics.
@@ -110,19 +110,19 @@ impl Load {
         self.shared.history()
     }
 
-    /// Begins round number `round`.
+    /// Starts the round with the given number, and resumes sending.
     pub fn begin_round(&self, round: usize) {
         self.shared.round.store(round, Relaxed);
         self.shared.is_paused.store(false, Relaxed);
     }
 
-    /// The client that has the quota of this round.
+    /// Returns the client identity that is used for `rule` in the current round.
     #[must_use]
     pub fn client(&self, rule: TestRule) -> String {
         self.shared.client(rule)
     }
 
-    /// Sends nothing new until the next round, and says whether all was answered within the time that a request may take.
+    /// Stops sending until the next round. Returns whether all requests in flight completed within the request timeout.
     pub async fn drain(&self) -> bool {
         self.shared.is_paused.store(true, Relaxed);
         let answered = async {
@@ -137,14 +137,14 @@ impl Load {
         all
     }
 
-    /// Sends nothing to this node until it says again that it is ready.
+    /// Stops sending to `node` until it reports ready again.
     pub fn mark_unready(&self, node: usize) {
         let target = &self.shared.targets[node];
         target.incarnation.fetch_add(1, Relaxed);
         target.is_ready.store(false, Relaxed);
     }
 
-    /// When this machine let nobody work, since the last call.
+    /// Returns the stalls of the test machine since the last call.
     ///
     /// # Panics
     /// Never: no holder of the lock panics.
@@ -173,14 +173,14 @@ impl Shared {
         }
     }
 
-    /// One request, from its first byte into the ledger.
+    /// Sends one request and records its outcome in the history.
     async fn send(&self, node: usize, rule: TestRule) {
         let (client, sent) = (self.client(rule), now());
         let number = self.next_number.fetch_add(1, Relaxed);
         let response = timeout(TIMEOUT, self.exchange(node, rule, &client, number)).await;
         let response = response.ok().and_then(Result::ok);
         if response.is_none() {
-            // What a process sent before it died may still be on its way to the upstream.
+            // A request that a node forwarded before it died may still be in transit to the upstream.
             sleep(PROBE_INTERVAL).await;
         }
         let admission = self
@@ -236,7 +236,7 @@ impl Shared {
 async fn send_loop(shared: Arc<Shared>, node: usize, rule: TestRule) {
     let in_flight = Arc::new(AtomicUsize::new(0));
     let mut ticks = interval(PAUSE);
-    // A machine that was slow owes nobody requests.
+    // Do not send extra requests to catch up after a stall.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut requests = JoinSet::new();
     loop {
@@ -258,8 +258,8 @@ async fn send_loop(shared: Arc<Shared>, node: usize, rule: TestRule) {
     }
 }
 
-/// Asks a node whether it is ready, for ever. One that does not answer stays what it was, as in Kubernetes, where it takes
-/// some failures to be left out.
+/// Probes the readiness of a node forever. A failed probe leaves the state unchanged, as in Kubernetes, which removes an
+/// endpoint only after several failures.
 async fn probe(shared: Arc<Shared>, node: usize) {
     let target = &shared.targets[node];
     loop {
@@ -274,7 +274,7 @@ async fn probe(shared: Arc<Shared>, node: usize) {
     }
 }
 
-/// Notes when a thread that wants to run cannot, for as long as somebody wants to know.
+/// Records a stall whenever this thread wakes up late, until `shared` is dropped.
 fn detect_stalls(shared: &Weak<Shared>) {
     loop {
         let before = Instant::now();

@@ -7,87 +7,87 @@ use super::plan::FaultKind;
 use super::rules::TestRule;
 use super::run::NODES;
 
-/// How long news may take between nodes that nothing keeps from hearing each other, in milliseconds: generous, since a busy
-/// machine must not fail a run. On an idle one they take less than one.
+/// The maximum time for a count to reach a connected peer, in milliseconds. It is generous, because a busy machine must not
+/// fail a run; an idle one needs less than a millisecond.
 pub const PROPAGATION_MS: u64 = 250;
-/// The same where datagrams are lost: what was lost is found missing by a tick, or a few.
+/// The additional propagation time under packet loss, in milliseconds. Anti-entropy detects a loss within a few ticks.
 const REPAIR_MS: u64 = 1_500;
 
-/// A fault that was, with its time in Unix milliseconds.
+/// An injected fault and the time span that it affected, in Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultSpan {
-    /// What it was.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// The node that had it; see [`Fault`](super::plan::Fault).
+    /// The index of the affected node, as in [`Fault`](super::plan::Fault).
     pub node: usize,
-    /// How much of it.
+    /// The magnitude of the fault: a percentage, a number of datagrams or milliseconds, depending on its kind.
     pub amount: i64,
-    /// When it began.
+    /// The time at which the fault began.
     pub from: u64,
-    /// When the cluster had recovered from it.
+    /// The time at which the cluster had recovered from the fault.
     pub until: u64,
 }
 
-/// A moment in which this machine let nobody work.
+/// An interval in which the test machine did not schedule runnable threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
-    /// When it was over, in Unix milliseconds.
+    /// The end of the stall, in Unix milliseconds.
     pub until: u64,
-    /// How long it lasted, in milliseconds.
+    /// The length of the stall, in milliseconds.
     pub duration_ms: u64,
 }
 
-/// What became of a window.
+/// The result of checking one window against its guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WindowResult {
-    /// Hits that reached the upstream.
+    /// The number of hits that reached the upstream.
     pub admitted: u64,
-    /// As many as the mode promises to admit at most.
+    /// The maximum number of hits that the guarantee allows.
     pub allowed: u64,
-    /// What was wrong meanwhile.
+    /// The kinds of faults that overlapped the window's admissions.
     pub kinds: BTreeSet<FaultKind>,
 }
 
 impl WindowResult {
-    /// Whether the promise was kept.
+    /// Returns whether the admitted hits are within the guarantee.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.admitted <= self.allowed
     }
 }
 
-/// What a mode promises of windows that a fault touches.
+/// The bound that a sync mode guarantees for the hits admitted in a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Guarantee {
-    /// Every life of every node has the limit for itself.
+    /// Each incarnation of each node admits up to the limit.
     PerNode,
-    /// The limit, and what arrives while a count is on its way. A node that dies or stands still takes the counts with it
-    /// that have not left it.
+    /// The cluster admits the limit, plus the hits that arrive while counts propagate. A killed or paused node may also hide
+    /// the counts that it has not sent yet.
     ClusterWide,
-    /// Each side of the cut has the limit for itself.
+    /// Each side of a network partition admits up to the limit.
     PerPartition,
-    /// The limit, whatever happens.
+    /// The limit is never exceeded.
     Strict,
-    /// One more limit at most.
+    /// At most twice the limit is admitted.
     DoubleLimit,
 }
 
-/// What is promised to the clients of `subject` while there is a fault of `kind`, or none.
+/// Returns the guarantee of `rule` during a fault of `kind`, or without a fault for `None`.
 #[must_use]
 pub fn guarantee(rule: TestRule, kind: Option<FaultKind>) -> Guarantee {
     match (rule, kind) {
         (TestRule::Local, _) => Guarantee::PerNode,
         (TestRule::Gossip | TestRule::Quota, Some(FaultKind::Partition)) => Guarantee::PerPartition,
-        // Set back, a clock brings windows again that were over, and whose counts nobody has any more.
+        // A clock that steps back reopens completed windows, whose counts have been discarded.
         (TestRule::Gossip, Some(FaultKind::LargeSkew)) => Guarantee::DoubleLimit,
         (TestRule::Gossip | TestRule::Quota, _) => Guarantee::ClusterWide,
-        // A clock that differs by more than `bounded.skew` is what the mode assumes not to be.
+        // Bounded mode assumes that clocks differ by at most `bounded.skew`.
         (TestRule::Bounded, Some(FaultKind::LargeSkew)) => Guarantee::DoubleLimit,
         (TestRule::Bounded, _) => Guarantee::Strict,
     }
 }
 
-/// Holds what was admitted in a window, in order, against the limit and what was wrong meanwhile.
+/// Checks the sorted `admissions` of a window against its limit, allowing for the overlapping faults and stalls.
 #[must_use]
 pub fn check_window(key: &WindowKey, admissions: &[Admission], faults: &[FaultSpan], stalls: &[Stall]) -> WindowResult {
     let used = admissions.first().zip(admissions.last());
@@ -121,7 +121,7 @@ struct WindowHistory<'a> {
 }
 
 impl WindowHistory<'_> {
-    /// The most that may have been admitted.
+    /// Returns the maximum number of hits that `guarantee` allows in this window.
     fn max_admitted(&self, guarantee: Guarantee) -> u64 {
         match guarantee {
             Guarantee::Strict => self.limit,
@@ -132,7 +132,7 @@ impl WindowHistory<'_> {
         }
     }
 
-    /// What the nodes admitted, but of none more than the limit in each of its lives.
+    /// Returns the admitted hits, capped for each node at one limit per incarnation.
     fn per_node_max(&self) -> u64 {
         let nodes: BTreeSet<usize> = self.admissions.iter().map(|one| one.node).collect();
         let capped = nodes.into_iter().map(|node| {
@@ -142,7 +142,7 @@ impl WindowHistory<'_> {
         capped.sum()
     }
 
-    /// How long a count may be on its way that a node begins to tell at `instant`.
+    /// Returns the maximum propagation time of a count that a node sends at `instant`, in milliseconds.
     fn propagation_ms(&self, instant: u64) -> u64 {
         let slowest = self.faults.iter().map(|span| match span.kind {
             FaultKind::Loss => REPAIR_MS,
@@ -158,7 +158,7 @@ impl WindowHistory<'_> {
         delay + stalled.sum::<u64>()
     }
 
-    /// What arrived so soon after the last hit of the limit that not all nodes could know of that one.
+    /// Returns the hits that arrived after the limit was reached, but before all nodes could know that.
     fn propagation_excess(&self) -> u64 {
         let limit = usize::try_from(self.limit).expect("a small limit");
         let Some(last) = self.admissions.get(limit.saturating_sub(1)) else {
@@ -168,7 +168,7 @@ impl WindowHistory<'_> {
         count(beyond.take_while(|one| one.arrived <= last.arrived + self.propagation_ms(last.arrived)))
     }
 
-    /// What a node admitted so shortly before it died or stood still that the others may not know of it.
+    /// Returns the hits that a node admitted so shortly before it was killed or paused that its peers may lack them.
     fn unreplicated_hits(&self) -> u64 {
         let ends = self.faults.iter();
         let ends = ends.filter(|span| matches!(span.kind, FaultKind::Kill | FaultKind::Pause));
@@ -181,14 +181,14 @@ impl WindowHistory<'_> {
         ends.map(last_moments).sum()
     }
 
-    /// While a node comes or goes, the others hear of that one after the other, and divide what remains by different numbers:
-    /// a hit each may be one too many.
+    /// Returns the excess allowed for membership changes. Peers learn of a join or leave at different times and divide the
+    /// remaining hits by different node counts, so each may admit one extra hit.
     fn rebalance_excess(&self) -> u64 {
         let others = u64::try_from(NODES - 1).expect("few nodes");
         self.restarts(|_| true) * others
     }
 
-    /// How often one of these nodes began a new life.
+    /// Returns the number of restarts of the nodes that `includes` selects.
     fn restarts(&self, includes: impl Fn(usize) -> bool) -> u64 {
         let is_restart = |span: &FaultSpan| matches!(span.kind, FaultKind::Kill | FaultKind::Restart);
         let is_counted = |span: &&FaultSpan| is_restart(span) && includes(span.node);

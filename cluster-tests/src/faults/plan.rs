@@ -9,28 +9,28 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
-/// What can go wrong.
+/// The kinds of faults that can be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
-    /// Some nodes and the others do not hear each other.
+    /// A network partition splits the nodes into two groups.
     Partition,
     /// Datagrams are lost.
     Loss,
-    /// Datagrams are late, and overtake each other.
+    /// Datagrams are delayed and reordered.
     Delay,
     /// Datagrams arrive twice.
     Duplicate,
-    /// Datagrams of long ago are sent again.
+    /// Old datagrams are sent again.
     Replay,
-    /// A process stands still, as when its machine is moved.
+    /// A process is suspended, as during the live migration of its machine.
     Pause,
-    /// A process is killed, and starts again.
+    /// A process is killed and restarted.
     Kill,
-    /// A process is told to stop, and starts again.
+    /// A process shuts down gracefully and is restarted.
     Restart,
-    /// A clock steps, by less than the nodes tolerate.
+    /// A node's clock steps by less than the tolerated skew.
     SmallSkew,
-    /// A clock steps by seconds.
+    /// A node's clock steps by several seconds.
     LargeSkew,
     /// The disk of a node is full.
     DiskFull,
@@ -39,7 +39,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// All of them.
+    /// All fault kinds.
     pub const ALL: [Self; 12] = [
         Self::Partition,
         Self::Loss,
@@ -55,7 +55,7 @@ impl FaultKind {
         Self::FileLimit,
     ];
 
-    /// Its name in plans.
+    /// Returns the name of this kind in a printed plan.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -75,40 +75,41 @@ impl FaultKind {
     }
 }
 
-/// Something that goes wrong.
+/// A fault to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// What.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// The node that has it. A cut parts the nodes up to this one from those behind it; what happens to datagrams happens
-    /// to those of all nodes.
+    /// The index of the affected node. A partition separates the nodes up to this index from the rest. Datagram faults affect
+    /// all nodes.
     pub node: usize,
-    /// How much: the percentage of datagrams, how many of them, or milliseconds. Unused by other kinds.
+    /// The magnitude: a percentage of datagrams, a number of datagrams or milliseconds, depending on the kind. Some kinds
+    /// ignore it.
     pub amount: i64,
 }
 
-/// A fault with its time, in milliseconds since its round began.
+/// A fault with its start and end, in milliseconds since the start of its round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimedFault {
-    /// When it begins.
+    /// The time at which the fault is injected.
     pub from: u64,
-    /// When it is over.
+    /// The time at which the fault is removed.
     pub until: u64,
-    /// What it is.
+    /// The fault to inject.
     pub fault: Fault,
 }
 
-/// Moves that may overlap. After them the cluster is left alone until it has recovered.
+/// A set of faults that may overlap. Afterward, the cluster is left alone until it has recovered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Round {
-    /// In no order.
+    /// The faults, in no particular order.
     pub faults: Vec<TimedFault>,
 }
 
-/// Rounds without an end, all from one seed.
+/// An endless sequence of rounds, generated from one seed.
 ///
-/// Each kind is dealt once before one comes again. Every second time each has a round to itself, so that one can tell
-/// what it does; else they come together.
+/// Each pass uses every fault kind once. Passes alternate between one fault per round, which isolates its effect, and several
+/// faults per round.
 #[derive(Debug)]
 pub struct FaultPlan {
     rng: StdRng,
@@ -118,8 +119,8 @@ pub struct FaultPlan {
 }
 
 impl FaultPlan {
-    /// Rounds for a cluster of so many nodes. To the first node nothing happens but what happens to the network, so that
-    /// somebody has seen the whole run.
+    /// Creates a plan for a cluster of `nodes` nodes. Only network faults affect the first node, so that it observes the whole
+    /// run.
     #[must_use]
     pub fn new(seed: u64, nodes: usize) -> Self {
         Self {
@@ -163,7 +164,7 @@ impl Iterator for FaultPlan {
         } else {
             self.rng.random_range(2..=4)
         };
-        // A process has one trouble at a time.
+        // Each process has at most one fault at a time.
         let mut nodes: Vec<usize> = (1..self.nodes).collect();
         nodes.shuffle(&mut self.rng);
         let kinds = self.unused_kinds.split_off(self.unused_kinds.len().saturating_sub(count));
@@ -184,7 +185,7 @@ impl Iterator for FaultPlan {
     }
 }
 
-/// The name of the node number `index`.
+/// Returns the name of the node at `index`.
 pub(super) fn node_letter(index: usize) -> char {
     char::from(b'a' + u8::try_from(index).expect("few nodes"))
 }
@@ -200,7 +201,7 @@ impl fmt::Display for TimedFault {
 impl FromStr for TimedFault {
     type Err = String;
 
-    /// What [`TimedFault`] displays.
+    /// Parses the `Display` format, such as `300..2500 pause c 0`.
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong = || format!("`{text}` is no move such as `300..2500 pause c 0`");
         let words: Vec<&str> = text.split_whitespace().collect();
@@ -232,12 +233,12 @@ impl fmt::Display for Round {
 impl FromStr for Round {
     type Err = String;
 
-    /// What [`Round`] displays: a line, with commas between its moves.
+    /// Parses the `Display` format: one line of comma-separated faults.
     fn from_str(text: &str) -> Result<Self, String> {
         let moves = text.split(',').map(str::parse).collect::<Result<_, _>>()?;
         Ok(Self { faults: moves })
     }
 }
 
-/// As many as the figures of the documentation are about.
+/// The number of nodes in a run, which matches the figures in the documentation.
 pub const NODES: usize = 5;

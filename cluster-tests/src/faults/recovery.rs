@@ -12,18 +12,18 @@ use crate::Cluster;
 use crate::host::clock::{Window, now};
 use crate::http_client::fetch;
 
-/// Longest that nodes may need. Bounded mode needs some windows.
+/// The maximum recovery time, in milliseconds. Bounded mode needs several windows.
 const DEADLINE_MS: u64 = 40_000;
-/// Between two looks: a look costs each node some milliseconds.
+/// The pause between two polls, each of which costs every node a few milliseconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(150);
 
-/// Milliseconds until each rule was kept as usual again.
+/// The time until each rule was enforced normally again, in milliseconds.
 pub type RecoveryTimes = BTreeMap<TestRule, u64>;
 
-/// Waits until all nodes take requests (local mode), know each other (gossip mode) and have a share (bounded mode).
+/// Waits until all nodes are ready (local mode), see each other (gossip mode) and have a share (bounded mode).
 ///
 /// # Errors
-/// What is still missing after the deadline.
+/// The deadline has passed; the message describes the unmet condition.
 pub async fn recover(cluster: &Cluster) -> Result<RecoveryTimes, String> {
     let since = now();
     let mut recovery = RecoveryTimes::new();
@@ -74,16 +74,16 @@ async fn check_recovered(rule: TestRule, cluster: &Cluster) -> Result<(), String
     Ok(())
 }
 
-/// Waits until all nodes name the same total for each counter that they share, and gives that of `client` under
+/// Waits until all nodes report the same total for each replicated counter, and returns the total of `client` under
 /// [`TestRule::Quota`].
 ///
 /// # Errors
-/// What differs after the deadline.
+/// The deadline has passed; the message describes the difference.
 pub async fn await_agreement(cluster: &Cluster, client: &str) -> Result<u64, String> {
     eventually(async || totals(cluster, client).await).await
 }
 
-/// Repeats `probe` for as long as replicated state can take to converge after the nodes have found each other again.
+/// Retries `probe` until it succeeds, for as long as replicated state can take to converge after the nodes reconnect.
 pub(super) async fn eventually<T>(probe: impl AsyncFn() -> Result<T, String>) -> Result<T, String> {
     let since = now();
     loop {
@@ -113,7 +113,7 @@ async fn totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
                 text(limit, "key"),
             )
         };
-        // A node that heard of a client by gossip knows only its hash.
+        // A node that learned of a client through gossip knows only its hash.
         let named = shared.clone().find(|limit| limit["name"] == client);
         key = key.or(named.map(counter_key));
         views.push(

@@ -12,7 +12,7 @@ use super::rules::TestRule;
 /// The modes, in the order of their columns.
 const MODES: [TestRule; 3] = [TestRule::Local, TestRule::Gossip, TestRule::Bounded];
 
-/// What was wrong in a window.
+/// The faults that affected a window, as a row of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum FaultRow {
     NoFault,
@@ -20,26 +20,26 @@ enum FaultRow {
     Several,
 }
 
-/// What came out of a run.
+/// The results of a run.
 #[derive(Debug, Default)]
 pub struct Report {
     cells: BTreeMap<(FaultRow, TestRule), ModeStats>,
-    /// What was found, with the moves around it. Empty if every promise was kept.
+    /// The violations, each with the faults of its round. Empty if all guarantees held.
     pub violations: Vec<String>,
-    /// How often each kind of fault was seen to have happened.
+    /// The number of times that each kind of fault was confirmed to have taken effect.
     pub confirmed: BTreeMap<FaultKind, u64>,
-    /// Rounds that were carried out.
+    /// The number of rounds that were run.
     pub rounds: usize,
-    /// Kilobytes of memory and open files of the first node, which is never restarted, after each round.
+    /// The memory in kilobytes and the open files of the first node after each round. That node is never restarted.
     pub resource_usage: Vec<[u64; 2]>,
-    /// Where the nodes' logs are, if something was found.
+    /// The directory with the nodes' logs, if there were violations.
     pub logs: Option<PathBuf>,
 }
 
 #[derive(Debug, Default)]
 struct ModeStats {
     windows: u64,
-    /// The most that was admitted, in hundredths of the limit.
+    /// The highest number of hits admitted in a window, as a percentage of the limit.
     worst_percent: u64,
     /// The longest recovery, in milliseconds.
     recovery_ms: u64,
@@ -73,7 +73,7 @@ impl FaultRow {
         }
     }
 
-    /// The kind by which a promise is looked up. Of several faults the weakest promise holds.
+    /// Returns the fault kind that selects the guarantee. With several faults, the weakest guarantee applies instead.
     fn kind(self) -> Option<FaultKind> {
         match self {
             Self::One(kind) => Some(kind),
@@ -83,14 +83,14 @@ impl FaultRow {
 }
 
 impl Report {
-    /// Adds what became of a window.
+    /// Records the result of one window.
     pub fn record_window(&mut self, rule: TestRule, result: &WindowResult) {
         let cell = self.cell(FaultRow::from_kinds(result.kinds.iter().copied()), rule);
         cell.windows += 1;
         cell.worst_percent = cell.worst_percent.max(result.admitted * 100 / rule.limit());
     }
 
-    /// Adds how soon all was well after faults of these kinds.
+    /// Records the recovery times after faults of the given `kinds`.
     pub fn record_recovery(&mut self, kinds: impl Iterator<Item = FaultKind>, recovery: &RecoveryTimes) {
         let row = FaultRow::from_kinds(kinds);
         for (rule, time) in recovery {
@@ -100,7 +100,7 @@ impl Report {
     }
 
     fn cell(&mut self, row: FaultRow, rule: TestRule) -> &mut ModeStats {
-        // The quota of an hour is kept in gossip mode.
+        // The hourly quota rule uses gossip mode.
         let mode = if rule == TestRule::Quota {
             TestRule::Gossip
         } else {
@@ -124,7 +124,7 @@ fn guarantee_label(row: FaultRow, mode: TestRule) -> &'static str {
 }
 
 impl fmt::Display for Report {
-    /// In Markdown.
+    /// Formats the report as a Markdown table.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,

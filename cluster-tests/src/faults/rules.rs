@@ -1,21 +1,21 @@
 //! The rate limit rules under test: one for each sync mode, and one with a window of an hour.
 
-/// A rule of the cluster. Its name is the path that it limits.
+/// A rate limit rule under test. Its name is also the path that it limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TestRule {
-    /// Each node counts alone.
+    /// A limit that each node enforces independently.
     Local,
-    /// One limit, by what nodes tell each other.
+    /// A cluster-wide limit in gossip mode.
     Gossip,
-    /// One limit, by rights.
+    /// A cluster-wide limit in bounded mode.
     Bounded,
-    /// One limit for an hour, in gossip mode. Each round has a client of its own here, so that all rounds of the hour are in
-    /// what a node has to know.
+    /// An hourly limit in gossip mode. Each round uses a new client, so the nodes must retain the counts of all rounds in the
+    /// hour.
     Quota,
 }
 
 impl TestRule {
-    /// All of them.
+    /// All rules under test.
     pub const ALL: [Self; 4] = [Self::Local, Self::Gossip, Self::Bounded, Self::Quota];
 
     /// The name of the rule.
@@ -29,7 +29,7 @@ impl TestRule {
         }
     }
 
-    /// Most hits of a client in a window.
+    /// Returns the maximum hits per client and window.
     #[must_use]
     pub fn limit(self) -> u64 {
         match self {
@@ -39,7 +39,7 @@ impl TestRule {
         }
     }
 
-    /// How long a window lasts, in milliseconds.
+    /// Returns the length of a window, in milliseconds.
     #[must_use]
     pub fn window_ms(self) -> u64 {
         match self {
@@ -48,13 +48,13 @@ impl TestRule {
         }
     }
 
-    /// The start of the window in which `instant` is.
+    /// Returns the start of the window that contains `instant`, in Unix milliseconds.
     #[must_use]
     pub fn window_start(self, instant: u64) -> u64 {
         instant / self.window_ms() * self.window_ms()
     }
 
-    /// Its route and its rule.
+    /// Returns the YAML list items for the route and the rule.
     pub(super) fn yaml(self) -> (String, String) {
         let (name, limit, seconds) = (self.name(), self.limit(), self.window_ms() / 1_000);
         let mode = if self == Self::Quota { "gossip" } else { name };

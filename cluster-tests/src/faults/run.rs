@@ -27,23 +27,23 @@ use crate::{Cluster, binary};
 
 pub use super::plan::NODES;
 
-/// The furthest that a clock is set, in milliseconds.
+/// The upper bound of an injected clock offset, in milliseconds.
 const SKEW_MAX_MS: u64 = 10_000;
-/// A disk that the access log of a round does not fill.
+/// The size of each host's disk, large enough for the access log of one round.
 const DISK_BYTES: usize = 4 << 20;
 const ACCESS_LOG: &str = "access";
-/// How often the first node is asked about windows that are over: some times in each.
+/// The interval for polling the first node's audit of completed windows: several times per window.
 const AUDIT_INTERVAL: Duration = Duration::from_millis(900);
-/// How long after a window its nodes judge it: `sync.max_clock_skew`, and a moment.
+/// The time from the end of a window until the nodes audit it, in milliseconds: `sync.max_clock_skew` plus a margin.
 const AUDIT_DELAY_MS: u64 = 11_000;
-/// How long it is remembered that the machine let nobody work, in milliseconds: longer than a round and a window.
+/// The time for which stalls are retained, in milliseconds: longer than a round plus a window.
 const STALL_RETENTION_MS: u64 = 120_000;
-/// Rounds from which on memory and open files are compared: it takes some until all has been in use once.
+/// The number of rounds before the baseline for memory and open files is taken, so that everything has been used once.
 const WARMUP_ROUNDS: usize = 12;
-/// How much more memory, in kilobytes, and how many more files the first node may hold at the end than it did then.
+/// The allowed growth of the first node over the baseline: memory in kilobytes, and open files.
 const GROWTH_MAX: [u64; 2] = [16_384, 32];
 
-/// A cluster in trouble.
+/// A cluster under load into which rounds of faults are injected.
 #[derive(Debug)]
 pub struct FaultRun {
     cluster: Cluster,
@@ -51,29 +51,29 @@ pub struct FaultRun {
     injector: FaultInjector,
     fault_spans: Vec<FaultSpan>,
     stalls: Vec<Stall>,
-    /// By window: how far over the limit the first node says that clients of [`TestRule::Gossip`] went.
+    /// The excess ratio of [`TestRule::Gossip`] that the first node reported, by window start.
     reported_excess: Arc<Mutex<BTreeMap<u64, f64>>>,
     audit_task: JoinHandle<()>,
-    /// The windows of which it has to say so, and by how much.
+    /// The start and the excess ratio of each window that the first node must report as over the limit.
     expected_excess: Vec<(u64, f64)>,
     report: Report,
-    /// Holds the clocks.
+    /// The temporary directory that holds the clock files.
     _clock_dir: TempDir,
 }
 
 impl FaultRun {
-    /// Starts the nodes. The wire's choices follow from `seed`.
+    /// Starts the nodes. The gossip proxy's random choices are derived from `seed`.
     ///
     /// # Panics
-    /// They do not form a cluster.
+    /// The nodes do not form a cluster.
     pub async fn start(seed: u64) -> Self {
         Self::start_with(seed, |yaml| yaml).await
     }
 
-    /// Like [`FaultRun::start`], with a configuration that was changed by `change`.
+    /// Like [`FaultRun::start`], but applies `change` to the YAML configuration first.
     ///
     /// # Panics
-    /// They do not form a cluster.
+    /// The nodes do not form a cluster.
     pub async fn start_with(seed: u64, change: impl Fn(String) -> String) -> Self {
         let folder = tempfile::tempdir().expect("the temporary directory is writable");
         let injector = FaultInjector::new(NODES, folder.path());
@@ -114,7 +114,7 @@ impl FaultRun {
         run
     }
 
-    /// Carries out the moves of `round`, waits until the cluster has recovered from them, and judges what was admitted.
+    /// Injects the faults of `round`, waits until the cluster has recovered, and checks the admitted requests.
     pub async fn run_round(&mut self, round: &Round) {
         self.report.rounds += 1;
         self.load.begin_round(self.report.rounds);
@@ -151,8 +151,8 @@ impl FaultRun {
         self.check_round(round, began).await;
     }
 
-    /// What was wrong, and until when: all of it until the cluster had recovered, since the nodes have to find each other again
-    /// first.
+    /// Records the time span of each fault of `round`. All spans last until the cluster has recovered, because the nodes must
+    /// first reconnect.
     fn record_spans(&mut self, round: &Round, began: u64) {
         let recovered = now();
         for one in &round.faults {
@@ -167,7 +167,7 @@ impl FaultRun {
         }
     }
 
-    /// Asks nodes and clients what became of the round that began at `began`.
+    /// Checks the nodes' counts and the clients' history after the round that started at `began`.
     async fn check_round(&mut self, round: &Round, began: u64) {
         if !self.load.drain().await {
             self.add_violation("requests are never answered", round);
@@ -178,9 +178,9 @@ impl FaultRun {
         match await_agreement(&self.cluster, &client).await {
             Err(why) => self.add_violation(&format!("the nodes disagree: {why}"), round),
             Ok(total) => {
-                // What a node was about to tell when it was killed is lost.
+                // A killed node loses the counts that it had not sent yet.
                 let is_lossy = round.faults.iter().any(|one| one.fault.kind == FaultKind::Kill);
-                // Nodes name what is counted in the present hour, and their clocks may have been ahead.
+                // Nodes report the counts of the current hour, and their clocks may have been ahead.
                 let hour = |instant| TestRule::Quota.window_start(instant);
                 let is_one_window = hour(began) == hour(now() + SKEW_MAX_MS);
                 if total < admitted && is_one_window && !is_lossy {
@@ -191,7 +191,7 @@ impl FaultRun {
                 }
             }
         }
-        // The window that is in progress is judged after the next round.
+        // The current window is checked after the next round.
         self.stalls.retain(|stall| stall.until + STALL_RETENTION_MS > now());
         self.stalls.extend(self.load.take_stalls());
         let (closed, contradictions) = {
@@ -229,7 +229,7 @@ impl FaultRun {
             );
             self.add_violation(&message, round);
         }
-        // Who was killed, or lived through a window twice, tells the others less than it admitted.
+        // A node that was killed, or repeated a window after a clock step, reports fewer hits than it admitted.
         let underreports = [FaultKind::Kill, FaultKind::LargeSkew]
             .iter()
             .any(|kind| result.kinds.contains(kind));
@@ -240,7 +240,7 @@ impl FaultRun {
         }
     }
 
-    /// Ends the run, and says what came out.
+    /// Ends the run and returns its report.
     pub async fn finish(mut self) -> Report {
         self.check_audit().await;
         self.audit_task.abort();
@@ -259,7 +259,7 @@ impl FaultRun {
         self.report
     }
 
-    /// Whether the first node has said of each window that was over how far it was.
+    /// Checks that the first node has reported the excess of each window that exceeded the limit.
     async fn check_audit(&mut self) {
         let Some(last) = self.expected_excess.iter().map(|(window, _)| *window).max() else {
             return;
@@ -268,7 +268,7 @@ impl FaultRun {
         for (window, excess) in std::mem::take(&mut self.expected_excess) {
             let reported = self.reported_excess.lock().map(|reported| reported.get(&window).copied());
             let reported = reported.expect("no holder of this lock panics");
-            // It may know of more: hits that were counted and did not reach the upstream.
+            // The node may report more, because some counted hits may not have reached the upstream.
             if reported.is_none_or(|reported| reported + 0.001 < excess) {
                 let message =
                     format!("weir_window_excess_ratio was {reported:?} for the window at {window}, not {excess}");
@@ -277,7 +277,7 @@ impl FaultRun {
         }
     }
 
-    /// Whether memory and files are no more than they were.
+    /// Checks that memory and open files have not grown by more than `GROWTH_MAX`.
     fn check_leaks(&mut self) {
         let usage = &self.report.resource_usage;
         let (Some(&settled), Some(&last)) = (usage.get(WARMUP_ROUNDS), usage.last()) else {
@@ -289,16 +289,16 @@ impl FaultRun {
         }
     }
 
-    /// Says at once what was found, so that a long run can be broken off.
+    /// Records a violation and prints it immediately, so that a long run can be aborted.
     fn add_violation(&mut self, message: &str, round: &Round) {
         let message = format!("round {}: {message}\n    moves: {round}", self.report.rounds);
-        // Not by `eprintln`, which the test harness keeps to itself until the end.
+        // The test harness would capture `eprintln` until the test ends.
         let _ = writeln!(std::io::stderr(), "{message}");
         self.report.violations.push(message);
     }
 }
 
-/// How many each node admitted, and in which milliseconds of the clock of the upstream.
+/// Describes how many requests each node admitted, and the range of their arrival times at the upstream.
 fn node_summary(admissions: &[Admission]) -> String {
     let mut nodes: BTreeMap<usize, Vec<u64>> = BTreeMap::new();
     for one in admissions {
@@ -314,8 +314,8 @@ fn node_summary(admissions: &[Admission]) -> String {
     spans.collect::<Vec<_>>().join(", ")
 }
 
-/// Gathers what a node says of windows that are over, for ever: by the metric, which does not say of which window it is, and
-/// `/v1/audit`, which does.
+/// Collects a node's excess ratios forever. Each value comes from the metric, which has no window label, and its window from
+/// `/v1/audit`.
 async fn poll_audit(admin: SocketAddr, reported: Arc<Mutex<BTreeMap<u64, f64>>>) {
     loop {
         sleep(AUDIT_INTERVAL).await;

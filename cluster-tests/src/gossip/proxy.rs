@@ -17,60 +17,60 @@ use tokio::sync::oneshot;
 
 use super::sender::DATAGRAM_BYTES_MAX;
 
-/// Datagrams that a tape holds, some megabytes of them.
+/// The maximum number of datagrams in a recording, which amounts to a few megabytes.
 const RECORDED_MAX: usize = 4_000;
 
-/// The wire of one cluster. Dropping it cuts it for good.
+/// The UDP proxy between the nodes of one cluster. Dropping it stops all forwarding.
 #[derive(Debug)]
 pub struct GossipProxy {
     shared: Arc<Shared>,
     address: IpAddr,
-    /// The runtime of its thread.
+    /// The runtime of the proxy's thread.
     runtime: Handle,
-    /// Ends the thread when it is dropped.
+    /// Stops the proxy's thread when dropped.
     _shutdown: oneshot::Sender<()>,
 }
 
-/// What becomes of the datagrams that no cut stops.
+/// The loss, duplication and delay that apply to datagrams that are not blocked.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Impairment {
-    /// The share that is lost.
+    /// The fraction of datagrams that are dropped.
     pub loss: f64,
-    /// The share that arrives twice.
+    /// The fraction of datagrams that are delivered twice.
     pub duplication: f64,
-    /// How long each is on its way at least.
+    /// The minimum delay of each datagram.
     pub latency: Duration,
-    /// The longest that one takes beyond that. Each takes a part of it at random, so that they overtake each other.
+    /// The maximum additional delay. Each datagram gets a random part of it, which reorders datagrams.
     pub jitter: Duration,
 }
 
-/// What passed, and what did not.
+/// The counts of the datagrams that the proxy forwarded and dropped.
 #[derive(Clone, Debug, Default)]
 pub struct ProxyStats {
-    /// Datagrams that went through.
+    /// The number of datagrams forwarded.
     pub forwarded: u64,
-    /// Datagrams that were lost at random.
+    /// The number of datagrams dropped at random.
     pub lost: u64,
-    /// Datagrams that a cut stopped.
+    /// The number of datagrams dropped by a partition, a blocked link or the size limit.
     pub blocked: u64,
-    /// Datagrams that were held up.
+    /// The number of datagrams delayed.
     pub delayed: u64,
-    /// Datagrams that went through twice.
+    /// The number of datagrams delivered twice.
     pub duplicated: u64,
-    /// Datagrams that were sent again from the tape.
+    /// The number of recorded datagrams that were replayed.
     pub replayed: u64,
-    /// Bytes of the largest datagram that any node sent.
+    /// The size of the largest datagram that any node sent, in bytes.
     pub largest_bytes: usize,
-    /// How many a cluster without a key sent of each channel: frames, whole messages, fragments.
+    /// The number of unencrypted datagrams on each channel: frames, whole messages, fragments.
     pub channels: [u64; 3],
 }
 
 /// A datagram that was recorded.
 #[derive(Clone, Debug)]
 pub struct RecordedDatagram {
-    /// The node that sent it, by the address that it binds.
+    /// The bind address of the sending node.
     pub from: SocketAddr,
-    /// The node that it was sent to.
+    /// The bind address of the receiving node.
     pub to: SocketAddr,
     datagram: Vec<u8>,
 }
@@ -89,26 +89,26 @@ struct State {
     bytes_max: usize,
     stats: ProxyStats,
     recording: Option<Recording>,
-    /// The socket of the wire that stands for the node which is bound to an address.
+    /// The proxy socket that represents each node, by the node's bind address.
     sockets: BTreeMap<SocketAddr, Arc<UdpSocket>>,
 }
 
-/// Datagrams that passed: each as likely to be here as any other, however long ago it was.
+/// A uniform random sample of all datagrams since the recording started.
 #[derive(Debug, Default)]
 struct Recording {
     datagrams: Vec<RecordedDatagram>,
     total: usize,
 }
 
-/// How a datagram goes on.
+/// The source socket and the delays with which a datagram is forwarded.
 struct Delivery {
     sender: Arc<UdpSocket>,
-    /// How long each copy of it takes.
+    /// The delay of each copy of the datagram.
     delays: Vec<Duration>,
 }
 
 impl GossipProxy {
-    /// A wire on loopback on which nothing is lost, and whose choices follow from `seed`.
+    /// Creates a lossless proxy on loopback, whose random choices are derived from `seed`.
     ///
     /// # Panics
     /// No thread can be started.
@@ -117,7 +117,7 @@ impl GossipProxy {
         Self::at(Ipv4Addr::LOCALHOST.into(), seed)
     }
 
-    /// Such a wire that stands at `address`, in the network of the calling thread.
+    /// Like [`GossipProxy::new`], but binds to `address` in the network namespace of the calling thread.
     ///
     /// # Panics
     /// No thread can be started.
@@ -137,7 +137,7 @@ impl GossipProxy {
         let runtime = runtime.expect("a runtime needs some files");
         let handle = runtime.handle().clone();
         let (end, shutdown) = oneshot::channel();
-        // The sender says nothing: it is dropped, and with it ends all that the runtime does.
+        // Nothing is sent on the channel. Dropping the sender stops the runtime and all its tasks.
         std::thread::spawn(move || drop(runtime.block_on(shutdown)));
         Self {
             shared: Arc::new(Shared {
@@ -149,7 +149,7 @@ impl GossipProxy {
         }
     }
 
-    /// Connects the node that binds `node`; gives the address that it has to advertise.
+    /// Registers the node that is bound to `node`, and returns the address that it must advertise.
     ///
     /// # Panics
     /// No port is free.
@@ -168,22 +168,22 @@ impl GossipProxy {
         advertised
     }
 
-    /// Loses this share of all datagrams from now on.
+    /// Sets the fraction of datagrams that are dropped at random.
     pub fn set_loss(&self, share: f64) {
         self.shared.state().impairment.loss = share;
     }
 
-    /// What becomes of datagrams from now on.
+    /// Sets the loss, duplication and delay of subsequent datagrams.
     pub fn set_impairment(&self, impairment: Impairment) {
         self.shared.state().impairment = impairment;
     }
 
-    /// Cuts the nodes that are bound to `isolated` off from all others, and mends every earlier cut.
+    /// Separates the nodes that are bound to `isolated` from all others, replacing any earlier partition.
     pub fn partition(&self, isolated: &[SocketAddr]) {
         self.shared.state().isolated = isolated.to_vec();
     }
 
-    /// Drops the datagrams between the two nodes that are bound to `link`, or no longer.
+    /// Drops the datagrams between the two nodes that are bound to `link`. `None` removes the block.
     pub fn block(&self, link: Option<[SocketAddr; 2]>) {
         self.shared.state().blocked_link = link;
     }
@@ -193,44 +193,44 @@ impl GossipProxy {
         self.shared.state().bytes_max = bytes;
     }
 
-    /// Keeps datagrams from now on, for [`GossipProxy::replay`].
+    /// Starts recording datagrams for [`GossipProxy::replay`].
     pub fn record(&self) {
         self.shared.state().recording = Some(Recording::default());
     }
 
-    /// Sends `count` of the recorded datagrams again, as if from the nodes that sent them: half of them to whom they were
-    /// sent, half to any node.
+    /// Resends `count` recorded datagrams as if from their original senders: half to the original recipient, and half to a
+    /// random node.
     pub fn replay(&self, count: usize) {
         let shared = Arc::clone(&self.shared);
         self.runtime.spawn(async move {
             let again = shared.state().sample_replays(count);
             for (sender, entry) in again {
-                // What a node does not take in is lost, as on any network.
+                // Datagrams that a node cannot receive are lost, as on a real network.
                 let _ = sender.send_to(&entry.datagram, entry.to).await;
             }
         });
     }
 
-    /// Ends the recording, and gives what it holds.
+    /// Stops recording and returns the recorded datagrams.
     #[must_use]
     pub fn take_recorded(&self) -> Vec<RecordedDatagram> {
         let recording = self.shared.state().recording.take();
         recording.map_or_else(Vec::new, |recording| recording.datagrams)
     }
 
-    /// Sends `take_recorded` again, each datagram from where it came to where it went. Some hundred at once are more than a
-    /// node takes in.
+    /// Resends each of `take_recorded` from its original sender to its original recipient. A node cannot receive several
+    /// hundred at once.
     pub async fn resend(&self, recorded: &[RecordedDatagram]) {
         for RecordedDatagram { from, to, datagram } in recorded {
             let sender = self.shared.state().sockets.get(from).cloned();
             if let Some(sender) = sender {
-                // What the node does not take in is lost, as on any network.
+                // Datagrams that the node cannot receive are lost, as on a real network.
                 let _ = sender.send_to(datagram, to).await;
             }
         }
     }
 
-    /// What passed so far.
+    /// Returns the datagram counts so far.
     #[must_use]
     pub fn stats(&self) -> ProxyStats {
         self.shared.state().stats.clone()
@@ -242,11 +242,11 @@ impl Shared {
         self.state.lock().expect("no holder of this lock panics")
     }
 
-    /// Passes on to `node` what arrives at `end`.
+    /// Forwards the datagrams that arrive at `socket` to `node`.
     async fn forward(&self, socket: &UdpSocket, node: SocketAddr) {
         let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
         loop {
-            // An error is the echo of an earlier datagram to a node that is down.
+            // An error here stems from an earlier datagram to a node that is down.
             let Ok((length, from)) = socket.recv_from(&mut buffer).await else {
                 continue;
             };
@@ -257,7 +257,7 @@ impl Shared {
             };
             for delay in delays {
                 if delay.is_zero() {
-                    // What the node does not take in is lost, as on any network.
+                    // Datagrams that the node cannot receive are lost, as on a real network.
                     let _ = sender.send_to(datagram, node).await;
                 } else {
                     let (sender, datagram) = (Arc::clone(&sender), datagram.to_vec());
@@ -272,11 +272,11 @@ impl Shared {
 }
 
 impl State {
-    /// How a datagram goes on, if it does.
+    /// Counts a datagram and decides how to forward it. Returns `None` to drop it.
     fn plan_delivery(&mut self, datagram: &[u8], from: SocketAddr, to: SocketAddr) -> Option<Delivery> {
         let sender = Arc::clone(self.sockets.get(&from)?);
         self.stats.largest_bytes = self.stats.largest_bytes.max(datagram.len());
-        // Behind the version, 0 for open, and 8 bytes of the cluster's name.
+        // The channel follows the version byte (0 if unencrypted) and 8 bytes that identify the cluster.
         if let (Some(0), Some(&channel)) = (datagram.first(), datagram.get(9))
             && let Some(count) = self.stats.channels.get_mut(usize::from(channel))
         {
@@ -309,7 +309,7 @@ impl State {
         Some(Delivery { sender, delays })
     }
 
-    /// Some datagrams of the tape, each with the socket that it leaves from.
+    /// Picks `count` recorded datagrams at random, each with the socket to send it from.
     fn sample_replays(&mut self, count: usize) -> Vec<(Arc<UdpSocket>, RecordedDatagram)> {
         let entry = self.recording.iter().flat_map(|recording| &recording.datagrams);
         let mut again = entry.cloned().choose_multiple(&mut self.rng, count);
@@ -327,7 +327,7 @@ impl State {
 }
 
 impl Recording {
-    /// Keeps the datagram, perhaps in the place of another one: reservoir sampling (Vitter 1985, algorithm R).
+    /// Offers a datagram to the sample, where it may replace another: reservoir sampling (Vitter 1985, algorithm R).
     fn sample(&mut self, rng: &mut StdRng, datagram: &[u8], from: SocketAddr, to: SocketAddr) {
         self.total += 1;
         let index = match self.datagrams.len() {

@@ -8,17 +8,17 @@ use tokio::net::UdpSocket;
 
 use crate::DEADLINE;
 
-/// Largest payload of a UDP datagram over IPv4.
+/// The maximum payload of a UDP datagram over IPv4, in bytes.
 pub(crate) const DATAGRAM_BYTES_MAX: usize = 65_507;
 
-/// A UDP socket that speaks to a cluster without being part of it.
+/// A UDP socket that sends to the nodes of a cluster without being a member.
 #[derive(Debug)]
 pub struct ExternalSender {
     socket: UdpSocket,
 }
 
 impl ExternalSender {
-    /// One on a free loopback port.
+    /// Binds a free loopback port.
     ///
     /// # Panics
     /// No port is free.
@@ -29,7 +29,7 @@ impl ExternalSender {
         Self { socket }
     }
 
-    /// Where it listens, to be given to a node as a seed.
+    /// Returns the bound address, which a node can use as a seed.
     ///
     /// # Panics
     /// Never: the socket is bound.
@@ -38,10 +38,10 @@ impl ExternalSender {
         self.socket.local_addr().expect("a bound socket has an address")
     }
 
-    /// The next datagram that a node sends here.
+    /// Returns the next datagram that a node sends to this socket.
     ///
     /// # Panics
-    /// None comes within [`DEADLINE`].
+    /// No datagram arrives within [`DEADLINE`].
     pub async fn receive(&self) -> Vec<u8> {
         let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
         let received = tokio::time::timeout(DEADLINE, self.socket.recv(&mut buffer));
@@ -56,7 +56,7 @@ impl ExternalSender {
     /// Sends `datagram` to `node`.
     ///
     /// # Panics
-    /// The kernel does not take it.
+    /// The kernel rejects the datagram.
     pub async fn send(&self, datagram: &[u8], node: SocketAddr) {
         let sent = self
             .socket
@@ -67,7 +67,7 @@ impl ExternalSender {
     }
 }
 
-/// Random bytes of random length, mostly short.
+/// Returns random bytes of a random length, usually at most 1,500.
 pub fn noise(rng: &mut StdRng) -> Vec<u8> {
     let length_max = if rng.random_ratio(1, 50) {
         DATAGRAM_BYTES_MAX
@@ -79,12 +79,12 @@ pub fn noise(rng: &mut StdRng) -> Vec<u8> {
     bytes
 }
 
-/// `genuine`, cut short.
+/// Returns `genuine` truncated to a random length.
 pub fn truncated(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
     genuine[..rng.random_range(0..genuine.len())].to_vec()
 }
 
-/// `genuine` with one bit flipped.
+/// Returns `genuine` with one random bit flipped.
 pub fn flipped(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
     let mut bytes = genuine.to_vec();
     let at = rng.random_range(0..bytes.len());
@@ -92,8 +92,8 @@ pub fn flipped(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// The first `kept` bytes of `genuine`, then a run of bytes that a decoder of variable-length integers
-/// reads as a length of up to 2^64, then noise.
+/// Returns the first `prefix_len` bytes of `genuine`, then bytes that a varint decoder reads as a length of up to 2^64, then
+/// random bytes.
 pub fn huge_length(rng: &mut StdRng, genuine: &[u8], prefix_len: usize) -> Vec<u8> {
     let mut bytes = genuine[..prefix_len].to_vec();
     let (marker, width) = [(251, 2), (252, 4), (253, 8), (0xff, 9)][rng.random_range(0..4)];

@@ -8,27 +8,27 @@ use tokio::time::sleep;
 
 use crate::prerequisite::{Prerequisite, faketime_library};
 
-/// Milliseconds since 1970, by the clock of this machine.
+/// Returns the time of this machine's clock, in Unix milliseconds.
 ///
 /// # Panics
-/// It is before 1970.
+/// The clock is before 1970.
 #[must_use]
 pub fn now() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     u64::try_from(since.expect("a clock after 1970").as_millis()).expect("few enough milliseconds")
 }
 
-/// One window of a limit `HITS/Ns`, as every node aligns them.
+/// One window of a limit `HITS/Ns`, aligned in the same way as on the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
-    /// When it starts, in Unix milliseconds: what nodes report with each answer.
+    /// The start in Unix milliseconds, as nodes report it in each response.
     pub start: u64,
-    /// How long it lasts, in milliseconds.
+    /// The length in milliseconds.
     pub length: u64,
 }
 
 impl Window {
-    /// The one in progress, of those that last `length`.
+    /// Returns the current window of the given `length`.
     ///
     /// # Panics
     /// `length` is shorter than a millisecond.
@@ -41,7 +41,7 @@ impl Window {
         }
     }
 
-    /// The one after this.
+    /// Returns the following window.
     #[must_use]
     pub fn next(self) -> Self {
         Self {
@@ -50,12 +50,12 @@ impl Window {
         }
     }
 
-    /// Waits until it starts.
+    /// Waits until the window starts.
     pub async fn await_start(self) {
         wait_until_ms(self.start).await;
     }
 
-    /// Milliseconds until it ends; 0 once it has.
+    /// Returns the milliseconds until the window ends, or 0 if it has ended.
     #[must_use]
     pub fn remaining_ms(self) -> u64 {
         (self.start + self.length).saturating_sub(now())
@@ -72,7 +72,7 @@ pub async fn wait_until_ms(instant: u64) {
     }
 }
 
-/// The environment of a process whose wall clock is `seconds` ahead, and whose monotonic clock is right.
+/// Returns the environment variables that set a process's wall clock `seconds` ahead, without changing its monotonic clock.
 ///
 /// # Panics
 /// libfaketime is not installed.
@@ -81,17 +81,17 @@ pub fn skewed_env(seconds: f64) -> Vec<(String, String)> {
     faketime_env([("FAKETIME", format!("{seconds:+}s"))])
 }
 
-/// A wall clock that can be set while processes go by it. Their monotonic clock is right.
+/// A fake wall clock that can be changed while processes use it. Their monotonic clock is unaffected.
 #[derive(Clone, Debug)]
 pub struct SettableClock {
     file: PathBuf,
 }
 
 impl SettableClock {
-    /// How soon processes notice.
+    /// The maximum time until processes see a change of the clock.
     pub const UPDATE_DELAY: Duration = Duration::from_secs(1);
 
-    /// A clock that is right. What it shows is kept in `file`.
+    /// Creates a clock without an offset. The offset is stored in `file`.
     #[must_use]
     pub fn new(file: PathBuf) -> Self {
         let clock = Self { file };
@@ -99,14 +99,14 @@ impl SettableClock {
         clock
     }
 
-    /// Sets it so many milliseconds ahead.
+    /// Sets the clock's offset from the real time, in milliseconds.
     ///
     /// # Panics
-    /// The folder of its file is not writable.
+    /// The directory of the clock file is not writable.
     pub fn set_ahead(&self, milliseconds: i64) {
         let sign = if milliseconds < 0 { '-' } else { '+' };
         let (seconds, rest) = (milliseconds.abs() / 1_000, milliseconds.abs() % 1_000);
-        // Nobody may read half of it.
+        // Write and rename, so that no process reads a partial file.
         let new = self.file.with_extension("new");
         let written = fs::write(&new, format!("{sign}{seconds}.{rest:03}\n"));
         written
@@ -114,7 +114,7 @@ impl SettableClock {
             .expect("the folder of the clock is writable");
     }
 
-    /// The environment of a process that goes by it.
+    /// Returns the environment variables that make a process use this clock.
     ///
     /// # Panics
     /// libfaketime is not installed.
@@ -127,8 +127,8 @@ impl SettableClock {
     }
 }
 
-/// Takes away what libfaketime shared within the process `id`, if it had to leave it behind, since it was killed: the next
-/// process of that id would stumble over it.
+/// Removes the shared memory files that libfaketime leaves behind when the process `id` is killed. They would break the next
+/// process with that ID.
 pub(crate) fn clean_up_faketime(id: u32) {
     for file in ["faketime_shm", "sem.faketime_sem"] {
         let _ = fs::remove_file(format!("/dev/shm/{file}_{id}"));

@@ -6,19 +6,19 @@ use std::path::{Path, PathBuf};
 
 use super::namespace::Namespace;
 
-/// What takes the room away.
+/// The name of the file that fills the disk.
 const FILLER_FILE: &str = "filler";
 
-/// A disk that only the processes of its host see, and the test beside them. It outlives them, and ends with the test.
+/// A tmpfs that only the processes of one host and the test can see. It outlives those processes, and ends with the test.
 #[derive(Debug)]
 pub struct Disk {
     namespace: Namespace,
-    /// The folder, as it is outside.
+    /// The path of the mount point as seen from outside the namespace.
     folder: PathBuf,
 }
 
 impl Disk {
-    /// An empty disk of so many bytes at `folder`, which has to exist.
+    /// Mounts an empty disk of the given size at `folder`, which must exist.
     pub(crate) fn new(folder: &Path, bytes: usize) -> Self {
         let mount = r#"mount -t tmpfs -o "size=$0" tmpfs "$1""#;
         let shown = folder.display().to_string();
@@ -28,15 +28,15 @@ impl Disk {
         Self { namespace, folder }
     }
 
-    /// The flag of `nsenter` that leads to it.
+    /// Returns the `nsenter` flag that enters the disk's mount namespace.
     pub(crate) fn nsenter_flag(&self) -> String {
         format!("--mount={}", self.namespace.path("mnt"))
     }
 
-    /// Fills it, until not one more byte has room.
+    /// Fills the disk completely.
     ///
     /// # Panics
-    /// It cannot be written to for another reason.
+    /// A write fails for a reason other than a full disk.
     pub fn fill(&self) {
         let mut filler = File::create(self.folder.join(FILLER_FILE)).expect("a file of no length has room");
         let page = [0; 4_096];
@@ -49,16 +49,16 @@ impl Disk {
         }
     }
 
-    /// Gives back the room that [`Disk::fill`] took.
+    /// Frees the space that [`Disk::fill`] used.
     pub fn free(&self) {
-        // It may never have been full.
+        // The disk may never have been filled.
         let _ = fs::remove_file(self.folder.join(FILLER_FILE));
     }
 
-    /// Empties a file that grows, as a rotation by copying does.
+    /// Truncates `file` to zero length, like log rotation with `copytruncate`.
     pub fn truncate(&self, file: &str) {
         if let Ok(file) = File::options().write(true).open(self.folder.join(file)) {
-            // Truncating needs no room.
+            // Truncating needs no free space.
             let _ = file.set_len(0);
         }
     }

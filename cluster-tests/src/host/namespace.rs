@@ -1,25 +1,25 @@
-//! Namespaces without names, which live only as long as a process in them.
+//! Anonymous Linux namespaces, which exist only as long as a process runs in them.
 //!
-//! Each is held open by a `cat` that ends when the test does, however the test ends. So nothing is left behind.
+//! Each is held open by a `cat` process that exits when the test ends, however it ends, so nothing is left behind.
 
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 
 use crate::prerequisite::PATH;
 
-/// What only the processes in it see.
+/// A Linux network or mount namespace.
 #[derive(Debug)]
 pub(crate) struct Namespace {
     holder: Child,
 }
 
 impl Namespace {
-    /// One with a network of its own, which has no links yet.
+    /// Creates a network namespace without links.
     pub(crate) fn with_network() -> Self {
         Self::unshare(&["--net", "cat"])
     }
 
-    /// One with mounts of its own, which begins with what the shell makes of `script` and `args`.
+    /// Creates a mount namespace, and runs the shell `script` with `args` in it.
     pub(crate) fn with_mounts(script: &str, args: &[&str]) -> Self {
         let script = format!("{script} && exec cat");
         Self::unshare(&[&["--mount", "sh", "-c", &script], args].concat())
@@ -33,7 +33,7 @@ impl Namespace {
             .stdout(Stdio::piped())
             .spawn()
             .expect("unshare runs: it is part of util-linux");
-        // What comes back has passed through `cat`, which runs only inside.
+        // The echo from `cat` proves that the namespace is set up, because `cat` runs only inside it.
         let mut echo = [0];
         let stdin = holder.stdin.as_mut().expect("a pipe was asked for");
         let written = stdin.write_all(b".");
@@ -44,12 +44,12 @@ impl Namespace {
         Self { holder }
     }
 
-    /// The process that holds it.
+    /// Returns the ID of the process that holds the namespace open.
     pub(crate) fn pid(&self) -> u32 {
         self.holder.id()
     }
 
-    /// What names it to others: its part `net` or `mnt`.
+    /// Returns the `/proc` path of the namespace. `kind` is `net` or `mnt`.
     pub(crate) fn path(&self, kind: &str) -> String {
         format!("/proc/{}/ns/{kind}", self.pid())
     }
@@ -57,7 +57,7 @@ impl Namespace {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
-        // Both fail only if it has ended already.
+        // Both calls fail only if the process has already exited.
         let _ = self.holder.kill();
         let _ = self.holder.wait();
     }

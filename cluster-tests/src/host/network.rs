@@ -1,7 +1,7 @@
-//! Hosts on a network of their own: a network namespace for each, joined by a bridge in one more.
+//! Simulated hosts on a private network. Each has a network namespace, and a bridge in one more namespace connects them.
 //!
-//! The thread of the test moves into the namespace of the bridge, so that its client, its upstream and every
-//! process that it starts stand there. Nothing is left behind, and tests may use the same addresses at once.
+//! The test's thread moves into the namespace of the bridge, so its client, its upstream and every process that it starts run
+//! there. Nothing is left behind, and concurrent tests may use the same addresses.
 //!
 //! Needs root, iproute2 and iptables.
 
@@ -18,18 +18,18 @@ use super::namespace::Namespace;
 use crate::prerequisite::{PATH, Prerequisite};
 
 const BRIDGE: &str = "bridge0";
-/// The address of the bridge beside [`Network::TEST`], where there is IPv6.
+/// The IPv6 address of the bridge, the counterpart of [`Network::TEST`].
 const TEST_IPV6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0x77, 0, 0, 0, 0, 0, 1);
 
-/// The network of one test, with the thread that made it inside. Dropping it moves the thread back out.
+/// The private network of one test. The creating thread runs inside it until it is dropped.
 #[derive(Debug)]
 pub struct Network {
     hosts: Vec<Host>,
-    /// Where the hosts reach the test.
+    /// The address at which the hosts reach the test.
     test_address: IpAddr,
-    /// Where the thread was before.
+    /// The network namespace that the thread was in before.
     original_netns: File,
-    /// Holds the bridge.
+    /// The namespace that contains the bridge.
     _bridge_netns: Namespace,
 }
 
@@ -39,18 +39,17 @@ pub struct Host {
     namespace: Namespace,
     address: IpAddr,
     ipv6: Ipv6Addr,
-    /// What is `/etc` there, if not that of the machine.
+    /// The directory that is mounted as `/etc` on this host, if any.
     etc_dir: Option<PathBuf>,
-    /// What it has mounted for itself.
+    /// The host's private disk, if any.
     disk: Option<Disk>,
 }
 
 impl Network {
-    /// The address of the bridge: of the test itself.
+    /// The IPv4 address of the bridge, at which the hosts reach the test.
     pub const TEST: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 
-    /// A network with `hosts` hosts. Moves the calling thread into it: call it from a runtime whose only thread
-    /// is that of the test.
+    /// Creates a network of `hosts` hosts and moves the calling thread into it. Call it from a single-threaded runtime.
     ///
     /// # Panics
     /// The caller is not root, or a tool is missing: the message says which.
@@ -77,12 +76,12 @@ impl Network {
         }
     }
 
-    /// Gives the test one more address where the hosts reach it.
+    /// Adds another address at which the hosts reach the test.
     pub(crate) fn add_test_address(&self, address: Ipv4Addr) {
         ip(&["address", "add", &format!("{address}/24"), "dev", BRIDGE]);
     }
 
-    /// The host number `index`.
+    /// Returns the host at `index`.
     #[must_use]
     pub fn host(&self, index: usize) -> &Host {
         &self.hosts[index]
@@ -98,7 +97,7 @@ impl Network {
         }
     }
 
-    /// Gives every host an IPv6 address in place of its IPv4 address.
+    /// Replaces every host's IPv4 address with an IPv6 address.
     pub fn change_to_ipv6(&mut self) {
         self.add_ipv6();
         self.test_address = TEST_IPV6.into();
@@ -108,33 +107,32 @@ impl Network {
         }
     }
 
-    /// Where the hosts reach the test.
+    /// Returns the address at which the hosts reach the test.
     #[must_use]
     pub fn test_address(&self) -> IpAddr {
         self.test_address
     }
 
-    /// Has every process that is started on a host from now on look up names as the `resolv.conf` in the folder `etc_dir` says,
-    /// which may change, and come and go.
+    /// Mounts `etc_dir` as `/etc` for processes that are started on a host from now on, so that they use its `resolv.conf`.
+    /// That file may later be changed, removed or created.
     pub fn set_etc_dir(&mut self, etc_dir: &Path) {
         for host in &mut self.hosts {
             host.etc_dir = Some(etc_dir.to_owned());
         }
     }
 
-    /// Gives every host a disk of its own, of so many bytes, which every process that is started there from now on finds at
-    /// the folder `at`.
+    /// Gives every host its own disk of the given size. Processes that are started from now on see it at `mount_point`.
     pub fn add_disks(&mut self, mount_point: &Path, bytes: usize) {
         for host in &mut self.hosts {
             host.disk = Some(Disk::new(mount_point, bytes));
         }
     }
 
-    /// Lets only hosts of the same island hear each other, and mends every earlier cut. The test still reaches
-    /// all hosts, and a host in no island hears everybody.
+    /// Partitions the hosts into `islands`, replacing any earlier partition. The test still reaches all hosts, and a host in no
+    /// island reaches all others.
     ///
     /// # Panics
-    /// iptables refuses.
+    /// iptables fails.
     pub fn partition(&self, islands: &[&[usize]]) {
         self.heal();
         for (number, island) in islands.iter().enumerate() {
@@ -145,16 +143,16 @@ impl Network {
                 .flat_map(|here| others.iter().map(move |there| (here, there)))
             {
                 let source = self.hosts[there].address.to_string();
-                // What is sent is lost on the way: the sender sees no error.
+                // Drop packets at the receiver, so that the sender sees no error.
                 self.hosts[here].iptables(&["--append", "INPUT", "--source", &source, "--jump", "DROP"]);
             }
         }
     }
 
-    /// Mends every cut.
+    /// Removes all partitions.
     ///
     /// # Panics
-    /// iptables refuses.
+    /// iptables fails.
     pub fn heal(&self) {
         self.hosts
             .iter()
@@ -169,28 +167,28 @@ impl Drop for Network {
 }
 
 impl Host {
-    /// Its address on the bridge.
+    /// Returns the host's address on the bridge.
     #[must_use]
     pub fn address(&self) -> IpAddr {
         self.address
     }
 
-    /// The address that [`Network::add_ipv6`] gives it.
+    /// Returns the address that [`Network::add_ipv6`] assigns to this host.
     #[must_use]
     pub fn ipv6(&self) -> Ipv6Addr {
         self.ipv6
     }
 
-    /// The disk that [`Network::add_disks`] gave it.
+    /// Returns the host's disk.
     ///
     /// # Panics
-    /// It did not.
+    /// [`Network::add_disks`] was not called.
     #[must_use]
     pub fn disk(&self) -> &Disk {
         self.disk.as_ref().expect("a host with a disk")
     }
 
-    /// What starts a command line that is to run on this host. The process keeps its id.
+    /// Returns the command line prefix that runs a program on this host. The process keeps its ID.
     pub(crate) fn command_prefix(&self) -> Vec<String> {
         let mut command = vec!["nsenter".to_owned(), self.nsenter_flag()];
         command.extend(self.disk.as_ref().map(Disk::nsenter_flag));
@@ -203,10 +201,10 @@ impl Host {
         command
     }
 
-    /// What `program` says that runs on this host.
+    /// Runs `program` on this host and returns its standard output.
     ///
     /// # Panics
-    /// It fails.
+    /// The program fails.
     #[must_use]
     pub fn output(&self, program: &str, args: &[&str]) -> String {
         let command = self.command_prefix();
@@ -214,7 +212,7 @@ impl Host {
         run(&command[0], &[&before[..], &[program], args].concat())
     }
 
-    /// The host number `index`, whose other end of the cable is at the bridge of the calling thread.
+    /// Creates the host at `index`, and connects it with a veth pair to the bridge in the calling thread's namespace.
     fn create(index: usize) -> Self {
         let namespace = Namespace::with_network();
         let last = u8::try_from(index + 11).expect("few hosts");
@@ -245,7 +243,7 @@ impl Host {
         self.run_net_tool("iptables", &[&["--wait"], args].concat());
     }
 
-    /// Runs a tool on its network, but with the machine's own `/etc`, by which Debian finds some.
+    /// Runs `tool` in the host's network namespace, but with the machine's `/etc`, which Debian needs to locate some tools.
     fn run_net_tool(&self, tool: &str, args: &[&str]) {
         let _ = run("nsenter", &[&[&self.nsenter_flag(), "--", tool], args].concat());
     }

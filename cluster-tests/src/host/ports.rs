@@ -1,24 +1,24 @@
-//! Free ports that stay free while a node is down.
+//! Reserves ports that stay free while a node is down.
 //!
-//! A node that restarts comes back to its addresses, so port 0 is not enough: the kernel could hand the
-//! port to somebody else meanwhile. Ports below the kernel's ephemeral range are handed to nobody.
+//! A restarted node reuses its addresses, so port 0 is not enough: the kernel could assign the port to another socket in the
+//! meantime. It never assigns ports below its ephemeral range.
 
 use std::collections::HashSet;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// Below 32,768, where Linux starts its ephemeral ports, and above what services usually listen on.
+/// The start of the port range, which lies below Linux's ephemeral ports (from 32,768) and above the usual service ports.
 const FIRST_PORT: u16 = 12_000;
 const PORT_COUNT: u16 = 20_000;
 
 static NEXT_OFFSET: AtomicU16 = AtomicU16::new(0);
 
-/// A loopback address whose port was free for TCP and UDP a moment ago, and that this process gives to
-/// nobody else. Other processes start their search elsewhere.
+/// Returns a loopback address whose port was just free for TCP and UDP, and that this process returns only once. Other
+/// processes start their search at a different offset.
 ///
 /// # Panics
-/// None is free.
+/// No port is free.
 #[must_use]
 pub fn reserve() -> SocketAddr {
     let in_use = in_use();
@@ -34,12 +34,12 @@ pub fn reserve() -> SocketAddr {
     panic!("none of {PORT_COUNT} ports from {FIRST_PORT} is free");
 }
 
-/// The ports that have a socket, by what the kernel lists. To bind one for a try would keep it from its node now and then:
-/// a process that another thread starts meanwhile holds the socket as well until it runs its program.
+/// Returns the ports of all sockets that the kernel lists. A trial bind could block the node's own bind, because a process that
+/// another thread forks meanwhile inherits the socket until it calls `exec`.
 fn in_use() -> HashSet<u16> {
     let mut ports = HashSet::new();
     for protocol in ["tcp", "tcp6", "udp", "udp6"] {
-        // Without IPv6 there are only two.
+        // Without IPv6, only two of these files exist.
         let sockets = fs::read_to_string(format!("/proc/net/{protocol}")).unwrap_or_default();
         let addresses = sockets.lines().filter_map(|line| line.split_whitespace().nth(1));
         let local = addresses.filter_map(|address| u16::from_str_radix(address.rsplit_once(':')?.1, 16).ok());

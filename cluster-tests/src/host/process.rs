@@ -19,7 +19,7 @@ impl Process {
         }
     }
 
-    /// The child with this process id.
+    /// Returns the child process with the given process ID.
     #[must_use]
     pub fn with_id(id: u32) -> Option<Self> {
         Some(Self {
@@ -38,19 +38,19 @@ impl Process {
         Duration::from_nanos(nanos.sum())
     }
 
-    /// Kilobytes of memory that it has in use.
+    /// Returns the resident memory of the process, in kilobytes.
     ///
     /// # Panics
-    /// It has ended.
+    /// The process has exited.
     #[must_use]
     pub fn resident_kilobytes(self) -> u64 {
         self.kilobytes("VmRSS:")
     }
 
-    /// The most that it has had so far.
+    /// Returns the peak resident memory of the process, in kilobytes.
     ///
     /// # Panics
-    /// It has ended.
+    /// The process has exited.
     #[must_use]
     pub fn peak_kilobytes(self) -> u64 {
         self.kilobytes("VmHWM:")
@@ -62,28 +62,28 @@ impl Process {
         size.expect("a process that runs has memory")
     }
 
-    /// Whether it stands still, by SIGSTOP.
+    /// Returns whether the process is stopped by SIGSTOP.
     #[must_use]
     pub fn is_stopped(self) -> bool {
         self.status_field("State:").starts_with('T')
     }
 
-    /// How many files and sockets it has open.
+    /// Returns the number of open files and sockets.
     #[must_use]
     pub fn open_files(self) -> u64 {
         let files = fs::read_dir(self.path("fd")).map_or(0, Iterator::count);
         u64::try_from(files).expect("few files")
     }
 
-    /// Lets it open no file whose number is `files` or higher, and gives what it was allowed before.
+    /// Sets the soft limit on file descriptors to `files`, and returns the previous limit.
     ///
     /// # Panics
-    /// The kernel refuses.
+    /// The kernel rejects the limit.
     #[must_use]
     pub fn set_file_limit(self, files: u64) -> u64 {
         let new = Rlimit {
             current: Some(files),
-            // As it inherited it.
+            // Keep the hard limit that the process inherited.
             maximum: getrlimit(Resource::Nofile).maximum,
         };
         let previous = prlimit(Some(self.id), Resource::Nofile, new).expect("root may set limits");

@@ -18,7 +18,7 @@ impl TokenDigest {
     }
 }
 
-/// Whether a browser sends the request for a page of somebody else.
+/// Returns whether a browser sent the request on behalf of a page from another origin.
 fn is_cross_origin(headers: &HeaderMap) -> bool {
     cross_site::is_cross_origin(headers)
         && !cross_site::is_followed_link(headers)
@@ -34,7 +34,7 @@ fn has_token(headers: &HeaderMap, token: &TokenDigest) -> bool {
     })
 }
 
-/// Why this caller may not use `/v1/`.
+/// Returns the error response for a request that may not access `/v1/`, or `None` if it may.
 pub(super) fn check_access(token: Option<&TokenDigest>, headers: &HeaderMap) -> Option<AdminResponse> {
     match token {
         Some(token) => (!has_token(headers, token)).then(unauthorized),
@@ -42,7 +42,7 @@ pub(super) fn check_access(token: Option<&TokenDigest>, headers: &HeaderMap) -> 
             StatusCode::FORBIDDEN,
             "cross-origin browser requests require a token: set `admin.token`, or use the `weir` CLI or curl",
         )),
-        // Without a token it listens on loopback.
+        // Without a token, the admin API listens only on loopback.
         None => (!cross_site::has_loopback_host(headers)).then(|| {
             let message = "invalid Host header: use an IP address or `localhost`, or set `admin.token`";
             error_response(StatusCode::MISDIRECTED_REQUEST, message)

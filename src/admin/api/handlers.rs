@@ -29,7 +29,7 @@ use crate::metrics::scrape::{CONTENT_TYPE, Scrape, encode_text};
 use crate::node::{LimitsChange, Node, AdminError, require_client_admin};
 use crate::views::{ReadinessView, UnbanView, UnitsView};
 
-/// Answers admin requests on behalf of a [`Node`].
+/// Handles the admin API requests for a [`Node`].
 pub(crate) struct Api {
     pub(super) node: Arc<dyn Node>,
     pub(super) token: Option<TokenDigest>,
@@ -69,7 +69,8 @@ impl Api {
         ok(&UnitsView { money_rules })
     }
 
-    /// On a thread of its own: with a hundred thousand consumers it takes long, and others ask whether the node lives.
+    /// Returns the active configuration. Runs on a blocking thread, because with 100,000 consumers it would delay liveness
+    /// probes.
     pub(super) async fn config(&self) -> ApiResult {
         let node = Arc::clone(&self.node);
         let response = tokio::task::spawn_blocking(move || ok(&node.config())).await;
@@ -85,7 +86,7 @@ impl Api {
         Ok(ok(&most_used(&self.node, &self.scanner, max_rows, order).await))
     }
 
-    /// Every window of the client that the query names.
+    /// Returns the state of all limits of the client in the `name` parameter.
     pub(super) async fn client(&self, call: EndpointCall) -> ApiResult {
         let mut parameters = form_urlencoded::parse(call.query.as_bytes());
         match (parameters.next(), parameters.next()) {
@@ -107,7 +108,7 @@ impl Api {
         Ok(ok(&self.node.set_mode(mode).await?))
     }
 
-    /// Shows a rule, or changes its windows.
+    /// Returns a rule, or changes its limits.
     pub(super) async fn rule(&self, call: EndpointCall) -> ApiResult {
         let (name, method) = (call.rule, call.request.method().clone());
         let rule = match method {
@@ -127,7 +128,7 @@ impl Api {
         Ok(ok(&rule))
     }
 
-    /// Tells what a change would come to.
+    /// Returns the effect that a limit change would have, without applying it.
     pub(super) async fn preview(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
         let (change, _) = read_change(request).await?;
         let windows = self.node.windows_after(&rule, change)?;
@@ -218,7 +219,7 @@ impl Api {
     }
 }
 
-/// A node that is scraped.
+/// Collects the metrics of a node for a Prometheus scrape.
 struct NodeCollector(Arc<dyn Node>);
 
 impl fmt::Debug for NodeCollector {

@@ -16,20 +16,20 @@ use crate::limits::ranking::SortOrder;
 use crate::views::{OverrideRequest, ResetRequest, WindowsRequest};
 use crate::{LimitsChange, AdminError};
 
-/// Largest body; the longest sensible one names a client by a header's value or a path.
+/// The maximum size of a request body. The longest valid bodies identify a client by a header value or a path.
 pub(super) const BODY_BYTES_MAX: usize = 16 << 10;
 
-/// The default and the maximum number of keys in `/v1/limits`.
+/// The default number of keys in `/v1/limits`.
 pub(super) const LIMITS_DEFAULT: usize = 100;
 
 pub(super) const LIMITS_MAX: usize = 1000;
 
-/// For how long a change may hold that ends by itself: what lasts longer belongs into the configuration.
+/// The maximum duration of a temporary limit change. Longer changes belong in the configuration.
 const SECONDS_MAX: u64 = 30 * 86_400;
 
 /// A request to an endpoint.
 pub(super) struct EndpointCall {
-    /// The rule that the path names, if it does.
+    /// The rule name in the path; empty if there is none.
     pub(super) rule: String,
     pub(super) query: String,
     pub(super) request: Request<RequestBody>,
@@ -37,7 +37,7 @@ pub(super) struct EndpointCall {
 
 pub(super) type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 
-/// Reads what `PUT` or `PATCH` wants of a rule, and for how long.
+/// Parses the limit change in a `PUT` or `PATCH` request, and its duration if it is temporary.
 pub(super) async fn read_change(
     request: Request<RequestBody>,
 ) -> ApiResult<(LimitsChange, Option<Duration>)> {
@@ -94,7 +94,7 @@ pub(super) async fn read_body(body: RequestBody) -> ApiResult<Bytes> {
     }
 }
 
-/// Reads `limit=N` and `sort=share`; every other parameter is an error, since a mistyped one would go unnoticed.
+/// Parses `limit=N` and `sort=share`. Rejects other parameters, so that a typo does not go unnoticed.
 pub(super) fn read_ranking_query(query: &str) -> Result<(usize, SortOrder), String> {
     let (mut max_rows, mut order) = (LIMITS_DEFAULT, SortOrder::Total);
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {

@@ -14,7 +14,7 @@ use crate::{AdminError, page};
 
 pub(super) type AdminResponse = Response<Full<Bytes>>;
 
-/// A request that failed: its status, and the message of the response.
+/// The status code and the error message of a failed request.
 pub(super) struct ApiError(pub(super) StatusCode, pub(super) String);
 
 pub(super) type ApiResult<T = AdminResponse> = Result<T, ApiError>;
@@ -71,14 +71,14 @@ pub(super) fn error_response(status: StatusCode, message: impl Display) -> Admin
 
 pub(super) fn json(status: StatusCode, body: &impl Serialize) -> AdminResponse {
     match serde_json::to_string(body) {
-        // People read it on terminals.
+        // The body is often printed to a terminal.
         Ok(text) => respond(status, "application/json", sanitize_json(&text).into_owned()),
         Err(error) => respond(StatusCode::INTERNAL_SERVER_ERROR, "text/plain", error.to_string()),
     }
 }
 
 pub(super) fn respond(status: StatusCode, content_type: &'static str, mut body: String) -> AdminResponse {
-    // A terminal shows the next prompt on a line of its own.
+    // End with a newline, so that a terminal's next prompt starts on its own line.
     if !body.ends_with('\n') {
         body.push('\n');
     }

@@ -16,7 +16,7 @@ use super::request::{EndpointCall, RequestBody};
 use super::response::{AdminResponse, ApiError, ApiResult, json, ok, page, error_response, wrong_method};
 use Handler::{Async, Immediate};
 
-/// Every endpoint: its path, the methods that it allows, and what answers it.
+/// The path, the allowed methods and the handler of each endpoint.
 pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
     ("/", GET, Immediate(|_| page())),
     ("/livez", GET, Immediate(|_| ok(&serde_json::json!({"alive": true})))),
@@ -76,9 +76,9 @@ pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
 const GET: &str = "GET, HEAD";
 
 pub(super) enum Handler {
-    /// From what the node knows by itself.
+    /// A synchronous handler that needs only the node's local state.
     Immediate(fn(&Api) -> AdminResponse),
-    /// By what was asked, or by what others say.
+    /// An asynchronous handler that may read the request or wait for other threads or nodes.
     Async(for<'a> fn(&'a Api, EndpointCall) -> ResponseFuture<'a>),
 }
 
@@ -93,7 +93,7 @@ const CLIENT: &str = "/v1/limits/RULE/client";
 const PREVIEW: &str = "/v1/limits/RULE/preview";
 
 impl Api {
-    /// Answers one request, and logs it with the address of its `caller` if it changed something.
+    /// Handles one request, and logs it with the address of its `caller` if it changed something.
     pub(crate) async fn handle_logged(
         &self,
         mut request: Request<Incoming>,
@@ -110,7 +110,7 @@ impl Api {
         response
     }
 
-    /// Answers one request, within [`TIMEOUT`].
+    /// Handles one request within [`TIMEOUT`].
     pub(crate) async fn handle<B>(&self, request: Request<B>) -> AdminResponse
     where
         B: Body<Data = Bytes> + Send + 'static,
@@ -148,7 +148,7 @@ impl Api {
     }
 }
 
-/// The endpoint below `/v1/limits/` that `path` names, and the rule in it.
+/// Returns the endpoint template and the decoded rule name for a `path` below `/v1/limits/`.
 pub(super) fn parse_rule_path(path: &str) -> Option<(&'static str, String)> {
     let rest = path.strip_prefix("/v1/limits/").filter(|rest| !rest.is_empty())?;
     let (endpoint, name) = match rest.split_once('/') {
@@ -160,7 +160,7 @@ pub(super) fn parse_rule_path(path: &str) -> Option<(&'static str, String)> {
         Some((name, "preview")) => (PREVIEW, name),
         Some(_) => return None,
     };
-    // The decoder of forms takes `+` for a space, and a path does not.
+    // The form decoder reads `+` as a space, but in a path it is literal.
     let pair = format!("={}", name.replace('+', "%2B"));
     let (_, name) = form_urlencoded::parse(pair.as_bytes()).next()?;
     Some((endpoint, name.into_owned()))
@@ -172,5 +172,5 @@ fn not_found() -> AdminResponse {
     json(StatusCode::NOT_FOUND, &body)
 }
 
-/// Longest wait for a request's answer.
+/// The maximum time for handling an admin request.
 pub const TIMEOUT: Duration = Duration::from_secs(10);

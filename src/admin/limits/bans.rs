@@ -10,7 +10,7 @@ use super::peer_state::Survey;
 use crate::Node;
 use crate::views::{BanView, BansView, rfc3339};
 
-/// Returns the `shown` bans that end last. Scans the counter table.
+/// Returns up to `max_rows` active bans, latest expiry first. Scans the counter table.
 pub(crate) async fn list(node: &Arc<dyn Node>, scanner: &TableScanner, max_rows: usize) -> BansView {
     let mut bans = scanner.run(node, |limiter, now| limiter.bans(now)).await;
     let total = bans.len() as u64;

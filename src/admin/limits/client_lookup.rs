@@ -18,18 +18,18 @@ use crate::Node;
 use crate::node::ClientAdmin;
 use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
 
-/// The most keys of one name that are looked at. A client of `ip+path` has one for each path.
+/// The maximum number of keys examined for one name. Under `ip+path`, a client has one key per path.
 const MATCHES_MAX: usize = 10_000;
-/// The most limits in a report. Exhausted ones are kept first.
+/// The maximum number of limits in a report. Exhausted limits take priority.
 const KEYS_MAX: usize = 200;
 
-/// The keys that a name may stand for under one rule.
+/// The keys that may belong to a client name under one rule.
 struct CandidateKeys {
-    /// The place of the rule.
+    /// The index of the rule.
     rule_index: usize,
-    /// The keys that follow from the name.
+    /// The keys that are computed from the name.
     derived: Vec<KeyHash>,
-    /// The keys whose recorded names contain it, or keys that all clients share.
+    /// The keys whose recorded names contain the name, or keys that all clients share.
     others: Vec<KeyHash>,
 }
 
@@ -135,7 +135,7 @@ fn candidates(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHash])
     all.into_iter().map(of_family).collect()
 }
 
-/// Asks the peers for the requests in flight and the tokens of `candidates`.
+/// Fetches the peers' requests in flight and bucket levels for `candidates`, and adds them to `survey`.
 async fn add_loads(node: &dyn Node, survey: &mut Survey, candidates: &[CandidateKeys]) {
     let rules = node.limiter().rules();
     let families = RuleFamily::all(&rules);
@@ -155,7 +155,7 @@ async fn add_loads(node: &dyn Node, survey: &mut Survey, candidates: &[Candidate
     }
 }
 
-/// The state of one key under one rule or tier.
+/// The degree to which one key has used the limits of one rule or tier.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum LimitStatus {
     Exhausted,
@@ -177,7 +177,7 @@ fn status(
         .copied()
         .filter(WindowState::is_window)
         .chain(usages.iter().filter_map(|it| it.state));
-    // An operator ban says nothing about the tier.
+    // An operator ban does not indicate the client's tier.
     let states: Vec<_> = states.filter(|state| !state.is_ban()).collect();
     let cost = |state: &WindowState| {
         if state.is_concurrency() {
@@ -195,7 +195,7 @@ fn status(
     }
 }
 
-/// Returns the places and keys that decide the client's next request, and adds the other findings to `report`.
+/// Returns the rule indices and keys that decide the client's next request. Adds its overrides and notes to `report`.
 fn select(
     node: &dyn Node,
     admin: &dyn ClientAdmin,
@@ -257,7 +257,7 @@ fn select(
     keys
 }
 
-/// Returns the places among `tiers` under which `key` counts.
+/// Returns the status and the rule index of each of `tiers` under which `key` is counted.
 fn used_tiers(
     limiter: &Limiter,
     survey: &Survey,
@@ -273,7 +273,7 @@ fn used_tiers(
     {
         return vec![with_status(&tier)];
     }
-    // The usage of a shared counter says nothing about the tier.
+    // The usage of a shared counter does not indicate the client's tier.
     let is_evidence = |(at, (_, rule)): &(usize, &(usize, &Rule))| {
         at + 1 == tiers.len() || !limiter.clients().traits(rule).shares_counters
     };
@@ -287,7 +287,7 @@ fn used_tiers(
         .collect()
 }
 
-/// Names the routes and methods that cost more than the client has left, while other requests still pass.
+/// Returns a note that lists the routes and methods whose cost exceeds the client's remaining hits, if some hits remain.
 fn cost_note(
     limiter: &Limiter,
     admin: &dyn ClientAdmin,

@@ -17,12 +17,12 @@ use crate::{Node, AdminError};
 /// The longest duration of a temporary override.
 const SECONDS_MAX: u64 = 366 * 86_400;
 
-/// A change for one client.
+/// A change to the runtime limits or the operator ban of one client.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClientChange {
-    /// Replace its runtime limits.
+    /// Replaces the client's runtime limits.
     Set,
-    /// Add to them.
+    /// Merges limits into the client's runtime limits.
     Amend,
     Unset,
     Ban,
@@ -82,7 +82,7 @@ pub(crate) async fn apply(
     };
     let display_name = clients.name(key);
     let name = display_name.clone().filter(|_| !clients.counts_credentials(rule));
-    // A removal does not expire, so it keeps no name.
+    // A removal never expires, so it does not store the client's name.
     let stored = name.clone().filter(|_| !change.is_removal());
     let written = clients.write(kind, (client, stored.unwrap_or_default()), limits, until, now);
     let written = written.map_err(|error| AdminError::Conflict(error.to_string()))?;
@@ -117,7 +117,7 @@ pub(crate) async fn apply(
     })
 }
 
-/// Lifts the operator ban of `who`, if there is one, and returns the client's key.
+/// Lifts the operator ban of `target`, if there is one, and returns the client's key.
 pub(crate) async fn lift_ban(
     node: &dyn Node,
     rule: &str,
@@ -173,7 +173,7 @@ fn read_expiry(change: ClientChange, request: &OverrideRequest, now: UnixMillis)
     }
 }
 
-/// Returns the limits of `request`, after those of `kept` that they do not replace.
+/// Parses and validates the limits in `request`. Returns them after the limits of `retained` that they do not replace.
 fn read_limits(
     limiter: &Limiter,
     (family, counts_money): (&RuleFamily<'_>, bool),
@@ -280,7 +280,7 @@ pub(crate) fn view(limiter: &Limiter, rule: &Rule, record: &Override) -> Overrid
     }
 }
 
-/// Returns the `shown` newest runtime limits of the active rules, and their keys.
+/// Returns up to `max_rows` of the newest per-client limit overrides of the active rules, and their rule indices and keys.
 pub(crate) fn list(
     limiter: &Limiter,
     now: UnixMillis,

@@ -14,7 +14,7 @@ use super::family::RuleFamily;
 use crate::Node;
 use crate::views::{LimitView, ReplicaView, rfc3339};
 
-/// The counters of this many earlier resets of one client are recognized.
+/// The maximum number of earlier resets of one client whose counters are still attributed to it.
 const RESETS_MAX: u64 = 1_000;
 
 /// Runs one scan of the counter table at a time. A million rows take a good part of a second.
@@ -25,7 +25,8 @@ impl TableScanner {
         Self(Arc::new(Semaphore::new(1)))
     }
 
-    /// Runs `sweep` off the thread that answers probes. An abandoned one still delays the next, so they never pile up.
+    /// Runs `scan` on a blocking thread, so that probes are not delayed. An abandoned scan still blocks the next one, so scans
+    /// never pile up.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         node: &Arc<dyn Node>,
@@ -41,32 +42,32 @@ impl TableScanner {
     }
 }
 
-/// The owners of rows.
+/// Maps counter rows to their rules and clients.
 pub(crate) struct RowOwners<'r> {
     limiter: &'r Limiter,
     pub(crate) families: HashMap<&'r str, RuleFamily<'r>>,
     by_id: HashMap<RuleId, (usize, &'r Rule, Period)>,
-    /// The client of each row that belongs to a reset client, with the resets before that row and in all.
+    /// For each row of a client that was reset: the client's key, the number of resets before that row, and the total number.
     resets: HashMap<RowKey, (KeyHash, u64, u64)>,
 }
 
-/// The limit and the client of a row.
+/// The rule, period and client that a counter row belongs to.
 #[derive(Clone, Copy)]
 pub(crate) struct RowOwner<'r> {
-    /// The place of `rule`.
+    /// The index of `rule`.
     pub(crate) rule_index: usize,
-    /// The rule or tier. If several share the row, the client's.
+    /// The rule or tier. If several tiers share the row, this is the client's tier.
     pub(crate) rule: &'r Rule,
     pub(crate) period: Period,
     pub(crate) key: KeyHash,
-    /// The client's resets in this window.
+    /// The number of times that the client was reset in this window.
     pub(crate) resets: u64,
     /// False if the client has since been reset, or has moved to a tier with other counters.
     pub(crate) is_current: bool,
 }
 
 impl<'r> RowOwners<'r> {
-    /// Scans the table if any client has been reset.
+    /// Builds the mapping for all windows of `rules`. Scans the counter table if any client has been reset.
     pub(crate) fn new(limiter: &'r Limiter, rules: &'r Rules) -> Self {
         let windows = rules
             .iter()
@@ -74,7 +75,7 @@ impl<'r> RowOwners<'r> {
         Self::for_windows(limiter, rules, windows)
     }
 
-    /// Like [`RowOwners::new`], for these periods of the rules at these places.
+    /// Like [`RowOwners::new`], but only for the given rule indices, rules and periods.
     pub(crate) fn for_windows(
         limiter: &'r Limiter,
         rules: &'r Rules,
@@ -128,7 +129,7 @@ fn add_reset(
     by_id: &HashMap<RuleId, (usize, &Rule, Period)>,
 ) {
     let (window, count) = (row.key.window, row.total());
-    // A reset does not name its rule, which can be any with this window.
+    // A reset does not record its rule, so try every rule that has this window.
     for (&rule, _) in by_id
         .iter()
         .filter(|(_, (.., period))| period.window_at(window.start) == window)

@@ -12,7 +12,7 @@ use crate::AdminError;
 pub(crate) struct RuleFamily<'r> {
     pub(crate) rule_index: usize,
     pub(crate) rule: &'r Rule,
-    /// The tiers and the rule itself, with their places.
+    /// The tiers and the rule itself, with their rule indices.
     pub(crate) members: Vec<(usize, &'r Rule)>,
 }
 
@@ -42,7 +42,7 @@ impl<'r> RuleFamily<'r> {
         })
     }
 
-    /// Returns the member that the last request of `key` before `time` counted under, if that is tracked.
+    /// Returns the rule or tier that counted the last request of `key` before `time`, if that is tracked.
     pub(crate) fn tracked_tier(
         &self,
         limiter: &Limiter,

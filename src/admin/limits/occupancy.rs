@@ -8,22 +8,22 @@ use weir_core::{Hits, KeyHash, LimitKind, Period, Rule, UnixMillis, WindowLimit}
 use super::peer_state::{ClusterLoad, Survey};
 use crate::views::{LimitView, rfc3339};
 
-/// The usage of one limit other than a window by one key.
+/// One key's usage of a token bucket, concurrency limit, queue or ban.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Occupancy {
-    /// The place of the rule.
+    /// The index of the rule.
     pub(crate) rule_index: usize,
     pub(crate) key: KeyHash,
-    /// `None` for the rule's queue.
+    /// The state of the limit; `None` for the rule's queue.
     pub(crate) state: Option<WindowState>,
     pub(crate) limit: u64,
     pub(crate) used: u64,
-    /// The slots or queued requests on this node.
+    /// The number of slots or queued requests on this node.
     local: u64,
 }
 
 impl Occupancy {
-    /// Returns the usage of `key` under `rule`, which is at `rule_index`. `load` has its requests on all nodes.
+    /// Returns the usage of `key` under `rule`, which is at `index`. `load` holds the key's requests on all nodes.
     pub(crate) fn read(
         limiter: &Limiter,
         (index, rule): (usize, &Rule),
@@ -33,7 +33,7 @@ impl Occupancy {
     ) -> Vec<Self> {
         let states = peek(limiter, index, key, rule.hits, now).into_iter();
         let from_states = states.filter(|state| !state.is_window()).map(|mut state| {
-            // A node without requests of the key has an older level, and knows of no slots.
+            // A node that has no requests of the key has a stale bucket level, and does not know the slots in use.
             let reported = match () {
                 () if state.is_bucket() => load.peer_tokens_used,
                 () if state.is_concurrency() => load.peer_slots.saturating_add(load.local_slots),
@@ -94,7 +94,7 @@ impl Occupancy {
         }
     }
 
-    /// Returns the size of `changed`, if it would take over this usage.
+    /// Returns the capacity of the limit `changed`, if it is of the same kind as this limit.
     pub(crate) fn size_under(&self, changed: WindowLimit) -> Option<u64> {
         match (changed.kind(), self.state) {
             (LimitKind::Bucket { burst }, Some(state)) if state.is_bucket() => Some(burst),

@@ -11,26 +11,27 @@ use crate::Node;
 use crate::node::ClientAdmin;
 use crate::views::{NodeTraffic, TrafficView};
 
-/// The use of a bucket, a concurrency limit and a queue by one key.
+/// One key's use of a bucket, a concurrency limit and a queue, on this node and on its peers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ClusterLoad {
     pub(crate) local_slots: u64,
     pub(crate) local_queued: u64,
     pub(crate) peer_slots: u64,
-    /// The longest queue of a peer.
+    /// The length of the longest queue on any peer.
     pub(crate) peer_queued: u64,
-    /// The most tokens that are missing on a peer.
+    /// The highest number of tokens missing from the bucket on any peer.
     pub(crate) peer_tokens_used: u64,
 }
 
-/// Lower bounds of the denials of one key by one limit.
+/// Lower bounds on how often one limit denied one key, on this node and in the whole cluster.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Denials {
     pub(crate) local: u64,
     pub(crate) total: u64,
 }
 
-/// See the module. Rules are given by their places on this node.
+/// The unreplicated state collected from all nodes: denials, loads and client names. Rules are identified by their local
+/// indices.
 #[derive(Default)]
 pub(crate) struct Survey {
     denials: HashMap<(usize, KeyHash, Window), Denials>,
@@ -43,14 +44,14 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
-    /// Puts `question` to the peers of `node`.
+    /// Sends `question` to the peers of `node`, and collects their replies.
     pub(crate) async fn from_peers(node: &dyn Node, question: SurveyQuery) -> Self {
         let mut survey = Self::default();
         survey.query(node, question).await;
         survey
     }
 
-    /// Adds the answers to another `question`, which must not ask for denials again.
+    /// Sends another `question` and adds the replies. It must not request denials again, or they would count twice.
     pub(crate) async fn query(&mut self, node: &dyn Node, question: SurveyQuery) {
         let Some(admin) = node.client_admin() else { return };
         let replies = admin.query_peers(question).await;
@@ -118,12 +119,12 @@ impl Survey {
             .unwrap_or_default()
     }
 
-    /// Returns the use of the rule at `place` by `key`.
+    /// Returns the load of `key` under the rule at `index`.
     pub(super) fn load(&self, index: usize, key: KeyHash) -> ClusterLoad {
         self.loads.get(&(index, key)).copied().unwrap_or_default()
     }
 
-    /// Returns the places and keys that were denied recently.
+    /// Returns the rule indices and keys that were denied recently.
     pub(crate) fn denied_keys(&self) -> impl Iterator<Item = (usize, KeyHash)> {
         self.denials.keys().map(|(index, key, _)| (*index, *key))
     }
@@ -140,7 +141,7 @@ impl Survey {
             .or_else(|| self.names.get(&key).cloned())
     }
 
-    /// Looks up the names of those `keys` that this node has not seen. Each comes with the place of its rule.
+    /// Looks up the names of the `keys` that this node has not seen. Each key is paired with its rule index.
     pub(crate) async fn find_names(&mut self, node: &Arc<dyn Node>, mut keys: Vec<(usize, KeyHash)>) {
         let limiter = node.limiter();
         keys.retain(|(_, key)| self.name(limiter, *key).is_none());
@@ -156,7 +157,7 @@ impl Survey {
     }
 }
 
-/// Runs [`ClientAdmin::configured_names`] off the thread that answers probes.
+/// Runs [`ClientAdmin::configured_names`] on a blocking thread, so that probes are not delayed.
 pub(crate) async fn configured_names(
     node: &Arc<dyn Node>,
     keys: HashSet<KeyHash>,
@@ -166,7 +167,7 @@ pub(crate) async fn configured_names(
     names.await.ok().flatten().unwrap_or_default()
 }
 
-/// Returns the question for the names and loads of `keys`.
+/// Returns the question that requests the names and loads of `keys` from peers.
 pub(crate) fn keys_question(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> SurveyQuery {
     let rules = limiter.rules();
     let keys = keys
@@ -178,7 +179,8 @@ pub(crate) fn keys_question(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> Sur
     }
 }
 
-/// Identifies the limit of a state. For other limits than windows, the start holds the kind and the end varies.
+/// Normalizes `window` so that it identifies a limit. For buckets and other non-window limits, the start encodes the kind and
+/// the end varies.
 fn limit_key(window: Window) -> Window {
     Window {
         end: window.end.max(window.start),
@@ -186,7 +188,7 @@ fn limit_key(window: Window) -> Window {
     }
 }
 
-/// Returns the decisions of all nodes.
+/// Returns the numbers of admitted and denied requests of each node.
 pub(crate) async fn traffic(admin: &dyn ClientAdmin, now: UnixMillis) -> TrafficView {
     let (mut nodes, mut missing) = (vec![admin.traffic().await], Vec::new());
     for (replica, reply) in admin.query_peers(SurveyQuery::default()).await {

@@ -11,10 +11,10 @@ use super::peer_state::Survey;
 use crate::views::{PreviewView, PreviewWindowView};
 use crate::{Node, AdminError};
 
-/// Returns the effect of `windows` on the current clients of `rule`.
+/// Returns the effect that the limits in `windows` would have on the current clients of `rule`.
 ///
 /// # Errors
-/// There is no such rule any more.
+/// The rule no longer exists.
 pub(crate) async fn preview(
     node: &Arc<dyn Node>,
     scanner: &TableScanner,
@@ -51,7 +51,7 @@ pub(crate) async fn preview(
             let Some(index) = windows.iter().position(is_same) else {
                 return;
             };
-            // A client's own limit stays.
+            // A per-client override is not affected by the change.
             let overridden = limiter
                 .clients()
                 .get(OverrideKind::Limits, ClientId::new(family, owner.key), now);

@@ -17,15 +17,15 @@ use super::usage_report;
 use crate::Node;
 use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
 
-/// A full share, in millionths.
+/// The value of a fully used limit, in millionths of the limit.
 const FULL_SHARE: u64 = 1_000_000;
 
 /// The order of a ranking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SortOrder {
-    /// By hits.
+    /// Sorts by the number of hits.
     Total,
-    /// By the used share of the limit, then by denials, then by hits.
+    /// Sorts by the used fraction of the limit, then by denials, then by hits.
     Share,
 }
 
@@ -33,7 +33,7 @@ pub(crate) enum SortOrder {
 type Rank = (u64, u64, u64);
 
 impl SortOrder {
-    /// A rule that only other nodes have has no `limit`.
+    /// Returns the sort key of an entry. `limit` is `None` for a rule that only other nodes have.
     fn rank(self, used: u64, limit: Option<u64>, denials: impl FnOnce() -> u64) -> Rank {
         let share = |limit: u64| match used >= limit {
             true => FULL_SHARE,
@@ -49,7 +49,7 @@ impl SortOrder {
 /// An entry of the ranking, still without its name and its counts by node.
 struct RankedEntry {
     rank: Rank,
-    /// The place of its rule, and its client.
+    /// The rule index and the client's key.
     client: Option<(usize, KeyHash)>,
     row: Option<(RowRef, RowView)>,
     view: LimitView,
@@ -57,7 +57,7 @@ struct RankedEntry {
     denials: Denials,
 }
 
-/// Returns the `shown` most used windows, buckets, concurrency limits and queues. Bans rank as full.
+/// Returns the `max_rows` most used windows, buckets, concurrency limits and queues. Bans rank as fully used.
 pub(crate) async fn most_used(
     node: &Arc<dyn Node>,
     scanner: &TableScanner,
@@ -136,7 +136,7 @@ fn is_superseded(node: &dyn Node, client: Option<(usize, KeyHash)>, view: &Limit
     view.remaining == Some(0) && selected() == Some(false)
 }
 
-/// Returns the number of rows in current windows, and the first `shown`. A heap of that size keeps the memory small.
+/// Returns the number of rows in current windows, and the top `max_rows` of them. A heap of that size keeps memory use small.
 fn top_rows(
     limiter: &Limiter,
     survey: &Survey,
@@ -215,7 +215,7 @@ fn top_rows(
     (live, entries.collect())
 }
 
-/// Returns the number of buckets, concurrency limits and queues in use, and the first `shown` of them and of the bans.
+/// Returns the number of buckets, concurrency limits and queues in use, and the top `max_rows` among them and the bans.
 fn top_usages(
     limiter: &Limiter,
     survey: &Survey,

@@ -19,24 +19,24 @@ use crate::node::{Completeness, require_client_admin};
 use crate::views::{UsagePage, UsageRow, rfc3339};
 use crate::{Node, AdminError};
 
-/// The default and the largest number of rows in a page. A page never splits the rows of a client.
+/// The default number of rows in a page. A page never splits the rows of a client.
 const PAGE_DEFAULT: usize = 1_000;
 const PAGE_MAX: usize = 10_000;
-/// The scans that are kept, and for how long. A million rows take 64 MB.
+/// The maximum number of cached scans. A million rows take 64 MB.
 const SCANS_MAX: usize = 2;
 const SCAN_LIFETIME: Duration = Duration::from_secs(300);
-/// The counts of a window arrive within this time after its end.
+/// The time after the end of a window within which all its counts arrive.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 
-/// The rows that a report covers.
+/// The rule, windows and client that a report covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ReportScope {
     rule: String,
     is_previous: bool,
     period: Option<Period>,
-    /// The only client, by a name or as the report shows it.
+    /// The client to filter by: a name, or a value of the report's client column.
     client: Option<String>,
-    /// The windows that contain this time are the current ones.
+    /// The time of the report. The windows that contain it count as current.
     at: UnixMillis,
 }
 
@@ -119,7 +119,7 @@ struct Scan {
     completeness: Completeness,
 }
 
-/// The reports that are being read.
+/// The cached scans of the reports that are being read page by page.
 #[derive(Default)]
 pub(crate) struct ReportCache(Arc<Mutex<Vec<Arc<Scan>>>>);
 
@@ -159,7 +159,7 @@ impl ReportCache {
         })
     }
 
-    /// Keeps `scan` until its last page is read, or its lifetime ends.
+    /// Caches `scan` until its last page is read, or its lifetime ends.
     fn insert(&self, scan: Scan) -> Arc<Scan> {
         let (scan, mut cached) = (Arc::new(scan), lock(&self.0));
         if cached.len() >= SCANS_MAX {
@@ -200,7 +200,7 @@ fn metered_periods(limiter: &Limiter, family: &RuleFamily<'_>) -> BTreeSet<Perio
     family.members.iter().flat_map(periods).collect()
 }
 
-/// Returns the periods in `scope` that the rule reports now.
+/// Checks that a report is available for `scope`, and returns the rule's current report periods within it.
 fn validate_scope(
     limiter: &Limiter,
     rules: &Rules,
@@ -265,7 +265,7 @@ async fn scan(node: &Arc<dyn Node>, scanner: &TableScanner, scope: ReportScope) 
     })
 }
 
-/// Waits for the counts that the peers have now, and returns the gaps of the report.
+/// Waits until the peers' current counts have arrived, and returns the gaps of the report.
 async fn completeness(
     node: &dyn Node,
     rule: &Rule,
@@ -313,7 +313,8 @@ fn client_filter(
     })
 }
 
-/// Returns the name of `key` in a report. Several clients can have the same truncated or escaped name, so that includes the key.
+/// Returns the name of `key` in a report. A truncated or escaped name can belong to several clients, so the key is appended to
+/// it.
 fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>) -> String {
     let Some(name) = name else {
         return format!("key:{key}");

@@ -1,7 +1,7 @@
 //! Reads the rows of a usage report from the counter table (docs/internals/adr/0068).
 //!
-//! A hit is in the meter row of its client, and usually in the row of its limit too. Nodes up to 0.4.0 have only the latter. For
-//! each replica, the usage of a client is therefore that in the kind of rows that has more hits.
+//! A hit is counted in its client's meter row, and usually also in the row of its limit. Nodes up to 0.4.0 write only limit
+//! rows. For each replica, a client's usage therefore comes from whichever kind of row has more hits.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::counter_rows::{RowOwners, TableScanner};
 use super::family::RuleFamily;
 use crate::Node;
 
-/// The most rows whose counts by replica one call returns.
+/// The maximum number of rows per request for per-replica counts.
 const ROWS_MAX: usize = 1_000;
 
 /// The usage of one client under one tier in one window.
@@ -31,21 +31,22 @@ pub(crate) struct UsageEntry {
     pub(crate) limit: u64,
 }
 
-/// A meter row, or a row of the limit that it belongs to. A client that was reset has several of the latter.
+/// A counter row that contributes to a report: a meter row or a limit row. A client that was reset has several limit rows.
 struct SourceRow {
-    /// The meter row.
+    /// The key of the meter row that this row belongs to.
     meter: RowKey,
     period: Period,
     row: RowRef,
     is_meter: bool,
     is_bounded: bool,
-    /// The hits in `row`, and later those of them that the report has.
+    /// The hits in `row`. After deduplication, only those that the report counts.
     hits: u64,
-    /// The place of the client's tier according to the configuration.
+    /// The rule index of the client's tier according to the configuration.
     tier_index: Option<usize>,
 }
 
-/// Returns the usage under `rule`, sorted by key. `window` selects the window of a period, and those that contain `at` are unfinished.
+/// Returns the usage under `rule`, sorted by key. `window` selects the window of each period. Windows that contain `at` are
+/// unfinished.
 pub(crate) async fn read(
     node: &Arc<dyn Node>,
     scanner: &TableScanner,
@@ -145,11 +146,12 @@ fn parts(
     parts
 }
 
-/// Reduces the hits of the `parts` of one client and period, so that none is in two of them. Takes their counts from `counts`.
+/// Reduces the hits of the `parts` of one client and period, so that each hit counts in only one. Takes their per-replica
+/// counts from `counts`.
 fn deduplicate_hits(parts: &mut [SourceRow], counts: &mut impl Iterator<Item = RowCounts>) {
     let mut by_replica = BTreeMap::<_, [Vec<(usize, u64)>; 2]>::new();
     for (at, (part, counts)) in parts.iter_mut().zip(counts).enumerate() {
-        // The count at which a row was evicted has no replica. The total of a bounded row includes unspent tokens instead.
+        // Hits from before a row was evicted belong to no replica. In a bounded row, the difference is unspent tokens instead.
         let total = std::mem::take(&mut part.hits);
         let rest = total.saturating_sub(counts.iter().map(|count| count.admitted).sum());
         let rest = (!part.is_bounded || counts.is_empty()).then_some((None, rest));
@@ -172,7 +174,7 @@ fn deduplicate_hits(parts: &mut [SourceRow], counts: &mut impl Iterator<Item = R
     }
 }
 
-/// Adds the tier and the limit to the hits of each of `groups`. A finished window has the recorded ones.
+/// Builds an entry with the tier and the limit for each of `groups`. A finished window uses the recorded tier and limit.
 fn entries<'p>(
     limiter: &Limiter,
     family: &RuleFamily<'_>,

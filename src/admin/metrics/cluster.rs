@@ -308,7 +308,7 @@ pub(super) const AUDIT: &[Metric<Metrics>] = &[
     ),
 ];
 
-/// Whole milliseconds in seconds.
+/// Converts milliseconds to seconds.
 fn seconds(millis: i64) -> f64 {
     let seconds = Duration::from_millis(millis.unsigned_abs()).as_secs_f64();
     if millis < 0 { -seconds } else { seconds }

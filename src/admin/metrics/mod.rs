@@ -1,18 +1,18 @@
 //! Encodes a node's metrics as OpenMetrics text.
 //!
-//! Counters live where they are counted, in whatever form is cheapest there. Each metric is one entry in a table: its name, kind,
-//! labels, help and source. The entry determines the lines of a scrape, and the row in `docs/metrics.md` that `./scripts/reference`
-//! writes.
+//! Each component stores its own counters, in the form that is cheapest there. Each metric is one entry in a table: its name,
+//! kind, labels, help and source. The entry determines the lines of a scrape, and the row in `docs/metrics.md` that
+//! `./scripts/reference` writes.
 //!
-//! - `readings`: [`Metrics`], one snapshot of all values. It gets no new fields, because its users name all of them.
+//! - `readings`: [`Metrics`], one snapshot of all values. It gets no new fields, because its users list all of them.
 //! - `node`, `requests`, `cluster`: the tables for that snapshot.
 //! - `scrape`: the encoder.
 //!
-//! **A new metric** is an entry in the table of the part that counts it:
+//! **A new metric** is an entry in the table of the component that counts it:
 //!
-//! - `ProxyMetrics::METRICS` in `src/proxy/metrics.rs`, for the request path;
-//! - `RatelimitMetrics::METRICS` in `src/ratelimit/metrics.rs`, for the rate limit service;
-//! - `ApiserverMetrics::METRICS` in `src/apiserver/metrics.rs`, for Kubernetes;
+//! - `ProxyMetrics::METRICS` in `src/proxy/telemetry/metrics/registry.rs`, for the request path;
+//! - `RatelimitMetrics::METRICS` in `src/ratelimit-service/metrics.rs`, for the rate limit service;
+//! - `ApiserverMetrics::METRICS` in `src/controller/metrics.rs`, for Kubernetes;
 //! - a table in this folder, for a value that [`Metrics`] already contains, such as a field of its `replication`.
 
 mod cluster;

@@ -6,199 +6,199 @@ use weir_core::gossip::ReplicationStats;
 use weir_core::readings::SnapshotStats;
 use weir_telemetry::metrics::HistogramSnapshot;
 
-/// One reading of everything that a node measures. Counts are totals since its start.
+/// A snapshot of all metrics of a node. Counts are totals since startup.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     /// Whether `/readyz` answers 200.
     pub ready: bool,
-    /// The cluster-wide mode in force here.
+    /// The cluster-wide sync mode that is active on this node.
     pub mode: SyncMode,
-    /// Answered requests, by route.
+    /// The completed requests of each route.
     pub routes: Vec<RouteStats>,
-    /// Of those, requests that the node refused itself, by why.
+    /// The requests that this node rejected itself, by reason.
     pub requests_refused: Vec<(&'static str, u64)>,
-    /// Questions to the rate limit service, by interface and outcome.
+    /// Requests to the rate limit service, by API and outcome.
     pub service_requests: Vec<(&'static str, &'static str, u64)>,
     /// Descriptors in shadow mode that were over their limit.
     pub service_shadow_denied: u64,
-    /// Connections to the rate limit service open now.
+    /// The number of open connections to the rate limit service.
     pub service_connections: u64,
-    /// Decisions of the limiter.
+    /// The numbers of admitted and denied requests.
     pub decisions: Vec<DecisionCount>,
-    /// Requests that rules denied, and why.
+    /// Denied requests, by rule and reason.
     pub denials: Vec<(String, &'static str, u64)>,
-    /// Requests that rules would have denied, had they not only shadowed.
+    /// Requests that a rule in shadow mode would have denied, by rule.
     pub shadow_denials: Vec<(String, u64)>,
-    /// Each upstream.
+    /// The statistics of each upstream.
     pub upstreams: Vec<UpstreamStats>,
-    /// Requests being answered now.
+    /// The number of client requests in flight.
     pub requests_in_flight: u64,
-    /// Client connections open now.
+    /// The number of open client connections.
     pub connections: u64,
-    /// Client connections closed at once since their client had too many.
+    /// Client connections rejected by the per-client connection limit.
     pub connections_refused: u64,
     /// Lines of the access log that were dropped.
     pub access_log_dropped: u64,
-    /// TLS handshakes with clients that were finished.
+    /// Completed TLS handshakes with clients.
     pub tls_handshakes: u64,
-    /// Connections that failed before HTTP began, by what failed.
+    /// Client connections that failed during the PROXY protocol header or the TLS handshake, by reason.
     pub transport_failures: Vec<(&'static str, u64)>,
-    /// Changes of certificate files, by what became of them.
+    /// Reloads of changed certificate files, by outcome.
     pub certificate_reloads: Vec<(&'static str, u64)>,
-    /// Listeners and upstreams whose certificate files cannot be used as they are now.
+    /// The number of listeners and upstreams whose current certificate files are invalid.
     pub certificates_refused: u64,
-    /// Configurations that were to come into force in the running node, by what became of them.
+    /// Configuration reloads, by outcome.
     pub config_reloads: Vec<(&'static str, u64)>,
-    /// What was read of it last was refused.
+    /// Whether the last configuration reload was rejected.
     pub config_is_refused: bool,
-    /// Windows of clients that were reset and are not over.
+    /// The number of current windows in which a client's counter was reset.
     pub client_resets: u64,
-    /// Rules whose limits were changed in the running cluster.
+    /// The number of rules whose limits are overridden at runtime.
     pub limits_changed: u64,
-    /// Snapshots of long windows, where they are kept.
+    /// The statistics of the snapshots of long-window counters, if snapshots are enabled.
     pub snapshots: Option<SnapshotStats>,
-    /// The file of each certificate in force, and its end in seconds since 1970.
+    /// The file and the expiry time, in Unix seconds, of each active certificate.
     pub certificate_ends: Vec<(String, u64)>,
-    /// Counters held now.
+    /// The number of counters in the counter table.
     pub keys_live: u64,
-    /// Counters evicted to make room.
+    /// Counters evicted to free space in the table.
     pub keys_evicted: u64,
-    /// Counters refused because the table was full.
+    /// Counters not created because the table was full.
     pub keys_refused: u64,
-    /// Times that a request under a bounded rule found no room to count in.
+    /// Requests under a bounded rule that could not be counted because the table was full.
     pub keys_overflowed: u64,
     /// Gossip datagrams and bytes.
     pub gossip: GossipStats,
-    /// How the search for peers goes.
+    /// The statistics of peer discovery.
     pub discovery: DiscoveryStats,
-    /// Other nodes that membership says are alive.
+    /// The number of live peers according to membership.
     pub peers_live: u64,
-    /// Clock offset of each live peer in milliseconds; positive: it is ahead.
+    /// The clock offset of each live peer in milliseconds; positive if the peer is ahead.
     pub peer_clock_offsets_ms: Vec<(String, i64)>,
-    /// How long each live peer has said nothing, in milliseconds.
+    /// The time since the last message from each live peer, in milliseconds.
     pub peer_silences_ms: Vec<(String, i64)>,
-    /// Changes of this node that each live peer has not acknowledged.
+    /// The number of local changes that each live peer has not acknowledged.
     pub peer_unacknowledged: Vec<(String, u64)>,
-    /// Live peers whose configuration differs from ours.
+    /// The number of live peers whose configuration differs from this node's.
     pub config_mismatches: u64,
-    /// What replication did.
+    /// The statistics of counter replication.
     pub replication: ReplicationStats,
-    /// Members and shares of bounded mode.
+    /// The roster members and token shares of bounded mode.
     pub roster: EscrowStats,
-    /// Roster and estate records of peers that could not be read.
+    /// Malformed roster and handoff records received from peers.
     pub records_malformed: u64,
-    /// How rights moved between nodes.
+    /// The statistics of token transfers between nodes.
     pub transfers: TransferStats,
-    /// How requests waited for rights.
+    /// The statistics of requests that waited for tokens.
     pub waits: TokenWaitStats,
-    /// What windows that are over came to.
+    /// The audit of the last completed window of each rule and period.
     pub audited: Vec<AuditedWindow>,
-    /// What went beyond limits in all of them.
+    /// The hits admitted above the limits in all completed windows.
     pub audited_excess: Vec<AuditedExcess>,
 }
 
-/// The newest window of a rule and period that is over.
+/// The audit of the last completed window of one rule and period.
 #[derive(Clone, Debug)]
 pub struct AuditedWindow {
-    /// The rule.
+    /// The name of the rule.
     pub rule: String,
-    /// Length of the window.
+    /// The length of the window.
     pub period: String,
-    /// How it was decided.
+    /// The sync mode that applied to the window.
     pub mode: SyncMode,
-    /// Hits that the cluster admitted, over all keys.
+    /// The hits that the cluster admitted, summed over all keys.
     pub admitted: u64,
-    /// What was admitted beyond the limit of the key that went furthest, as a share of it.
+    /// The highest over-admission of any key, as a fraction of the limit.
     pub excess_ratio: f64,
 }
 
-/// The windows of a rule and period that were decided in one mode.
+/// The total over-admission in the completed windows of one rule, period and sync mode.
 #[derive(Clone, Debug)]
 pub struct AuditedExcess {
-    /// The rule.
+    /// The name of the rule.
     pub rule: String,
-    /// Length of the windows.
+    /// The length of the windows.
     pub period: String,
-    /// How they were decided.
+    /// The sync mode that applied to the windows.
     pub mode: SyncMode,
-    /// Hits beyond the limits since the start.
+    /// The hits admitted above the limits since startup.
     pub hits: u64,
 }
 
-/// The search for peers.
+/// The statistics of peer discovery.
 #[derive(Clone, Debug, Default)]
 pub struct DiscoveryStats {
-    /// Distinct addresses that seeds and names lead to, this node's included.
+    /// The number of distinct addresses resolved from seeds and DNS names, including this node's.
     pub addresses: u64,
-    /// Lookups of names, by outcome.
+    /// DNS lookups, by outcome.
     pub lookups: Vec<(&'static str, u64)>,
-    /// Each name, and whether its last lookup gave nothing.
+    /// Each DNS name, and whether its last lookup returned no address.
     pub names_failing: Vec<(String, bool)>,
-    /// Seconds since a peer was alive; 0 while one is.
+    /// The seconds since this node last had a live peer; 0 while it has one.
     pub alone_seconds: f64,
 }
 
-/// How often one kind of decision was made.
+/// The number of rate limit decisions with one outcome.
 #[derive(Clone, Debug)]
 pub struct DecisionCount {
-    /// The rule, where decisions are counted by rule.
+    /// The name of the rule, if decisions are counted by rule.
     pub rule: Option<String>,
-    /// The mode, where decisions are counted by mode.
+    /// The sync mode, if decisions are counted by mode.
     pub mode: Option<SyncMode>,
-    /// `admitted` or `denied`.
+    /// The outcome: `admitted` or `denied`.
     pub outcome: &'static str,
-    /// How often.
+    /// The number of decisions.
     pub count: u64,
 }
 
-/// The requests of one route; counts are totals.
+/// The request statistics of one route. Counts are totals since startup.
 #[derive(Clone, Debug, Default)]
 pub struct RouteStats {
-    /// Its name; empty for requests without a route.
+    /// The name of the route; empty for requests without a route.
     pub route: String,
-    /// The upstream that it leads to; empty where it answers by itself.
+    /// The name of the route's upstream; empty if the route responds directly.
     pub upstream: String,
-    /// Answered requests by status class (`2xx`).
+    /// Completed requests, by status class such as `2xx`.
     pub requests: Vec<(&'static str, u64)>,
-    /// How long they took, from head to the head of the response.
+    /// The time from receiving the request headers until the response headers are ready.
     pub duration: HistogramSnapshot,
 }
 
-/// One upstream; counts are totals.
+/// The statistics of one upstream. Counts are totals since startup.
 #[derive(Clone, Debug, Default)]
 pub struct UpstreamStats {
-    /// Its name.
+    /// The name of the upstream.
     pub name: String,
-    /// Its endpoints, each with its state: `good`, `unhealthy` or `ejected`.
+    /// The endpoints, each with its state: `good`, `unhealthy` or `ejected`.
     pub endpoints: Vec<(String, &'static str)>,
-    /// No endpoint is good, so all are used.
+    /// Whether all endpoints are used because none is healthy (panic mode).
     pub panic: bool,
-    /// Requests in flight to it.
+    /// The number of requests in flight to the upstream.
     pub in_flight: u64,
-    /// Times that an endpoint was left out for failing requests.
+    /// The number of times that an endpoint was ejected after failed requests.
     pub ejections: u64,
-    /// Requests that were tried again, and those that the retry budget kept from it.
+    /// Retries that were sent, and retries that the retry budget prevented.
     pub retries: [(&'static str, u64); 2],
-    /// Requests that waited for a connection in vain, by why.
+    /// Requests rejected because no connection became available, by reason.
     pub pending_refused: [(&'static str, u64); 2],
-    /// Requests without a whole response, by what failed.
+    /// Requests that failed without a complete response, by reason.
     pub failures: Vec<(&'static str, u64)>,
 }
 
-/// How requests waited for rights.
+/// The statistics of requests that waited for tokens in bounded mode.
 #[derive(Clone, Debug, Default)]
 pub struct TokenWaitStats {
-    /// Requests that began to wait.
+    /// Requests that started waiting.
     pub started: u64,
-    /// Requests that found too many waiting.
+    /// Requests that could not wait because the wait queue was full.
     pub turned_away: u64,
-    /// Waits that ended, by how.
+    /// Completed waits, by outcome.
     pub ended: Vec<(&'static str, u64)>,
-    /// How long they were.
+    /// The durations of the waits.
     pub duration: HistogramSnapshot,
-    /// Requests denied that lacked nothing but rights.
+    /// Requests denied only because this node had no tokens.
     pub denied_short: u64,
-    /// Requests denied in windows of which the node had no share.
+    /// Requests denied because this node had no share of the window.
     pub denied_without_share: u64,
 }
 
@@ -209,9 +209,9 @@ pub struct GossipStats {
     pub datagrams_received: u64,
     /// Datagrams sent.
     pub datagrams_sent: u64,
-    /// Bytes received, sealed.
+    /// Bytes received, including encryption overhead.
     pub bytes_received: u64,
-    /// Bytes sent, sealed.
+    /// Bytes sent, including encryption overhead.
     pub bytes_sent: u64,
     /// Datagrams dropped, by reason.
     pub dropped: Vec<(&'static str, u64)>,

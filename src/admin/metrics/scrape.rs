@@ -12,15 +12,15 @@ use weir_telemetry::metrics::{Metric, MetricKind, SampleValue};
 use crate::metrics::readings::Metrics;
 use crate::metrics::{cluster, node, requests};
 
-/// A scrape that is being answered.
+/// The encoder for the response to one Prometheus scrape.
 #[derive(Debug)]
 pub struct Scrape<'a>(pub(crate) DescriptorEncoder<'a>);
 
 impl Scrape<'_> {
-    /// Adds the metrics of a part of the node, or of a reading.
+    /// Encodes `metrics` with the values from `source`, a component of the node or a snapshot.
     ///
     /// # Errors
-    /// A formatter failed; writing to memory does not.
+    /// A formatter failed, which cannot happen when writing to memory.
     pub fn add<S>(&mut self, metrics: &[Metric<S>], source: &S) -> fmt::Result {
         let mut present = metrics.iter().filter(|metric| metric.is_there(source));
         present.try_for_each(|metric| self.add_one(metric, source))
@@ -61,7 +61,7 @@ fn add_sample(to: &mut MetricEncoder<'_>, kind: MetricKind, value: SampleValue<'
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 impl Metrics {
-    /// All that a reading is shown as, in the order of a scrape.
+    /// The tables of all metrics in a snapshot, in scrape order.
     pub const TABLES: [&'static [Metric<Self>]; 11] = [
         node::NODE,
         requests::REQUESTS,
@@ -76,10 +76,10 @@ impl Metrics {
         cluster::AUDIT,
     ];
 
-    /// The reading as OpenMetrics text.
+    /// Encodes the snapshot as OpenMetrics text.
     ///
     /// # Errors
-    /// A formatter failed; writing to memory does not.
+    /// A formatter failed, which cannot happen when writing to memory.
     pub fn encode(self) -> Result<String, fmt::Error> {
         encode_text(self)
     }

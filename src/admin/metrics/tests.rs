@@ -8,7 +8,7 @@ fn find_line<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     text.lines().find(|line| line.starts_with(start))
 }
 
-/// A reading in which each family has a sample.
+/// Returns a snapshot in which every metric family has a sample.
 fn full_snapshot() -> Metrics {
     Metrics {
         ready: true,

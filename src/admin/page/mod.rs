@@ -11,14 +11,14 @@ use http::header::{
 };
 use sha2::{Digest as _, Sha256};
 
-/// The page.
+/// The HTML of the admin page.
 pub(super) const PAGE: &str = include_str!("page.html");
 
-/// Its media type.
+/// The media type of the admin page.
 pub(super) const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 
-/// What the browser has to keep to: it runs the script of the page and no other, which talks to this node alone. No other page
-/// has it in a frame, where somebody could be made to click on what he does not see.
+/// The Content Security Policy. It allows only the page's own script, which may connect only to this node. It also forbids
+/// framing, to prevent clickjacking.
 static CSP: LazyLock<HeaderValue> = LazyLock::new(|| {
     let [script, style] = ["script", "style"].map(|element| hash_source(element_text(PAGE, element)));
     let policy = format!(
@@ -28,21 +28,21 @@ static CSP: LazyLock<HeaderValue> = LazyLock::new(|| {
     HeaderValue::try_from(policy).expect("a policy is ASCII")
 });
 
-/// Adds what keeps the page from harm.
+/// Adds the Content Security Policy and the other security headers of the admin page.
 pub(super) fn add_security_headers(headers: &mut HeaderMap) {
     headers.insert(CONTENT_SECURITY_POLICY, CSP.clone());
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
 }
 
-/// What stands in the first `element` of `page`.
+/// Returns the content of the first `element` in `page`.
 fn element_text<'p>(page: &'p str, element: &str) -> &'p str {
     let begin = page.split_once(&format!("<{element}>"));
     let content = begin.and_then(|(_, rest)| rest.split_once(&format!("</{element}>")));
     content.map_or("", |(content, _)| content)
 }
 
-/// As a policy names what may run (CSP level 3, "hash-source").
+/// Returns the hash by which a policy allows the inline `text` (CSP level 3, "hash-source").
 fn hash_source(text: &str) -> String {
     format!("sha256-{}", STANDARD.encode(Sha256::digest(text)))
 }

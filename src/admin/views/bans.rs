@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-/// `GET /v1/bans`.
+/// The response to `GET /v1/bans`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BansView {
     /// The number of active bans, listed or not.
     pub total: u64,
-    /// The bans that end last.
+    /// The bans with the latest end times.
     pub bans: Vec<BanView>,
 }
 

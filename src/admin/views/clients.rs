@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClientWindowView, RankedView, RuleView};
 
-/// All of `GET /v1/limits`, which extends [`super::LimitsView`].
+/// The full response to `GET /v1/limits`, which extends [`super::LimitsView`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClusterRanking {
-    /// The node that was asked.
+    /// The ID of the queried node.
     #[serde(default)]
     pub node_id: Option<String>,
-    /// Counters of windows that have not ended, shown or not.
+    /// The number of counters in windows that have not ended, listed or not.
     pub live_keys: u64,
-    /// The first of them, in the requested order.
+    /// The top counters, in the requested order.
     pub limits: Vec<ClusterRow>,
     /// The active rules.
     #[serde(default)]
@@ -25,19 +25,19 @@ pub struct ClusterRanking {
     /// The rules that keep usage reports, each with its periods, longest first.
     #[serde(default)]
     pub reports: BTreeMap<String, Vec<String>>,
-    /// As in [`UnitsView`].
+    /// The rules and tiers whose hits are millionths of a dollar.
     #[serde(default)]
     pub money_rules: Vec<String>,
 }
 
-/// `GET /v1/units`.
+/// The response to `GET /v1/units`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct UnitsView {
     /// The rules and tiers whose hits are millionths of a dollar.
     pub money_rules: Vec<String>,
 }
 
-/// One key under one limit.
+/// The usage and cluster-wide denials of one key under one limit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClusterRow {
     /// The usage, and the denials on this node.
@@ -48,20 +48,20 @@ pub struct ClusterRow {
     pub denied: u64,
 }
 
-/// All of `GET /v1/clients`.
+/// The response to `GET /v1/clients`: the limits and usage of one client.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClientReport {
-    /// The name in the request.
+    /// The client name that was looked up.
     pub client: String,
     /// The client's limits, and the exhausted limits that it shares with all clients.
     pub windows: Vec<ClientWindowView>,
     /// The rule whose `deny` list has the client, or `limits.deny`.
     #[serde(default)]
     pub rejected_by: Option<String>,
-    /// Its runtime limits.
+    /// The client's runtime limits.
     #[serde(default)]
     pub overrides: Vec<OverrideView>,
-    /// Further facts that affect its next request.
+    /// Other conditions that affect the client's next request.
     #[serde(default)]
     pub notes: Vec<String>,
 }
@@ -73,13 +73,13 @@ pub struct OverrideRequest {
     /// The client's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
-    /// Its key instead, 32 hex digits.
+    /// The client's key, 32 hex digits, as an alternative to `client`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// The limits, such as `12/month`. Not for a ban.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<String>,
-    /// The duration. Required for a ban.
+    /// The duration of the override in seconds. Required for a ban.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seconds: Option<u64>,
 }
@@ -87,13 +87,13 @@ pub struct OverrideRequest {
 /// The runtime limits or the operator ban of one client.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OverrideView {
-    /// The rule.
+    /// The name of the rule.
     pub rule: String,
     /// The client's key.
     pub key: String,
-    /// Its name, if known.
+    /// The client's name, if known.
     pub name: Option<String>,
-    /// Empty for a ban and after a removal.
+    /// The client's limits. Empty for a ban and after a removal.
     pub windows: Vec<String>,
     /// The time of the change, RFC 3339.
     pub since: String,
@@ -104,10 +104,10 @@ pub struct OverrideView {
 /// The response to a change for one client.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OverrideChange {
-    /// The new state.
+    /// The override after the change.
     #[serde(flatten)]
     pub current: OverrideView,
-    /// The override that it replaced.
+    /// The override that the change replaced.
     pub previous: Option<OverrideView>,
     /// Whether the client has any usage. If not, its name may be wrong.
     pub is_counted: bool,
@@ -115,7 +115,7 @@ pub struct OverrideChange {
     pub unaware: Vec<String>,
 }
 
-/// `GET /v1/overrides`.
+/// The response to `GET /v1/overrides`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OverridesView {
     /// The number of clients with runtime limits, listed or not.
@@ -127,11 +127,11 @@ pub struct OverridesView {
 /// One page of `GET /v1/usage`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct UsagePage {
-    /// Sorted by key.
+    /// The rows of this page, sorted by key.
     pub usage: Vec<UsageRow>,
     /// The `cursor` of the next page; `null` on the last one.
     pub next: Option<String>,
-    /// No hits are missing from the report. Absent up to 0.4.0.
+    /// Whether the report includes all hits. Absent up to 0.4.0.
     #[serde(default)]
     pub complete: bool,
     /// The reasons for which the report may be incomplete, and other warnings.
@@ -141,31 +141,31 @@ pub struct UsagePage {
 /// The usage of one client in one window.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct UsageRow {
-    /// The rule.
+    /// The name of the rule.
     pub rule: String,
     /// The client's name, or `key:` and its key if the name is unknown or a credential.
     pub client: String,
-    /// `null` for the rule's own limits.
+    /// The client's tier; `null` for the rule's own limits.
     pub tier: Option<String>,
     /// The length of the window, such as `month`.
     pub period: String,
-    /// The first moment of the window, RFC 3339.
+    /// The start of the window, RFC 3339.
     pub window_start: String,
-    /// The first moment after the window, RFC 3339.
+    /// The exclusive end of the window, RFC 3339.
     pub window_end: String,
     /// The admitted hits, including those before a reset.
     pub used: u64,
     /// The client's limit.
     pub limit: u64,
-    /// No hits are missing from this window. Absent up to 0.4.0.
+    /// Whether all hits of this window are included. Absent up to 0.4.0.
     #[serde(default)]
     pub complete: bool,
 }
 
-/// `GET /v1/traffic`: the decisions of each node since its start.
+/// The response to `GET /v1/traffic`: the rate limit decisions of each node since its start.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TrafficView {
-    /// The time of the reading, in Unix milliseconds.
+    /// The time at which the counts were read, in Unix milliseconds.
     pub at: u64,
     /// This node and the peers that answered.
     pub nodes: Vec<NodeTraffic>,
@@ -173,12 +173,12 @@ pub struct TrafficView {
     pub missing: Vec<String>,
 }
 
-/// The decisions of one node.
+/// The counts of admitted and denied requests on one node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NodeTraffic {
-    /// Its name.
+    /// The ID of the node.
     pub node_id: String,
-    /// Changes with each restart.
+    /// The node's generation, which changes with each restart.
     pub generation: u64,
     /// Requests that were admitted under at least one rule.
     pub admitted: u64,

@@ -4,123 +4,123 @@ use serde::{Deserialize, Serialize};
 use weir_core::SyncMode;
 use weir_node::peers::NodeView;
 
-/// `GET /v1/peers`: this node and the others it knows.
+/// The response to `GET /v1/peers`: this node and its known peers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PeersView {
-    /// The node that was asked.
+    /// The queried node.
     #[serde(rename = "self")]
     pub this: SelfView,
-    /// Every other node it knows, live first.
+    /// All other known nodes, live ones first.
     pub peers: Vec<NodeView>,
-    /// The names that it looks for peers behind.
+    /// The DNS names used for peer discovery.
     #[serde(default)]
     pub names: Vec<DnsNameView>,
 }
 
-/// A name that peers are looked for behind.
+/// A DNS name used for peer discovery, with its lookup result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DnsNameView {
     /// `HOST:PORT`, as configured.
     pub name: String,
-    /// The addresses that it last led to.
+    /// The addresses that the name last resolved to.
     pub addresses: Vec<String>,
-    /// Why the last lookup gave none; `null` where it did.
+    /// The error of the last lookup; `null` if it succeeded.
     pub error: Option<String>,
 }
 
-/// The node that was asked.
+/// The state of the queried node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SelfView {
-    /// What is known of any node.
+    /// The fields that are reported for every node.
     #[serde(flatten)]
     pub node: NodeView,
     /// Whether `/readyz` answers 200.
     pub ready: bool,
-    /// Id of the key that seals its gossip, the same on all nodes once a rotation is complete; `null` when
-    /// gossip is open.
+    /// The ID of the key that encrypts the node's gossip, the same on all nodes once a rotation is complete; `null` if gossip
+    /// is unencrypted.
     pub gossip_key: Option<String>,
-    /// How many keys open what it receives.
+    /// The number of keys that the node accepts for decryption.
     pub gossip_keys: usize,
-    /// Version of the gossip frames it sends: the newest that every live peer takes in.
+    /// The version of the gossip frames that the node sends: the newest that every live peer supports.
     pub frame_version: u8,
 }
 
-/// The answer to `GET` and `PUT /v1/mode`.
+/// The response to `GET` and `PUT /v1/mode`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ModeView {
-    /// The mode now set on this node and on its way to the others.
+    /// The mode that is now set on this node and is propagating to the others.
     pub mode: SyncMode,
-    /// Counts the changes of mode; the highest wins over the cluster.
+    /// A counter of mode changes. The highest version wins across the cluster.
     pub version: u64,
-    /// Where bounded mode is involved: the mode holds for windows that start after this instant, RFC 3339.
-    /// `null` when it holds at once.
+    /// For a change to or from bounded mode: the mode applies to windows that start after this time, RFC 3339. `null` if it
+    /// applies immediately.
     #[serde(default)]
     pub from: Option<String>,
 }
 
-/// `GET /v1/roster`: who shares limits in bounded mode, as the asked node sees it.
+/// The response to `GET /v1/roster`: the replicas that share limits in bounded mode, as seen by the queried node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RosterView {
-    /// Some rule is bounded, or was since the node started; all else is empty until then.
+    /// Whether any rule has used bounded mode since the node started. If not, all other fields are empty.
     pub bounded: bool,
-    /// Everybody counted, and the departed who still matter.
+    /// All current members, and the departed ones that are still relevant.
     pub members: Vec<MemberView>,
-    /// The window in progress of every period in use.
+    /// The current window of every period in use.
     pub shares: Vec<ShareView>,
-    /// Replicas, `node/generation`, whose rights the node owns.
+    /// The replicas, as `node/generation`, whose tokens this node has inherited.
     pub inherited: Vec<String>,
-    /// The will of the node, and those that name it heir.
+    /// This node's own handoff, and the handoffs that name it as successor.
     pub wills: Vec<HandoffView>,
 }
 
 /// One member of the roster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberView {
-    /// Its name.
+    /// The member's node ID.
     pub node_id: String,
-    /// The microsecond it started, Unix time.
+    /// The member's start time, in Unix microseconds.
     pub generation: u64,
-    /// Since when the asked node counts it, RFC 3339.
+    /// The time since which the queried node counts the member, RFC 3339.
     pub from: String,
-    /// Windows that start later are none of its business; `null` for who did not depart.
+    /// The member takes no share of windows that start after this time; `null` if it has not departed.
     pub departed_until: Option<String>,
-    /// Since when membership calls it dead; `null` while it is alive.
+    /// The time since which membership reports the member as dead; `null` while it is alive.
     pub dead_since: Option<String>,
-    /// Whether it counts the asked node.
+    /// Whether the member's own roster includes the queried node.
     pub lists_this_node: bool,
-    /// Whether it has ever taken a share.
+    /// Whether the member has ever taken a share.
     pub active: bool,
 }
 
-/// The window in progress of one period.
+/// The node's share status for the current window of one period.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShareView {
     /// Length of the window, such as `minute` or `10s`.
     pub period: String,
-    /// First moment of the window, RFC 3339.
+    /// The start of the window, RFC 3339.
     pub window_start: String,
-    /// First moment after the window, RFC 3339.
+    /// The exclusive end of the window, RFC 3339.
     pub window_end: String,
-    /// Among how many members the node shares the limits; `null` while it has no share.
+    /// The number of members among which the limits are divided; `null` while the node has no share.
     pub members: Option<usize>,
-    /// Why it has none.
+    /// The reason why the node has no share.
     pub blocked: Option<String>,
 }
 
-/// Who leaves its rights to whom.
+/// A handoff of tokens from a departing replica to its successor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandoffView {
-    /// The replica that leaves, `node/generation`.
+    /// The departing replica, as `node/generation`.
     pub leaver: String,
-    /// The replica that inherits.
+    /// The successor, which receives the tokens.
     pub heir: String,
-    /// Whether the heir owns everything.
+    /// Whether the handoff is complete, so that the successor owns all tokens.
     pub executed: bool,
 }
 
-/// The answer to `POST /v1/roster/forget`.
+/// The response to `POST /v1/roster/forget`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForgetView {
-    /// The replicas, `node/generation`, that departed.
+    /// The replicas, as `node/generation`, that were removed from the roster.
     pub forgotten: Vec<String>,
 }

@@ -5,60 +5,60 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use weir_core::SyncMode;
 
-/// One rule in force: an element of `rules` in `GET /v1/limits`, and the answer to `GET`, `PUT`, `PATCH` and `DELETE
+/// One active rule: an element of `rules` in `GET /v1/limits`, and the response to `GET`, `PUT`, `PATCH` and `DELETE
 /// /v1/limits/RULE`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleView {
-    /// Its name.
+    /// The name of the rule.
     pub name: String,
-    /// What it counts by.
+    /// The request attribute that the rule counts by.
     pub by: String,
-    /// The requests that it applies to, such as `route api`; `null`: all.
+    /// The requests that the rule applies to, such as `route api`; `null` for all requests.
     pub scope: Option<String>,
-    /// The mode that decides it.
+    /// The sync mode that enforces the rule.
     pub mode: SyncMode,
-    /// Its windows, such as `5/minute`.
+    /// The rule's limits, such as `5/minute`.
     pub windows: Vec<String>,
-    /// Where these come from.
+    /// The origin of the limits.
     pub source: RuleSource,
-    /// Since when they are set, RFC 3339: the change, or the last reading of the configuration.
+    /// The time at which the limits were set, by an override or by the last configuration load, RFC 3339.
     pub since: Option<String>,
-    /// In bounded mode, where a window in progress began before: they hold for windows that start after this instant,
-    /// RFC 3339. `null` when they hold already, or while `unaware` is not empty.
+    /// In bounded mode, if a current window began before the change: the limits apply to windows that start after this time,
+    /// RFC 3339. `null` if they already apply, or while `unaware` is not empty.
     #[serde(default)]
     pub from: Option<String>,
-    /// What was changed in the running cluster; `null` where nothing was, or it was taken back.
+    /// The runtime override; `null` if there is none.
     #[serde(default)]
     pub change: Option<ChangeView>,
-    /// Live nodes that have not said yet that they know of the last change.
+    /// The live nodes that have not yet acknowledged the last change.
     #[serde(default)]
     pub unaware: Vec<String>,
-    /// It counts, and refuses nobody.
+    /// Whether the rule is in shadow mode, which counts requests but denies none.
     #[serde(default)]
     pub shadow: bool,
-    /// When the change is taken back, RFC 3339; `null` where nobody said.
+    /// The expiry of the override, RFC 3339; `null` if none was set.
     #[serde(default)]
     pub until: Option<String>,
 }
 
-/// Where the windows of a rule come from.
+/// The origin of a rule's limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RuleSource {
     /// The configuration of the node.
     Configuration,
-    /// They were set in the running cluster.
+    /// An override that was set at runtime.
     Live,
 }
 
-/// What was changed of a rule in the running cluster.
+/// A runtime override of a rule's limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeView {
-    /// Counts the changes of the rule.
+    /// A counter of the changes to the rule.
     pub version: u64,
-    /// The node that it was made on.
+    /// The node on which the change was made.
     pub by_node: String,
-    /// What the configuration of the asked node says instead.
+    /// The limits in the queried node's configuration, which the override replaces.
     pub configured: Vec<String>,
 }
 
@@ -66,72 +66,73 @@ pub struct ChangeView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WindowsRequest {
-    /// Windows such as `5/minute`. `PUT`: these and no others. `PATCH`: each in place of the one of its length.
+    /// Limits such as `5/minute`. `PUT` replaces all limits; `PATCH` replaces only those with the same period.
     pub windows: Vec<String>,
-    /// For how many seconds they hold; then the configuration does again. `null`: until that is taken back.
+    /// The seconds after which the configured limits are restored. `null` keeps the override until it is removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seconds: Option<u64>,
 }
 
-/// The answer to `PUT` and `PATCH /v1/limits/RULE/preview`: what a change would come to. Nothing changed.
+/// The response to `PUT` and `PATCH /v1/limits/RULE/preview`: the effect of a change, which is not applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreviewView {
-    /// The rule.
+    /// The name of the rule.
     pub rule: String,
-    /// Its windows as they are.
+    /// The rule's current limits.
     pub windows: Vec<String>,
-    /// Those that it would have.
+    /// The limits that the rule would have after the change.
     pub changed: Vec<PreviewWindowView>,
 }
 
-/// One window that a rule would have.
+/// One limit that a rule would have after a change, with its effect on clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreviewWindowView {
     /// The limit, such as `5/minute`.
     pub window: String,
-    /// Clients that are counted in it now; none of a length that the rule does not have yet.
+    /// The number of clients currently counted in this window; 0 for a period that the rule does not have yet.
     pub clients: u64,
-    /// Of them, those that are denied now.
+    /// The number of counted clients that are currently denied.
     pub denied: u64,
-    /// Of them, those that would be denied.
+    /// The number of counted clients that would be denied after the change.
     pub would_be_denied: u64,
 }
 
-/// One key in one window, and how it fares.
+/// The usage and denials of one key in one window.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RankedView {
-    /// What is counted.
+    /// The key's counter and limit.
     #[serde(flatten)]
     pub counted: LimitView,
-    /// The rule counts, and refuses nobody.
+    /// Whether the rule is in shadow mode, which counts requests but denies none.
     #[serde(default)]
     pub shadow: bool,
-    /// Requests that this node has denied for it, at least.
+    /// A lower bound of the requests that this node has denied for the key.
     #[serde(default)]
     pub denied_here: u64,
 }
 
-/// One window of a client, and what its next request meets there.
+/// A client's usage in one window, and the outcome of its next request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClientWindowView {
-    /// What is counted.
+    /// The client's counter and limit.
     #[serde(flatten)]
     pub counted: LimitView,
-    /// The mode that decides it.
+    /// The sync mode that enforces the limit.
     pub mode: SyncMode,
-    /// The rule counts, and refuses nobody.
+    /// Whether the rule is in shadow mode, which counts requests but denies none.
     pub shadow: bool,
-    /// Whether a request that came now would pass this window.
+    /// Whether this window would admit a request now.
     pub admits: bool,
     /// Whole seconds until the window ends.
     pub reset_seconds: u64,
 }
 
-/// The body of `POST /v1/limits/RULE/reset`: one of the two, or none where the rule counts everybody together.
+/// The body of `POST /v1/limits/RULE/reset`. It has one of the two fields, or neither if the rule has one counter for all
+/// clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ResetRequest {
-    /// Whom the rule counts, as people read it: an address, a header's value, a path.
+    /// The client's identity in readable form: an address, a header value or a path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
     /// The `key` that `GET /v1/limits` shows, 32 hex digits.
@@ -139,17 +140,17 @@ pub struct ResetRequest {
     pub key: Option<String>,
 }
 
-/// The answer to it.
+/// The response to `POST /v1/limits/RULE/reset`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResetView {
-    /// The rule.
+    /// The name of the rule.
     pub rule: String,
     /// The client's key.
     pub key: String,
-    /// Whether this node knew of hits of this client. If not, the name may be wrong.
+    /// Whether this node had recorded any hits for the client. If not, the name may be wrong.
     #[serde(default)]
     pub is_counted: bool,
-    /// How its windows stand now.
+    /// The state of the client's windows after the reset.
     pub windows: Vec<ResetWindowView>,
 }
 
@@ -158,32 +159,32 @@ pub struct ResetView {
 pub struct ResetWindowView {
     /// Length of the window, such as `minute` or `10s`.
     pub period: String,
-    /// First moment after the window, RFC 3339.
+    /// The exclusive end of the window, RFC 3339.
     pub window_end: String,
-    /// Most hits in it.
+    /// The maximum number of hits in the window.
     pub limit: u64,
-    /// What is left of them.
+    /// The hits that remain in the window.
     pub remaining: u64,
 }
 
-/// `GET /v1/limits`: the rules in force, and the keys that are counted now. [`super::ClusterRanking`] has their denials, too.
+/// The response to `GET /v1/limits`: the active rules and the keys being counted. [`super::ClusterRanking`] adds their denials.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LimitsView {
-    /// Counters of windows that have not ended, shown or not.
+    /// The number of counters in windows that have not ended, listed or not.
     pub live_keys: u64,
-    /// The most used of them, by total, most used first.
+    /// The counters with the highest totals, in descending order.
     pub limits: Vec<LimitView>,
-    /// The rules in force.
+    /// The active rules.
     #[serde(default)]
     pub rules: Vec<RuleView>,
 }
 
-/// One key in one window.
+/// The usage of one key in one window.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LimitView {
     /// Name of the rule; `null` when only other nodes have it.
     pub rule: Option<String>,
-    /// What the rule counts by.
+    /// The request attribute that the rule counts by.
     pub by: Option<String>,
     /// Hash of the identity, 32 hex digits.
     pub key: String,
@@ -191,73 +192,73 @@ pub struct LimitView {
     pub name: Option<String>,
     /// Length of the window, such as `minute` or `10s`. For other limits: `rate`, `concurrent`, `queue` or `ban`.
     pub period: Option<String>,
-    /// First moment of the window, RFC 3339.
+    /// The start of the window, RFC 3339.
     pub window_start: String,
-    /// First moment after the window, RFC 3339.
+    /// The exclusive end of the window, RFC 3339.
     pub window_end: String,
-    /// Most hits in the window.
+    /// The maximum number of hits in the window.
     pub limit: Option<u64>,
     /// Hits admitted by this node.
     pub own: u64,
-    /// Hits admitted by the others, as far as known here.
+    /// Hits admitted by other nodes, as far as this node knows.
     pub peers: u64,
-    /// Both together, less refunds. For other limits: the tokens, slots or places in the queue that are in use.
+    /// The sum of `own` and `peers`, less refunds. For other limits: the tokens, slots or queue entries in use.
     pub total: u64,
-    /// What is left of the limit, as clients are told. In bounded mode none, too, once no live node has rights.
+    /// The remaining hits, as reported to clients. In bounded mode, it is also 0 once no live node has tokens.
     pub remaining: Option<u64>,
-    /// In bounded mode: what this node may still admit without asking anybody.
+    /// In bounded mode: the hits that this node can still admit without requesting tokens from peers.
     #[serde(default)]
     pub rights: Option<u64>,
-    /// How often the client was reset in this window: only hits since then count.
+    /// The number of resets of the client in this window. Only hits since the last one count.
     #[serde(default)]
     pub resets: u64,
-    /// By `node/generation`.
+    /// The counts of each replica, by `node/generation`.
     pub replicas: BTreeMap<String, ReplicaView>,
 }
 
-/// What one replica did with a key in one window.
+/// One replica's counts for a key in one window.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaView {
-    /// Hits that it admitted.
+    /// The hits that the replica admitted.
     pub admitted: u64,
-    /// In bounded mode: rights that it granted to others.
+    /// In bounded mode: the tokens that the replica granted to others.
     pub granted: u64,
 }
 
-/// `GET /v1/audit`: what the cluster admitted in windows that are over, held against the limits.
+/// The response to `GET /v1/audit`: the hits that the cluster admitted in ended windows, compared with the limits.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AuditView {
-    /// The newest window of each rule and period that every node has told its counts of; none of a rule that nobody met in
-    /// the last one.
+    /// For each rule and period, the newest window for which every node has reported its counts. Omits rules without requests
+    /// in the last window.
     pub windows: Vec<WindowAuditView>,
-    /// The keys that went furthest over their limit within the last hour, worst first, each in its worst window.
+    /// The keys that exceeded their limit the most within the last hour, worst first, each with its worst window.
     pub worst: Vec<ExcessView>,
 }
 
-/// One window of one rule, over all keys.
+/// The audit result for one window of one rule, across all keys.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WindowAuditView {
     /// Name of the rule.
     pub rule: String,
     /// Length of the window, such as `minute` or `10s`.
     pub period: String,
-    /// How it was decided.
+    /// The sync mode that enforced the limit.
     pub mode: SyncMode,
-    /// First moment of the window, RFC 3339.
+    /// The start of the window, RFC 3339.
     pub window_start: String,
-    /// First moment after the window, RFC 3339.
+    /// The exclusive end of the window, RFC 3339.
     pub window_end: String,
-    /// Most hits of each key.
+    /// The maximum number of hits per key.
     pub limit: u64,
-    /// Keys that nodes told each other of. What stayed far below its limit is not among them.
+    /// The number of keys whose counts were replicated. Keys that stayed far below their limit are not included.
     pub keys: u64,
-    /// Of them, those over the limit.
+    /// The number of keys that exceeded the limit.
     pub keys_over: u64,
-    /// Hits admitted, over all these keys.
+    /// The hits admitted across all replicated keys.
     pub admitted: u64,
-    /// Of them, those beyond the limits: what one exact counter would have denied.
+    /// The hits admitted above the limits, which a single exact counter would have denied.
     pub excess: u64,
-    /// Of the key that went furthest: what was admitted beyond the limit, as a share of it.
+    /// The hits that the worst key was admitted above the limit, as a fraction of the limit.
     pub excess_ratio: f64,
 }
 
@@ -268,18 +269,18 @@ pub struct ExcessView {
     pub rule: String,
     /// Length of the window.
     pub period: String,
-    /// How it was decided.
+    /// The sync mode that enforced the limit.
     pub mode: SyncMode,
     /// Hash of the identity, 32 hex digits.
     pub key: String,
     /// The identity in readable form; `null` on a node that has not seen it lately.
     pub name: Option<String>,
-    /// First moment of the window, RFC 3339.
+    /// The start of the window, RFC 3339.
     pub window_start: String,
-    /// Most hits.
+    /// The maximum number of hits in the window.
     pub limit: u64,
     /// Hits admitted.
     pub admitted: u64,
-    /// What was admitted beyond the limit, as a share of it.
+    /// The hits admitted above the limit, as a fraction of the limit.
     pub excess_ratio: f64,
 }

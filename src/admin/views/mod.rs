@@ -31,7 +31,7 @@ pub use status::{ErrorView, FindingView, NodeStatusView, ReadinessView, StatusVi
 pub use weir_node::peers::{NodeState, NodeView};
 pub use weir_telemetry::problem::Urgency;
 
-/// An instant as RFC 3339.
+/// Formats a time as RFC 3339.
 #[must_use]
 pub fn rfc3339(at: UnixMillis) -> String {
     at.to_string()

@@ -5,34 +5,34 @@ use weir_core::SyncMode;
 use weir_node::peers::NodeView;
 use weir_telemetry::problem::{Finding, Urgency};
 
-/// `GET /v1/status`: the cluster as the asked node sees it, and what needs attention.
+/// The response to `GET /v1/status`: the cluster as the queried node sees it, and the problems that need attention.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct StatusView {
-    /// The node that was asked.
+    /// The ID of the queried node.
     pub node_id: String,
-    /// Of the finding that presses most; `none` where there is none.
+    /// The highest urgency among the findings; `none` if there are no findings.
     pub urgency: Urgency,
-    /// What needs attention, most pressing first.
+    /// The problems that need attention, most urgent first.
     pub findings: Vec<FindingView>,
-    /// The sync mode in force at the asked node.
+    /// The active sync mode on the queried node.
     pub mode: Option<SyncMode>,
-    /// What its configuration says instead, where somebody set the mode while the cluster ran.
+    /// The mode in the node's configuration, if the mode was overridden at runtime.
     #[serde(default)]
     pub mode_configured: Option<SyncMode>,
-    /// The asked node, then the others by name. Those that left in order are not among them.
+    /// The queried node, then the others by name. Nodes that shut down gracefully are omitted.
     pub nodes: Vec<NodeStatusView>,
 }
 
-/// One thing that an operator should know.
+/// A problem or note for the operator, with its remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FindingView {
-    /// How soon somebody should look.
+    /// How soon the finding needs attention.
     pub urgency: Urgency,
-    /// A name that stays, for scripts: `node-silent`.
+    /// A stable identifier for scripts, such as `node-silent`.
     pub code: String,
-    /// What is the matter, and what it means for limits.
+    /// A description of the problem and of its effect on limits.
     pub problem: String,
-    /// What to do.
+    /// The recommended action.
     pub remedy: String,
 }
 
@@ -47,30 +47,31 @@ impl From<Finding> for FindingView {
     }
 }
 
-/// One node, and whether it takes requests.
+/// One node and its readiness.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatusView {
-    /// What is known of any node.
+    /// The fields that are reported for every node.
     #[serde(flatten)]
     pub node: NodeView,
-    /// Whether its `/readyz` answers 200; `null` where it does not say, as nodes of the first release.
+    /// Whether the node's `/readyz` returns 200; `null` if it does not report that, like nodes of the first release.
     pub ready: Option<bool>,
-    /// What keeps it from that.
+    /// The reasons why the node is not ready.
     pub missing: Vec<String>,
 }
 
-/// `GET /readyz`: whether traffic should come here, and if not, why. `GET /servingz`: whether what comes is served.
+/// The response to `GET /readyz` (whether the node should receive traffic) and `GET /servingz` (whether it serves the traffic
+/// it receives).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadinessView {
-    /// Nothing is missing; for `/servingz`, nothing that a client would notice.
+    /// Whether all readiness conditions are met; for `/servingz`, only those that affect clients.
     pub ready: bool,
-    /// What is missing, one reason each.
+    /// The unmet conditions, one reason each.
     pub missing: Vec<String>,
 }
 
-/// Every refusal and failure.
+/// The body of every error response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorView {
-    /// What is wrong and what would be right.
+    /// A description of the error and of how to correct it.
     pub message: String,
 }

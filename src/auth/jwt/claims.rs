@@ -48,7 +48,7 @@ impl Claims {
     }
 }
 
-/// Names only: values are personal data.
+/// Prints only the claim names, because the values are personal data.
 impl fmt::Debug for Claims {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.0.keys()).finish()
@@ -78,7 +78,7 @@ impl RequiredClaim {
     }
 }
 
-/// Returns whether the `value` of the claim `name` has a text that `is_listed`.
+/// Returns whether `is_listed` accepts any string in `value`, the value of the claim `name`.
 fn contains(name: &str, value: &Value, is_listed: &dyn Fn(&str) -> bool) -> bool {
     match value {
         Value::String(text) if SCOPES.contains(&name) => text.split_whitespace().any(is_listed),
@@ -89,7 +89,8 @@ fn contains(name: &str, value: &Value, is_listed: &dyn Fn(&str) -> bool) -> bool
     }
 }
 
-/// Names may contain dots themselves (`kubernetes.io`, URLs), so every dot is tried as a separator. An exact name wins.
+/// Finds a possibly nested claim. Names may contain dots themselves (`kubernetes.io`, URLs), so every dot is tried as a
+/// separator. An exact name wins.
 fn find<'c>(claims: &'c Map<String, Value>, name: &str) -> Option<&'c Value> {
     claims.get(name).or_else(|| {
         name.rmatch_indices('.').find_map(|(dot, _)| {
@@ -99,7 +100,7 @@ fn find<'c>(claims: &'c Map<String, Value>, name: &str) -> Option<&'c Value> {
     })
 }
 
-/// The JSON parser limits the depth of the recursion.
+/// Converts numbers and booleans to strings, recursively. The JSON parser limits the depth.
 fn stringify(value: &mut Value) {
     match value {
         Value::Number(_) | Value::Bool(_) => *value = value.to_string().into(),

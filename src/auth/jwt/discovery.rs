@@ -5,17 +5,17 @@ use thiserror::Error;
 
 use super::jwks::JwksUrl;
 
-/// A discovery document cannot be used.
+/// The reason why an OIDC discovery document is unusable.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum DiscoveryError {
-    /// It is not JSON, or lacks a valid `issuer` or `jwks_uri`.
+    /// The document is not JSON, or lacks a valid `issuer` or `jwks_uri`.
     #[error("the discovery document has no valid `issuer` and `jwks_uri`")]
     Invalid,
-    /// It describes the issuer with this name, which is not the configured one.
+    /// The document describes this issuer instead of the configured one.
     #[error("the discovery document is for issuer {0:?}; `issuer` must match exactly")]
     OtherIssuer(String),
-    /// It was fetched over HTTPS and points to plain HTTP.
+    /// The document was fetched over HTTPS, but points to plain HTTP.
     #[error("the discovery document has a `jwks_uri` without HTTPS")]
     Insecure,
 }

@@ -17,7 +17,7 @@ use crate::{Consumer, Issuer};
 #[derive(Debug, Default)]
 pub(crate) struct Issuers(HashMap<String, IssuerEntry>);
 
-/// An issuer, and what stands for it as a credential of its consumer.
+/// An issuer with its JWKS cache and the credential that represents it for its consumer.
 #[derive(Debug)]
 struct IssuerEntry {
     issuer: Issuer,
@@ -26,9 +26,9 @@ struct IssuerEntry {
 }
 
 impl Issuers {
-    /// Those of `consumers`, whose names are unique.
+    /// Indexes the issuers of `consumers`. Their names must be unique.
     pub(crate) fn new(consumers: &[Consumer]) -> Self {
-        // Issuers that publish under one URL have their keys read once.
+        // Issuers with the same URL share one cache, so that the keys are fetched once.
         let mut published: HashMap<_, Arc<JwksCache>> = HashMap::new();
         let mut all = HashMap::new();
         for (index, consumer) in consumers.iter().enumerate() {
@@ -57,7 +57,7 @@ impl Issuers {
         Self(all)
     }
 
-    /// The keys that they publish, each URL once.
+    /// Returns the JWKS caches of all issuers, one per URL.
     pub(crate) fn jwks_caches(&self) -> Vec<Arc<JwksCache>> {
         let published = self.0.values().filter_map(|entry| entry.jwks.clone());
         let mut all: Vec<_> = published.collect();
@@ -66,7 +66,7 @@ impl Issuers {
         all
     }
 
-    /// Goes on with the published keys that `former` has read.
+    /// Reuses the matching JWKS caches of the previous configuration, with the keys that they have fetched.
     pub(crate) fn reuse_caches(&mut self, previous: &Self) {
         let known = previous.jwks_caches();
         let caches = self
@@ -84,7 +84,7 @@ impl Issuers {
         }
     }
 
-    /// Verifies the token `text` against `terms` at `now`, and returns its credential and claims.
+    /// Verifies the token `text` against the route's requirements at `now`, and returns its credential and claims.
     pub(crate) fn verify(
         &self,
         text: &str,

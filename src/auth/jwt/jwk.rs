@@ -10,7 +10,7 @@ use super::key::TokenKey;
 /// Maximum number of keys per document; large providers publish about ten.
 const KEYS_MAX: usize = 100;
 
-/// ring does not verify signatures of RSA keys below 2,048 bits.
+/// The minimum RSA modulus size. ring does not verify signatures of keys below 2,048 bits.
 const MODULUS_BYTES_MIN: usize = 256;
 
 const BASE64_LENIENT: GeneralPurpose = GeneralPurpose::new(
@@ -100,17 +100,17 @@ fn key_from_x5c(jwk: &Value) -> Option<TokenKey> {
     .ok()
 }
 
-/// Accepts both base64 alphabets, with or without padding.
+/// Decodes base64 in either alphabet, with or without padding.
 fn decode(text: &str) -> Option<Vec<u8>> {
     BASE64_LENIENT.decode(text.replace('+', "-").replace('/', "_")).ok()
 }
 
-/// Drops leading zeros, such as the sign byte of Java's `BigInteger`, which ring rejects.
+/// Decodes an integer and drops leading zeros, such as the sign byte of Java's `BigInteger`, which ring rejects.
 fn decode_integer(text: &str) -> Option<Vec<u8>> {
     Some(decode(text)?.into_iter().skip_while(|byte| *byte == 0).collect())
 }
 
-/// Restores the fixed width that encoders of big integers lose.
+/// Decodes a curve coordinate and pads it to `width` bytes, because encoders of big integers drop leading zeros.
 fn coordinate(text: &str, width: usize) -> Option<Vec<u8>> {
     let digits = decode_integer(text)?;
     Some([vec![0; width.checked_sub(digits.len())?], digits].concat())

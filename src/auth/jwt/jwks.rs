@@ -21,12 +21,12 @@ use crate::credential::CredentialHash;
 use crate::pem::PemSource;
 use crate::rejection::TokenRejection;
 
-/// The URL of published keys: `https://HOST[:PORT]/PATH`, or `http://…` in a network of one's own.
+/// The URL of a JWKS: `https://HOST[:PORT]/PATH`, or `http://…` in a private network.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct JwksUrl {
-    /// Whether it is `https`.
+    /// Whether the scheme is `https`.
     pub tls: bool,
-    /// Host name or address; an IPv6 address stands without its brackets.
+    /// The host name or IP address, without brackets for IPv6.
     pub host: String,
     /// Port.
     pub port: u16,
@@ -34,7 +34,7 @@ pub struct JwksUrl {
     pub path: PathAndQuery,
 }
 
-/// A text is no URL of published keys.
+/// The error for a string that is not a valid JWKS URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("invalid JWKS URL")]
 pub struct InvalidJwksUrl;
@@ -72,7 +72,7 @@ impl FromStr for JwksUrl {
 }
 
 impl JwksUrl {
-    /// The host as a request names it, with the port where the scheme does not imply it.
+    /// Returns the host for the `Host` header, with the port unless it is the scheme's default.
     #[must_use]
     pub fn authority(&self) -> String {
         let host = if self.host.contains(':') {
@@ -152,15 +152,15 @@ impl fmt::Debug for FetchOptions {
 pub struct JwksCache {
     url: JwksUrl,
     options: FetchOptions,
-    /// `None` until the first successful fetch.
+    /// The cached keys; `None` until the first successful fetch.
     keys: ArcSwapOption<Vec<Jwk>>,
     is_missed: AtomicBool,
-    /// Never locked for a token with a cached key.
+    /// The key IDs that were not in the cache. Never locked for a token with a cached key.
     misses: Mutex<KeyMisses>,
     last_error: ArcSwapOption<String>,
 }
 
-/// A document holds no keys.
+/// The error for a JWKS document without a usable key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the JWKS document has no `keys` list with a public signing key")]
 pub struct EmptyJwks;
@@ -204,7 +204,7 @@ impl JwksCache {
         discovery::jwks_url(document, &self.url, issuer.ok_or(DiscoveryError::Invalid)?)
     }
 
-    /// Marks the start of a fetch. The next [`Self::renew`] settles all key IDs missed before this call.
+    /// Marks the start of a fetch. The next [`Self::renew`] resolves all key IDs that were missed before this call.
     pub fn fetch_started(&self) {
         self.is_missed.store(false, SeqCst);
         self.misses().fetch_started();
@@ -252,7 +252,7 @@ impl JwksCache {
         self.keys.load().is_some()
     }
 
-    /// Whether a token has needed a key that is not cached since the last call.
+    /// Returns whether a token has needed an uncached key since the last call, and clears that flag.
     #[must_use]
     pub fn is_missed(&self) -> bool {
         self.is_missed.swap(false, SeqCst)

@@ -14,52 +14,52 @@ use thiserror::Error as ThisError;
 
 use crate::credential_source::{BASE64, BASE64_URL};
 
-/// The least that an RSA key of 2,048 bits takes as RFC 8017 §A.1.1 has it; ring refuses the signatures of shorter ones.
+/// The minimum DER size of a 2,048-bit RSA key (RFC 8017 §A.1.1). ring rejects the signatures of shorter keys.
 const RSA_DER_BYTES_MIN: usize = 266;
 
-/// A key that confirms the signatures of tokens.
+/// A key that verifies JWT signatures.
 #[derive(Clone)]
 pub struct TokenKey {
     key: DecodingKey,
-    /// The only one that it was published for; without, all that such keys are for.
+    /// The algorithm that the key is restricted to. `None` allows all algorithms of its key type.
     algorithm: Option<Algorithm>,
-    /// As the configuration has it, to be compared and written.
+    /// The key as written in the configuration, for comparison and output.
     text: String,
     fingerprint: [u8; 32],
 }
 
-/// Why a text is no key for tokens.
+/// The reason why a string is not a valid JWT key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ThisError)]
 pub enum NoKey {
-    /// It says that it is base64, and is none.
+    /// The value after `base64:` is not valid base64.
     #[error("invalid base64 after `base64:`")]
     Garbled,
-    /// It is no PEM, or holds something else.
+    /// The text is not PEM, or contains no public key.
     #[error("invalid PEM public key")]
     Unreadable,
-    /// It is what signs, and is for the issuer alone.
+    /// The text is a private key, which only the issuer should have.
     #[error("expected a public key, found a private key")]
     Private,
-    /// Its signatures could be forged.
+    /// The RSA key is so short that its signatures could be forged.
     #[error("the RSA key is shorter than 2,048 bits")]
     Short,
-    /// Nothing here checks signatures on its curve.
+    /// The key's elliptic curve is not supported.
     #[error("unsupported elliptic curve, expected P-256, P-384 or Ed25519")]
     Curve,
 }
 
-/// A signature, with what is signed.
+/// A signed message and its signature.
 pub(crate) struct Signed<'t> {
     pub(crate) message: &'t [u8],
-    /// In base64url.
+    /// The signature in base64url.
     pub(crate) signature: &'t str,
 }
 
 impl TokenKey {
-    /// A secret that both sides know (HS256, HS384, HS512): `text` itself, or what stands in it in base64 behind `base64:`.
+    /// Creates a shared secret (HS256, HS384, HS512) from `text` itself, or from its base64 value if it starts with `base64:`.
     ///
     /// # Errors
-    /// When that is no base64.
+    /// The value after `base64:` is not valid base64.
     pub fn of_secret(text: &str) -> Result<Self, NoKey> {
         let key = match text.strip_prefix("base64:") {
             None => DecodingKey::from_secret(text.as_bytes()),
@@ -71,10 +71,10 @@ impl TokenKey {
         Ok(Self::new(key, text))
     }
 
-    /// A public key in PEM, or a certificate with one (RS256 to PS512, ES256, ES384, EdDSA).
+    /// Parses a public key or a certificate in PEM (RS256 to PS512, ES256, ES384, EdDSA).
     ///
     /// # Errors
-    /// [`NoKey`]
+    /// The text is not a supported public key; see [`NoKey`].
     pub fn of_pem(text: &str) -> Result<Self, NoKey> {
         let pem = text.trim().as_bytes();
         if text.contains("PRIVATE KEY") {
@@ -132,33 +132,33 @@ impl TokenKey {
         &self.fingerprint
     }
 
-    /// Whether signatures of that name can be confirmed with it.
+    /// Returns whether the key can verify signatures of `algorithm`.
     #[must_use]
     pub fn is_for(&self, algorithm: &str) -> bool {
         let fits = |algorithm| {
-            // A public key is never taken for a secret, whatever a token says.
+            // A public key is never used as an HMAC secret, whichever algorithm the token names.
             self.key.family().algorithms().contains(&algorithm)
                 && self.algorithm.is_none_or(|only| only == algorithm)
         };
         algorithm.parse().is_ok_and(fits)
     }
 
-    /// As the configuration has it.
+    /// Returns the key as written in the configuration.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// Whether it is a secret, and no public key.
+    /// Returns whether the key is a shared secret rather than a public key.
     #[must_use]
     pub fn is_secret(&self) -> bool {
         self.key.family() == AlgorithmFamily::Hmac
     }
 
-    /// Whether it has signed that, by the algorithm that the token names.
+    /// Verifies the signature in `signed` with this key and the token's `algorithm`.
     pub(crate) fn confirms(&self, algorithm: &str, signed: &Signed<'_>) -> bool {
         static INSTALL_PROVIDER: Once = Once::new();
-        // Whoever else installed one in this process has the same to check.
+        // A provider that is already installed in this process performs the same checks.
         INSTALL_PROVIDER.call_once(|| {
             let _ = RING_PROVIDER.install_default();
         });
@@ -189,7 +189,7 @@ impl fmt::Debug for TokenKey {
 const P256_POINT_BYTES: usize = 65;
 const P384_POINT_BYTES: usize = 97;
 
-/// Checks signatures by ring, and makes none.
+/// The `jsonwebtoken` provider that verifies signatures with ring. It cannot sign.
 static RING_PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: |_, _| Err(Error::from(ErrorKind::InvalidAlgorithm)),
     verifier_factory: |algorithm, key| {

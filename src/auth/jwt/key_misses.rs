@@ -8,7 +8,7 @@ use std::collections::HashSet;
 
 use crate::credential::CredentialHash;
 
-/// Maximum size of each set, because clients choose key IDs freely. An ID that does not fit stays undecided.
+/// The maximum size of each set, because clients choose key IDs freely. An ID that does not fit is not tracked.
 const IDS_MAX: usize = 1024;
 
 /// Hashes of key IDs, by the progress of their lookup.
@@ -39,7 +39,8 @@ impl KeyMisses {
         self.fetching = std::mem::take(&mut self.waiting);
     }
 
-    /// IDs that the fetch did find are marked too, which is harmless: cached keys are searched first.
+    /// Marks the key IDs of the finished fetch as absent. This includes IDs that it found, which is harmless: cached keys are
+    /// searched first.
     pub(crate) fn fetch_succeeded(&mut self) {
         if self.absent.len() + self.fetching.len() > IDS_MAX {
             self.absent.clear();

@@ -1,4 +1,4 @@
-//! The places in a request that can carry a JWT.
+//! The locations in a request that can carry a JWT.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -9,19 +9,19 @@ use weir_rules::FormEncoded;
 
 use crate::credential_source::{after_scheme, single_header};
 
-/// Where a request may have a signed token.
+/// A location in a request that can carry a JWT.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum TokenLocation {
     /// In this header, as `Bearer TOKEN`. Only `Authorization` requires the scheme.
     Header(HeaderName),
     /// In this cookie.
     Cookie(String),
-    /// In this parameter of the query, by its decoded name.
+    /// In the query parameter with this decoded name.
     Query(String),
 }
 
 impl TokenLocation {
-    /// The token that a request with these `headers` and this `query` has here. Of two in one place there is none.
+    /// Returns the token at this location in `headers` or `query`. A duplicated header yields `None`.
     pub(crate) fn token<'r>(&self, headers: &'r HeaderMap, query: &'r str) -> Option<Cow<'r, str>> {
         let token = match self {
             Self::Header(name) => {
@@ -39,7 +39,7 @@ impl TokenLocation {
         Some(token).filter(|token| !token.is_empty())
     }
 
-    /// Takes the token out of what goes upstream, but for that of a query.
+    /// Removes the token from the headers that are sent upstream. Does nothing for a query parameter.
     pub(crate) fn strip(&self, headers: &mut HeaderMap) {
         match self {
             Self::Header(name) => drop(headers.remove(name)),
@@ -101,7 +101,7 @@ impl fmt::Display for TokenLocation {
 }
 
 impl TokenLocation {
-    /// Reads what stands behind `jwt`.
+    /// Parses the part of a credential source that follows `jwt`.
     pub(crate) fn parse(rest: &str) -> Option<Self> {
         if rest.is_empty() {
             return Some(Self::Header(AUTHORIZATION));
@@ -110,7 +110,7 @@ impl TokenLocation {
         let name = Some(name).filter(|name| !name.is_empty())?;
         match kind {
             "header" => name.parse().ok().map(Self::Header),
-            // The names of cookies are tokens, as those of header fields are (RFC 6265 §4.1.1).
+            // Cookie names have the same syntax as header names (RFC 6265 §4.1.1).
             "cookie" => name
                 .parse::<HeaderName>()
                 .ok()

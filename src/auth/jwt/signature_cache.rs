@@ -10,14 +10,15 @@ use sha2::{Digest as _, Sha256};
 
 use super::key::{Signed, TokenKey};
 
-/// Entries in each of the two generations: what a table of 8,192 slots holds. Both take 528 KiB.
+/// The maximum entries in each of the two generations, which is the capacity of a table with 8,192 slots. Both take 528 KiB in
+/// total.
 const GENERATION_ENTRIES: usize = 7168;
 
 /// SHA-256 of a key's fingerprint and a token's digest. The token itself is not kept.
 type CacheKey = [u8; 32];
 
 thread_local! {
-    /// One per thread, so that workers share no lock.
+    /// The cache of this thread, so that workers share no lock.
     static CACHE: RefCell<SignatureCache> = RefCell::default();
 }
 
@@ -44,7 +45,8 @@ struct SignatureCache {
 }
 
 impl SignatureCache {
-    /// Failures are not cached, so only holders of valid tokens can evict entries.
+    /// Returns whether one of `keys` signed the token, calling `verify` on a cache miss. Failures are not cached, so only
+    /// holders of valid tokens can evict entries.
     fn verify<'k>(
         &mut self,
         mut keys: impl Iterator<Item = &'k TokenKey> + Clone,
@@ -99,7 +101,7 @@ mod tests {
         TokenKey::new(DecodingKey::from_rsa_raw_components(&[modulus], &[3]), "")
     }
 
-    /// Returns the verdict and the number of verifications. Only `key(1)` has signed anything, always with `valid`.
+    /// Returns the result and the number of verifications. Only `key(1)` has signed anything, always with `valid`.
     fn check(cache: &mut SignatureCache, keys: &[TokenKey], message: &str, signature: &str) -> (bool, u32) {
         let (signer, verifications) = (key(1), Cell::new(0));
         let signed = Signed {

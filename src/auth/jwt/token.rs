@@ -12,32 +12,33 @@ use super::signature_cache::is_signed_by_any;
 use crate::credential_source::BASE64_URL;
 use crate::rejection::TokenRejection;
 
-/// Longest token that is looked at, in bytes: those with the groups of a large company have half of it.
+/// The maximum length of a token in bytes. Tokens that list the groups of a large company reach half of it.
 pub const TOKEN_BYTES_MAX: usize = 16 * 1024;
 
-/// The fields of a header that Weir understands where it says that a reader has to: none (RFC 7515 §4.1.11).
+/// The header parameter that lists mandatory extensions (RFC 7515 §4.1.11). Weir supports none, and rejects tokens that have
+/// it.
 const CRIT_HEADER: &str = "crit";
 
 /// Default tolerance for `nbf`. Issuers set it to their own current time, so any clock skew would reject fresh tokens.
 const NOT_BEFORE_LEEWAY: Duration = Duration::from_secs(60);
 
-/// A token as it came, which proves nothing until a key has confirmed its signature.
+/// A parsed JWT. Its contents are untrusted until its signature is verified.
 pub(crate) struct Token<'t> {
     header: Map<String, Value>,
     claims: Map<String, Value>,
-    /// Header and claims as they are signed.
+    /// The signed part of the token: the encoded header and claims.
     message: &'t str,
     signature: &'t str,
 }
 
-/// What the tokens of a route have to say.
+/// A route's requirements for JWTs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenPolicy {
-    /// The claim, or else the field of the header, that names the issuer.
+    /// The claim that names the issuer. A header parameter of that name is the fallback.
     pub issuer_claim: String,
-    /// Which of its times are looked at.
+    /// The time claims to check.
     pub times: TimeChecks,
-    /// How far ahead of now a token may end; `None`: it may end at any time, or never.
+    /// The maximum time from now until `exp`. `None` accepts any expiry, or none.
     pub lifetime_max: Option<Duration>,
     /// Tolerated clock skew for all times. `None`: 60 seconds for `nbf` only.
     pub leeway: Option<Duration>,
@@ -45,17 +46,17 @@ pub struct TokenPolicy {
     pub claims: Vec<RequiredClaim>,
 }
 
-/// Which times of a token are looked at: `exp`, its end, and `nbf`, its beginning (RFC 7519 §4.1).
+/// Selects the time claims to check: `exp` (expiry) and `nbf` (not before) (RFC 7519 §4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TimeChecks {
-    /// Those that it has.
+    /// Checks each time claim that is present.
     #[default]
     Present,
-    /// These, which have to be there.
+    /// Checks the selected claims, which must be present.
     Required {
-        /// Its end.
+        /// Whether `exp` is required and checked.
         exp: bool,
-        /// Its beginning.
+        /// Whether `nbf` is required and checked.
         nbf: bool,
     },
 }
@@ -73,7 +74,7 @@ impl Default for TokenPolicy {
 }
 
 impl<'t> Token<'t> {
-    /// Reads the compact form of RFC 7515 §7.1; `None` for what is none.
+    /// Parses the compact serialization (RFC 7515 §7.1). Returns `None` if it is invalid.
     pub(crate) fn parse(text: &'t str) -> Option<Self> {
         if text.len() > TOKEN_BYTES_MAX {
             return None;
@@ -97,7 +98,7 @@ impl<'t> Token<'t> {
         })
     }
 
-    /// Whom it says that it is from, in the claim or else in the field of the header that is called `claim`.
+    /// Returns the unverified issuer name from the claim `claim`, or else from the header parameter of that name.
     pub(crate) fn issuer(&self, claim: &str) -> Option<&str> {
         let value = self.claims.get(claim).or_else(|| self.header.get(claim))?;
         value.as_str().filter(|issuer| !issuer.is_empty())
@@ -108,17 +109,17 @@ impl<'t> Token<'t> {
         self.claims.get(name)?.as_str()
     }
 
-    /// The name of the key that has signed it, if it says one.
+    /// Returns the ID of the signing key (`kid`), if the header has one.
     pub(crate) fn key_id(&self) -> Option<&str> {
         self.header.get("kid")?.as_str()
     }
 
-    /// How it says that it is signed.
+    /// Returns the signature algorithm (`alg`) that the header names.
     pub(crate) fn algorithm(&self) -> Option<&str> {
         self.header.get("alg")?.as_str()
     }
 
-    /// Whether one of `keys` has signed it.
+    /// Returns whether one of `keys` verifies the token's signature.
     pub(crate) fn is_signed_by<'k>(
         &self,
         keys: impl IntoIterator<Item = &'k TokenKey, IntoIter: Clone>,
@@ -131,7 +132,7 @@ impl<'t> Token<'t> {
             .is_some_and(|algorithm| is_signed_by_any(keys.into_iter(), algorithm, &signed))
     }
 
-    /// Whether it is for one of `audiences` (RFC 7519 §4.1.3); all are, where there are none.
+    /// Returns whether `aud` contains one of `audiences` (RFC 7519 §4.1.3). An empty list accepts every token.
     pub(crate) fn has_audience(&self, audiences: &[String]) -> bool {
         let is_accepted = |value: &Value| {
             value.as_str()

@@ -35,7 +35,7 @@ pub struct AdminNode {
     pub token: Option<String>,
 }
 
-/// Without the token.
+/// Omits the token.
 impl fmt::Debug for AdminNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AdminNode")
@@ -45,16 +45,16 @@ impl fmt::Debug for AdminNode {
 }
 
 impl AdminNode {
-    /// What asks this node.
+    /// Returns a client for this node's admin API.
     ///
     /// # Errors
-    /// The address or the token is none.
+    /// The address or the token is invalid.
     pub(crate) fn client(&self) -> anyhow::Result<AdminClient> {
         AdminClient::new(self.address(), self.bearer_token()?.as_deref())
     }
 
-    /// Returns the admin address. The default one also stands for that of a local `weir ratelimit`: in its container, where
-    /// port 8001 may be Envoy's, and wherever no gateway listens.
+    /// Returns the admin address. The default is replaced by the address of a local `weir ratelimit` in that service's
+    /// container, where port 8001 may be Envoy's, and wherever no gateway listens.
     pub(crate) fn address(&self) -> &str {
         let is_bound = |address: &str| {
             let probed = address.parse().map(weir_io::sockets::probe);

@@ -133,7 +133,7 @@ pub struct KongArgs {
     pub output: Option<PathBuf>,
 }
 
-/// Names the modes, so that a slip is answered with the nearest one.
+/// Returns a parser that lists the sync modes, so that clap suggests the closest one for a typo.
 fn mode_parser() -> impl TypedValueParser<Value = SyncMode> {
     PossibleValuesParser::new(["local", "gossip", "bounded"]).try_map(|mode| mode.parse::<SyncMode>())
 }
@@ -215,7 +215,7 @@ pub struct ApiKeyArgs {
     pub stdin: bool,
 }
 
-/// RFC 7617 §2: the first colon ends it.
+/// Validates a username. It cannot contain a colon, which separates it from the password (RFC 7617 §2).
 fn parse_username(text: &str) -> Result<String, String> {
     if text.is_empty() || text.contains(':') {
         return Err("the username must not be empty or contain `:`".to_owned());

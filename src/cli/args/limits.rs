@@ -7,7 +7,8 @@ use weir_core::{Money, RuleError, WindowLimit};
 
 use super::AdminNode;
 
-/// Validates a limit, and returns its canonical text. Dollars remain, because only the node knows whether the rule counts money.
+/// Validates a limit, and returns its canonical text. Dollar amounts are not converted, because only the node knows whether the
+/// rule counts money.
 fn parse_limit(text: &str) -> Result<String, RuleError> {
     let limit: WindowLimit = Money::to_hits(text, true)?.parse()?;
     Ok(if text.contains('$') {

@@ -10,7 +10,7 @@ use clap::builder::ValueParser;
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, Error, FromArgMatches, Id, value_parser};
 use weir_config::{Argument, ArgumentValues, arguments};
 
-/// Makes [`RunArgs`] of its fields, each with its flag, in the order and below the headings of the help.
+/// Defines [`RunArgs`] from its fields and their flags, in the order and under the headings of the help text.
 macro_rules! run_args {
     ($($heading:literal { $($field:ident: $value:ty = $flag:literal,)* })*) => {
         /// Flags of `weir run`. A value that is absent here comes from the file, or else is the default.
@@ -30,7 +30,7 @@ macro_rules! run_args {
         },)*)*];
 
         impl RunArgs {
-            /// What `flag` says; empty values say nothing: they are how a compose file or a chart leaves a variable unset.
+            /// Returns the non-empty values of `flag`. Compose files and charts use an empty value to leave a variable unset.
             pub(crate) fn given(&self, flag: &str) -> Vec<String> {
                 let mut texts = self.given_or_empty(flag);
                 texts.retain(|text| !text.is_empty());
@@ -129,7 +129,7 @@ run_args! {
     }
 }
 
-/// What `-h` has, to fit a screen. `--help` has all.
+/// The flags that `-h` lists, so that it fits on one screen. `--help` lists all flags.
 const SHORT_HELP_FLAGS: [&str; 8] = [
     "--config",
     "--listen",
@@ -150,7 +150,7 @@ impl RunArgs {
     }
 }
 
-/// Without secrets.
+/// Redacts secrets.
 impl fmt::Debug for RunArgs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_secret = |flag: &str| {
@@ -176,7 +176,7 @@ struct Field {
     parser: fn() -> ValueParser,
 }
 
-/// What a field holds of its flag.
+/// The type of a [`RunArgs`] field, which holds the values of one flag.
 trait Given {
     fn parser() -> ValueParser;
     fn of(matches: &ArgMatches, id: &str) -> Self;
@@ -206,7 +206,7 @@ impl Given for Option<PathBuf> {
         matches.get_one(id).cloned()
     }
 
-    /// A path that is no UTF-8 becomes one that its reader refuses.
+    /// Replaces a path that is not UTF-8 with an invalid one, which is rejected later.
     fn texts(&self) -> Vec<String> {
         let text = |path: &PathBuf| path.to_str().unwrap_or("\0").to_owned();
         self.iter().map(text).collect()
@@ -258,7 +258,7 @@ impl Field {
     }
 }
 
-/// The flag of a setting.
+/// Builds the clap argument for a configuration setting.
 fn setting_arg(argument: &'static Argument) -> Arg {
     let name = argument.flag.unwrap_or_default().trim_start_matches('-');
     let arg = Arg::new(name)
@@ -277,7 +277,7 @@ fn setting_arg(argument: &'static Argument) -> Arg {
     }
 }
 
-/// The flags that are no settings: files, and the one rule that the command line can say.
+/// Builds the clap argument for a flag that is not a setting: a file, or a part of the one rule that flags can define.
 fn non_setting_arg(flag: &str) -> Arg {
     match flag {
         "--config" => Arg::new("config")
@@ -329,7 +329,7 @@ fn non_setting_arg(flag: &str) -> Arg {
     }
 }
 
-/// Takes several values, separated by commas or by being repeated.
+/// Makes `arg` accept several values, comma-separated or by repeating the flag.
 fn multi_valued(arg: Arg) -> Arg {
     arg.action(ArgAction::Append).value_delimiter(',')
 }

@@ -9,10 +9,10 @@ use weir_core::text::sanitize;
 use super::Cli;
 
 impl Cli {
-    /// Reads `words`, the first of which names the program.
+    /// Parses the command line `words`, which starts with the program name.
     ///
     /// # Errors
-    /// Those of clap, help and version among them.
+    /// Any clap error, including requests for help or the version.
     pub fn parse_args(args: &[OsString]) -> Result<Self, Error> {
         Self::try_parse_from(args).map_err(|mut error| {
             if let Some(tip) = tip(args, &error) {

@@ -11,7 +11,7 @@ use crate::args::{Cli, CompletionsArgs};
 /// # Errors
 /// When standard output cannot be written.
 pub fn run(args: CompletionsArgs) -> io::Result<()> {
-    // Through a buffer, since the generator panics where it cannot write.
+    // Generate into a buffer, because the generator panics on write errors.
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "weir", &mut script);
     io::stdout().lock().write_all(&script)

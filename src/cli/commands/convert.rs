@@ -10,12 +10,12 @@ use crate::args::ConvertCommand;
 use crate::config::kong::export_kong;
 use crate::output::print_err;
 
-/// Writes the converted file to standard output or where it is told to, and on standard error what has no equivalent, and
-/// what became of the routes. Returns 1 when the file cannot be converted, after every error in it, and nothing is written
-/// then; also when it is strict, and a route is closed.
+/// Writes the converted configuration to `--output` or standard output, and the unsupported features and route summary to
+/// standard error. Returns exit code 1 if the conversion fails, in which case it prints only the errors, or if a route is
+/// closed under `--strict`.
 ///
 /// # Errors
-/// When the result cannot be written.
+/// The result cannot be written.
 pub fn run(command: &ConvertCommand) -> anyhow::Result<ExitCode> {
     let ConvertCommand::Kong(args) = command;
     let files = [std::slice::from_ref(&args.file), &args.more].concat();

@@ -12,10 +12,10 @@ use weir_cluster::crypto::keyring::GossipKey;
 
 use crate::args::{ApiKeyArgs, KeygenArgs, KeygenCommand};
 
-/// Prints a fresh key from the system's entropy to standard output.
+/// Prints a new random key to standard output.
 ///
 /// # Errors
-/// When standard output cannot be written, or what is to be hashed is no key.
+/// Standard output cannot be written, or the key on standard input is invalid.
 pub fn run(args: &KeygenArgs) -> anyhow::Result<()> {
     match &args.command {
         None => {
@@ -27,7 +27,7 @@ pub fn run(args: &KeygenArgs) -> anyhow::Result<()> {
     }
 }
 
-/// The key and, on a line of its own, its hash; of a given key its hash alone.
+/// Prints a new API key and, on the next line, its hash. With `--stdin`, prints only the hash of the given key.
 fn api_key(args: &ApiKeyArgs) -> anyhow::Result<()> {
     let hash = |key: &str| match &args.user {
         Some(user) => CredentialHash::of_password(user, key),

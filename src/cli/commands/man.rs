@@ -8,10 +8,10 @@ use clap_mangen::Man;
 
 use crate::args::{Cli, ManArgs};
 
-/// Writes one page for each command into the folder that was named, or `weir.1` to standard output.
+/// Writes one man page per command into the given directory, or `weir.1` to standard output.
 ///
 /// # Errors
-/// When something cannot be written.
+/// A page cannot be written.
 pub fn run(args: &ManArgs) -> anyhow::Result<()> {
     let Some(folder) = &args.folder else {
         return Ok(Man::new(Cli::command()).render(&mut io::stdout().lock())?);

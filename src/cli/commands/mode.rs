@@ -7,12 +7,12 @@ use super::status;
 use crate::args::ModeArgs;
 use crate::output::print;
 
-/// Tells the mode of the cluster, or switches the cluster of the node at `--admin`, and prints how many nodes
-/// know, and from when on the mode is in force.
+/// Prints the cluster's sync mode, or switches it through the node at `--admin` and prints how many nodes acknowledged it and
+/// when it takes effect.
 ///
 /// # Errors
-/// The node refuses or does not answer, or some live node still reports another mode after 5 seconds;
-/// the switch itself stands, and goes on spreading.
+/// The request fails, or a live node still reports another mode after 5 seconds. In that case the switch is stored and keeps
+/// propagating.
 pub async fn run(args: &ModeArgs) -> anyhow::Result<()> {
     let Some(mode) = args.mode else {
         return print(format_mode(&status::fetch(&mut args.node.client()?).await?));

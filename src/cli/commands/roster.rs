@@ -7,10 +7,10 @@ use weir_core::text::sanitize;
 use crate::args::{RosterArgs, RosterCommand};
 use crate::output::print;
 
-/// Shows the roster of the node at `--admin`, or has it forget a node.
+/// Shows the roster of the node at `--admin`, or removes a node from it.
 ///
 /// # Errors
-/// The node refuses or does not answer.
+/// The node rejects the request or does not respond.
 pub async fn run(args: &RosterArgs) -> anyhow::Result<()> {
     let mut node = args.node.client()?;
     match &args.command {
@@ -59,7 +59,7 @@ fn line(label: &str, text: &str) -> String {
     format!("{:<24} {}\n", sanitize(label), sanitize(text))
 }
 
-/// The node, with its generation where several of its lives are listed.
+/// Returns the member's node ID, with its generation if several incarnations of the node are listed.
 fn label(member: &MemberView, members: &[MemberView]) -> String {
     let incarnations = members.iter().filter(|other| other.node_id == member.node_id);
     if incarnations.count() > 1 {

@@ -14,18 +14,17 @@ use crate::config::kong::files as kong_files;
 use crate::config::{LoadedConfig, UnknownVariables};
 use crate::log::{start_log, startup_error};
 
-/// What a shell reports of a program that SIGINT ended (128 + 2).
+/// The exit code that shells use for a program ended by SIGINT (128 + 2).
 const EXIT_INTERRUPTED: u8 = 130;
 
-/// Runs a node until a signal stops it. At SIGHUP it reads its configuration anew, from the same sources.
+/// Runs a node until a signal stops it. SIGHUP reloads the configuration from the same sources.
 ///
 /// # Errors
-/// The configuration is wrong (every error in it is told), an address cannot be bound, or a part of the
-/// node died.
+/// The configuration is invalid (all its errors are reported), an address cannot be bound, or a part of the node has failed.
 pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
-    // Reading a large configuration takes a while, and whoever changes it meanwhile says so.
+    // Loading a large configuration takes a while, and a SIGHUP may arrive meanwhile.
     let hangups = ControlSignals::heeded().context("failed to install signal handlers")?;
-    // Before it is read, so that no later change of it is missed.
+    // Record the state of the files before reading them, so that no later change is missed.
     let kong_paths = args
         .kong
         .iter()

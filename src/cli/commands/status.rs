@@ -11,13 +11,13 @@ use weir_core::text::sanitize;
 use crate::args::StatusArgs;
 use crate::terminal::{self, Rendered, table, table_text};
 
-/// What a script is told where something needs attention: neither a failure of the command nor wrong arguments.
+/// The exit code if a problem needs attention. It differs from the codes for a failed command and for invalid arguments.
 const EXIT_PROBLEMS: u8 = 3;
 
-/// Shows the cluster of the node at `--admin`: 0 where all is well, 3 where something needs attention.
+/// Prints the cluster status from the node at `--admin`. Returns exit code 3 if a problem needs attention, and 0 otherwise.
 ///
 /// # Errors
-/// The node refuses or does not answer.
+/// The node rejects the request or does not respond.
 pub async fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     let mut node = args.node.client()?;
     let urgency = terminal::show(args.watch, args.json, async || {
@@ -32,7 +32,7 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// What the node says of its cluster. One of the first release says less, and is judged here.
+/// Fetches the cluster status. A node of the first release lacks that endpoint, so its status is derived here from its peers.
 pub(crate) async fn fetch(node: &mut AdminClient) -> anyhow::Result<StatusView> {
     if let Some(status) = node.get_if_supported("/v1/status").await? {
         return Ok(status);

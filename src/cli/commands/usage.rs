@@ -14,15 +14,16 @@ use crate::output::{print_err, print, print_json};
 use crate::terminal::{table, table_text};
 
 const CSV_HEADER: &str = "rule,client,tier,period,window_start,window_end,used,limit\n";
-/// About a megabyte.
+/// The rows per page, about a megabyte.
 const PAGE_ROWS: usize = 5_000;
 /// The exit code for a report that may lack hits.
 const EXIT_INCOMPLETE: u8 = 3;
 
-/// Prints the report, and its warnings on standard error. It reads all pages first, so a slow reader cannot make the report expire.
+/// Prints the report, and its warnings on standard error. It reads all pages first, so a slow reader cannot make the report
+/// expire.
 ///
 /// # Errors
-/// The node refuses or does not answer. Nothing is printed then.
+/// The node rejects the request or does not respond. Nothing is printed then.
 pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
     let UsagePage {
         mut usage,

@@ -11,16 +11,16 @@ use weir_config::ConfigError;
 
 use super::load::LoadedConfig;
 
-/// What there is to say of it, at the settings that name it.
+/// The problems with a configuration's files and addresses on this host, each with the setting that causes it.
 pub(crate) struct HostCheck {
-    /// For these no node starts.
+    /// The problems that prevent a node from starting.
     pub(crate) errors: Vec<ConfigError>,
-    /// What else an operator should know.
+    /// The problems that do not prevent a start.
     pub(crate) warnings: Vec<ConfigError>,
 }
 
 impl HostCheck {
-    /// Reads the files that `loaded` names, and looks at its addresses; blocks.
+    /// Reads the files that `loaded` references, and checks its addresses. Blocks.
     pub(crate) fn run(loaded: &LoadedConfig) -> Self {
         let findings = weir_gateway::preflight_check(&loaded.config, SystemTime::now());
         let (faults, notes): (Vec<_>, Vec<_>) = findings.into_iter().partition(|finding| finding.is_fault);

@@ -7,13 +7,13 @@ use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, PolicyMapping, KongFile, conver
 
 use super::text_file::{error, read_text_lenient};
 
-/// Most files of one folder: decK's users have one for each team.
+/// The maximum number of files in one directory. decK users typically have one per team.
 const FILES_MAX: usize = 200;
 
-/// What the files at `paths` come to, with the environment's variables filled in.
+/// Converts the Kong files at `paths`, substituting environment variables.
 ///
 /// # Errors
-/// When one cannot be read, or everything that is wrong with them.
+/// A file cannot be read, or the files are invalid. All their errors are returned together.
 pub(crate) fn read_kong(paths: &[PathBuf], policies: PolicyMapping) -> Result<Conversion, ConfigErrors> {
     convert_all(&read_sources(paths)?, policies, &env_variable)
 }
@@ -21,7 +21,7 @@ pub(crate) fn read_kong(paths: &[PathBuf], policies: PolicyMapping) -> Result<Co
 /// Like `read_kong`, for a configuration file that refers to secrets instead of containing them.
 ///
 /// # Errors
-/// The same.
+/// As for `read_kong`.
 pub(crate) fn export_kong(paths: &[PathBuf]) -> Result<Conversion, ConfigErrors> {
     export(&read_sources(paths)?, &env_variable)
 }
@@ -41,10 +41,10 @@ fn read_sources(paths: &[PathBuf]) -> Result<Vec<KongFile>, ConfigErrors> {
     Ok(sources)
 }
 
-/// The files of a folder in the order of their names, or `path` itself.
+/// Returns the YAML and JSON files of a directory in name order, or `path` itself if it is not a directory.
 ///
 /// # Errors
-/// The folder cannot be read, or has none.
+/// The directory cannot be read, or has no such files or too many.
 pub(crate) fn files(path: &Path) -> Result<Vec<PathBuf>, ConfigErrors> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);

@@ -212,7 +212,8 @@ fn rejoin_limits(limits: Vec<String>) -> Vec<String> {
     whole
 }
 
-/// Each worker decides tens of thousands of calls per second, and pods without a CPU limit see all cores of their node.
+/// The maximum default number of workers. Each one handles tens of thousands of calls per second, and pods without a CPU limit
+/// see all cores of their node.
 const WORKERS_MAX: usize = 4;
 
 impl RatelimitArgs {

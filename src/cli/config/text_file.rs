@@ -7,10 +7,10 @@ use std::path::Path;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use weir_config::{ConfigError, ConfigErrors, Origin};
 
-/// The name that errors call a file, and its text, which is UTF-8 or UTF-16.
+/// Reads a UTF-8 or UTF-16 file, and returns its name for error messages and its text.
 ///
 /// # Errors
-/// When it cannot be read or is no text. What is larger than `bytes_max` is cut behind that, so that its reader refuses it.
+/// The file cannot be read or decoded. A larger file is truncated just above `bytes_max`, so that its parser rejects it.
 pub fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     let name = path.display().to_string();
     let bytes = read(&name, File::open(path), bytes_max)?;
@@ -19,15 +19,14 @@ pub fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String), Conf
     Ok((name, text))
 }
 
-/// The same, of a file that other programs have written: what is neither is in the code page of western Windows, of which
-/// Latin-1 is a part.
+/// Like [`read_text`], for files that other programs wrote. Falls back to Windows-1252, a superset of Latin-1.
 pub(crate) fn read_text_lenient(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     let name = path.display().to_string();
     let bytes = read(&name, File::open(path), bytes_max)?;
     Ok((name, decode_lenient(&bytes)))
 }
 
-/// The same, where `-` is standard input.
+/// Like [`read_text_lenient`], but reads standard input if `path` is `-`.
 #[cfg(feature = "kubernetes")]
 pub(crate) fn read_file_or_stdin(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     if path != "-" {
@@ -41,7 +40,7 @@ fn decode_lenient(bytes: &[u8]) -> String {
     decode(bytes).unwrap_or_else(|| WINDOWS_1252.decode_without_bom_handling(bytes).0.into_owned())
 }
 
-/// One byte above the bound tells a file that is too large from one that just fits.
+/// Reads up to `bytes_max` + 1 bytes. The extra byte distinguishes an oversized file from one that just fits.
 fn read(name: &str, source: io::Result<impl io::Read>, bytes_max: usize) -> Result<Vec<u8>, ConfigErrors> {
     let mut bytes = Vec::new();
     match source.and_then(|source| source.take(bytes_max as u64 + 1).read_to_end(&mut bytes)) {
@@ -51,7 +50,7 @@ fn read(name: &str, source: io::Result<impl io::Read>, bytes_max: usize) -> Resu
     }
 }
 
-/// By the mark that editors put before a text, or else by the zeros that every second byte of plain letters is in UTF-16.
+/// Decodes `bytes` according to their byte order mark. Without one, a zero in the first two bytes indicates UTF-16.
 fn decode(bytes: &[u8]) -> Option<String> {
     let (encoding, bom_bytes): (&'static Encoding, usize) = Encoding::for_bom(bytes).unwrap_or(match bytes {
         [0, first, ..] if *first != 0 => (UTF_16BE, 0),

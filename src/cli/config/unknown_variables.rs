@@ -13,20 +13,20 @@ const PREFIX: &str = "WEIR_";
 /// Variables of the environment that begin with `WEIR_`, and that no command reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UnknownVariables {
-    /// Those that are nearly the name of one that is read, with that name.
+    /// The variables that resemble a known one, each with the name of the known one.
     pub misspelt: Vec<(String, String)>,
-    /// The others.
+    /// The variables that resemble no known one.
     pub strange: Vec<String>,
 }
 
 impl UnknownVariables {
-    /// Those of the environment of this process.
+    /// Finds the unknown variables in the environment of this process.
     #[must_use]
     pub fn of_process() -> Self {
         Self::from_vars(std::env::vars_os())
     }
 
-    /// Empty ones count as not set.
+    /// Finds the unknown variables in `variables`. Empty ones count as not set.
     fn from_vars(variables: impl Iterator<Item = (OsString, OsString)>) -> Self {
         let known = known_names();
         let mut unknown = Self::default();
@@ -40,7 +40,7 @@ impl UnknownVariables {
             if known.contains(suffix) || is_service_link(suffix, &value.to_string_lossy()) {
                 continue;
             }
-            // Without the prefix, which would make all of them alike.
+            // Compare without the prefix, which would make all names look similar.
             let words: Vec<String> = known.iter().map(|suffix| suffix.to_lowercase()).collect();
             match nearest(suffix, words.iter().map(String::as_str)) {
                 Some(suggestion) => {
@@ -56,7 +56,7 @@ impl UnknownVariables {
     }
 }
 
-/// What follows the prefix in each variable that some command reads.
+/// Returns the names of all variables that some command reads, without the `WEIR_` prefix.
 fn known_names() -> BTreeSet<String> {
     fn add(command: &Command, names: &mut BTreeSet<String>) {
         let variables = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str());
@@ -70,9 +70,8 @@ fn known_names() -> BTreeSet<String> {
     words.map(str::to_owned).collect()
 }
 
-/// Whether Kubernetes made it for a Service called `weir`, or `weir-` and more: `WEIR_SERVICE_HOST`,
-/// `WEIR_PORT=tcp://10.0.0.1:80`, `WEIR_ADMIN_PORT_8001_TCP_ADDR`, and so on for each Service of the namespace. `word` is
-/// what follows `WEIR_`.
+/// Returns whether Kubernetes injected the variable for a Service called `weir` or `weir-*`, such as `WEIR_SERVICE_HOST`,
+/// `WEIR_PORT=tcp://10.0.0.1:80` or `WEIR_ADMIN_PORT_8001_TCP_ADDR`. The name is passed without the `WEIR_` prefix.
 fn is_service_link(suffix: &str, value: &str) -> bool {
     let parts: Vec<&str> = suffix.split('_').collect();
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());

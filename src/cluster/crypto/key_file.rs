@@ -13,10 +13,10 @@ use super::keyring::Keyring;
 use super::seal::Envelope;
 use crate::ClusterError;
 
-/// How often the key file is read: its content is compared, so a swapped symlink of a mounted secret
-/// is seen, and no resolution of timestamps matters.
+/// The interval for reading the key file. Comparing contents detects a swapped symlink of a mounted secret, and does not depend
+/// on the resolution of timestamps.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Largest key file: eight keys with long comments.
+/// The maximum size of a key file, enough for eight keys with long comments.
 const FILE_BYTES_MAX: u64 = 16 << 10;
 
 /// Reads the keyring that `config` names; `None` if it names none. A file is preferred, since it can
@@ -33,7 +33,7 @@ pub(crate) fn load(config: &ClusterConfig) -> Result<Option<Keyring>, ClusterErr
     text.map(|text| parse(text, "the gossip key")).transpose()
 }
 
-/// Says whether a node could start with the keys of `config`; blocks.
+/// Checks that the gossip keys in `config` can be loaded. Blocks.
 ///
 /// # Errors
 /// [`ClusterError::KeyFile`] and [`ClusterError::Keyring`].
@@ -57,8 +57,8 @@ fn read(path: &Path) -> io::Result<String> {
     Ok(text)
 }
 
-/// Watches the key file `path` and puts a changed ring in force. A file that cannot be read or parsed
-/// changes nothing, and the log says why, once per fault.
+/// Polls the key file `path`, and activates the keyring when it changes. If the file cannot be read or parsed, the current keys
+/// stay active and each new error is logged once.
 pub(crate) async fn watch_file(
     path: PathBuf,
     cluster_id: String,

@@ -1,6 +1,6 @@
-//! The gossip keyring: which keys seal and open datagrams.
+//! The gossip keyring: the keys that encrypt and decrypt datagrams.
 //!
-//! Pure: turns a text into checked keys. Promises that no key material appears in an error or in `Debug`.
+//! Pure: parses text into validated keys. No key material appears in an error or in `Debug` output.
 
 use std::fmt;
 
@@ -18,7 +18,7 @@ impl GossipKey {
     /// Length of a key in bytes.
     pub const BYTES: usize = 32;
 
-    /// A fresh key from `rng`.
+    /// Generates a new key from `rng`.
     #[must_use]
     pub fn generate(rng: &mut impl CryptoRng) -> Self {
         let mut bytes = [0; Self::BYTES];
@@ -52,23 +52,23 @@ impl fmt::Debug for GossipKey {
     }
 }
 
-/// 1 to [`Keyring::KEYS_MAX`] keys: the first seals, all of them open.
+/// A list of 1 to [`Keyring::KEYS_MAX`] keys. The first encrypts, and all of them decrypt.
 ///
-/// Rotation without a lost datagram: append the new key on every node, then move it to the top on every
-/// node, then remove the old one.
+/// To rotate without losing datagrams, append the new key on every node, then move it to the top on every node, then remove the
+/// old one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keyring {
     keys: Vec<GossipKey>,
 }
 
 impl Keyring {
-    /// Most keys of a ring: a rotation needs two; the rest is room for one that stalled half way.
+    /// The maximum number of keys. A rotation needs two; the rest allow for rotations that stalled halfway.
     pub const KEYS_MAX: usize = 8;
 
-    /// Reads a keyring: one base64 key a line; empty lines and what follows a `#` are ignored.
+    /// Parses a keyring with one base64 key per line. Empty lines and `#` comments are ignored.
     ///
     /// # Errors
-    /// The first line at fault, by number.
+    /// A line is invalid, or there is no key. The error has the number of the first invalid line.
     pub fn parse(text: &str) -> Result<Self, KeyringError> {
         let mut keys: Vec<(usize, GossipKey)> = Vec::new();
         for (index, raw) in text.lines().enumerate() {
@@ -94,7 +94,7 @@ impl Keyring {
         })
     }
 
-    /// The keys, the sealing one first.
+    /// Returns the keys, starting with the one that encrypts.
     #[must_use]
     pub fn keys(&self) -> &[GossipKey] {
         &self.keys
@@ -112,10 +112,10 @@ fn parse_key(content: &str, line: usize) -> Result<GossipKey, KeyringError> {
     }
 }
 
-/// Why a text is no keyring.
+/// The reason why a text is not a valid keyring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum KeyringError {
-    /// There is no key in it.
+    /// The keyring has no key.
     #[error("the keyring is empty: add one base64 key per line (generate one with `weir keygen`)")]
     Empty,
     /// A line is not base64.
@@ -135,15 +135,15 @@ pub enum KeyringError {
     Length {
         /// Line number, from 1.
         line: usize,
-        /// Its length in bytes.
+        /// The key's length in bytes.
         length: usize,
     },
-    /// A key stands twice.
+    /// A key appears twice.
     #[error("line {line}: duplicate of the key on line {first}")]
     Duplicate {
         /// Line number, from 1.
         line: usize,
-        /// Line of its first appearance.
+        /// The line on which the key first appears.
         first: usize,
     },
     /// There are too many keys.

@@ -1,14 +1,14 @@
 //! The sequence number that each encrypted datagram carries as its nonce.
 //!
-//! Pure. The 24 bytes of a nonce only have to differ from those of all others under the same key, and the seal
-//! vouches for them. So they can say who sealed a datagram, and which of its datagrams it is:
+//! Pure. The 24 bytes of a nonce only have to be unique per key, and the AEAD tag authenticates them. So they can identify the
+//! sender's incarnation and the datagram's sequence number:
 //!
 //! ```text
-//! life (12 random bytes) | number (6 bytes, big endian) | mark (6 bytes)
+//! incarnation (12 random bytes) | sequence (6 bytes, big endian) | marker (6 bytes)
 //! ```
 //!
-//! A node that does not know of this opens such a datagram like any other, and its own nonces, which are random, do not
-//! end with the mark.
+//! A node that does not know this layout decrypts such a datagram like any other. Its own nonces are random, and do not end
+//! with the marker.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -19,10 +19,11 @@ pub(crate) const NONCE_BYTES: usize = 24;
 
 const ID_BYTES: usize = 12;
 const SEQUENCE_BYTES: usize = 6;
-/// The last byte is the version of this layout.
+/// The suffix that marks a nonce with a sequence number. The last byte is the version of the layout.
 const MARKER: [u8; 6] = *b"weir#\x01";
 
-/// One run of a process, as its datagrams name it. 96 random bits, since two lives of the same name would use the same nonces.
+/// Identifies one run of a process in its datagrams. It has 96 random bits, because two runs with the same ID would reuse
+/// nonces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct IncarnationId([u8; ID_BYTES]);
 
@@ -34,11 +35,11 @@ impl IncarnationId {
     }
 }
 
-/// Which datagram of which life.
+/// Identifies a datagram by its sender's incarnation and its sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DatagramId {
     pub(crate) incarnation: IncarnationId,
-    /// From 1, below 2^48: enough for nine years at a million a second.
+    /// The sequence number, from 1 and below 2^48: enough for nine years at a million datagrams per second.
     pub(crate) sequence: u64,
 }
 
@@ -52,7 +53,7 @@ impl DatagramId {
         nonce
     }
 
-    /// What `nonce` says; `None` for a random one.
+    /// Decodes a nonce. Returns `None` for a random nonce, which lacks the marker.
     pub(crate) fn from_nonce(nonce: &[u8; NONCE_BYTES]) -> Option<Self> {
         let (incarnation, rest) = nonce.split_first_chunk()?;
         let (&[a, b, c, d, e, f], mark) = rest.split_first_chunk::<SEQUENCE_BYTES>()?;
@@ -63,7 +64,7 @@ impl DatagramId {
     }
 }
 
-/// Numbers what this life seals.
+/// Assigns sequence numbers to the datagrams that this incarnation encrypts.
 #[derive(Debug)]
 pub(crate) struct Sequencer {
     incarnation: IncarnationId,
@@ -82,7 +83,7 @@ impl Sequencer {
         self.incarnation
     }
 
-    /// A stamp that no other datagram has.
+    /// Returns a unique ID for the next datagram.
     pub(crate) fn next(&self) -> DatagramId {
         DatagramId {
             incarnation: self.incarnation,
@@ -90,7 +91,7 @@ impl Sequencer {
         }
     }
 
-    /// The last number given.
+    /// Returns the last sequence number that was assigned.
     pub(crate) fn last(&self) -> u64 {
         self.last.load(Ordering::Relaxed)
     }

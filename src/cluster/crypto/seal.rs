@@ -1,27 +1,27 @@
-//! The sealed envelope around every gossip datagram.
+//! The envelope that encrypts and authenticates every gossip datagram.
 //!
-//! Pure: random numbers come in as an argument. Promises that nothing of a datagram is parsed beyond its
-//! fixed header before it has opened, and that neither side panics or allocates by what it is sent.
+//! Pure: random numbers are an argument. Nothing beyond a datagram's fixed header is parsed before it is authenticated, and no
+//! received input causes a panic or an allocation.
 //!
-//! Sealed:
+//! Encrypted:
 //!
 //! ```text
 //! version 1 (1 byte) | key id (4) | nonce (24) | ciphertext | tag (16)
 //! ```
 //!
-//! XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03): its nonce is so long that one of random bits never repeats in
-//! practice, so no state has to survive a restart. Ours are a random name of this life and a number, by which
-//! receivers know replays; nodes of the first release draw all bits. The AEAD key is derived from the gossip key and the
-//! cluster id, and version, key id and cluster id are the associated data: a key that is used for two
-//! clusters by mistake still keeps them apart.
+//! The cipher is XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03). Its nonce is so long that a random one never repeats in
+//! practice, so no state has to survive a restart. Nonces consist of a random incarnation ID and a sequence number, which lets
+//! receivers detect replays; nodes of the first release use fully random nonces. The AEAD key is derived from the gossip key
+//! and the cluster id, and version, key id and cluster id are the associated data. So two clusters that share a key by mistake
+//! still stay separate.
 //!
-//! Open (a cluster without a keyring):
+//! Unencrypted (a cluster without a keyring):
 //!
 //! ```text
 //! version 0 (1 byte) | first 8 bytes of the hashed cluster id | plaintext
 //! ```
 //!
-//! which keeps neighbours apart by accident, not by force.
+//! This prevents clusters from mixing by accident, but does not stop an attacker.
 
 use chacha20::cipher::consts::U10;
 use chacha20::hchacha;
@@ -41,12 +41,12 @@ const CLUSTER_TAG_BYTES: usize = 8;
 const AEAD_HEADER_BYTES: usize = 1 + KEY_ID_BYTES + NONCE_BYTES;
 const PLAIN_HEADER_BYTES: usize = 1 + CLUSTER_TAG_BYTES;
 
-/// Seals and opens the datagrams of one cluster.
+/// Encrypts and decrypts the datagrams of one cluster.
 pub struct Envelope(Protection);
 
 enum Protection {
     Plain { cluster: [u8; CLUSTER_TAG_BYTES] },
-    // Never empty: a keyring has at least one key. The first seals.
+    // Never empty: a keyring has at least one key. The first one encrypts.
     Encrypted(Vec<AeadKey>),
 }
 
@@ -57,31 +57,31 @@ struct AeadKey {
 }
 
 impl Envelope {
-    /// What sealing adds to a plaintext at most, in bytes. Open envelopes add less; the difference is
-    /// not used, so that a cluster sends the same datagrams with and without keys.
+    /// The maximum number of bytes that an envelope adds to a plaintext. Unencrypted envelopes add less, but the difference is
+    /// left unused, so that a cluster sends the same datagrams with and without keys.
     pub const OVERHEAD_BYTES: usize = AEAD_HEADER_BYTES + TAG_BYTES;
 
-    /// Envelopes under `keyring` for the cluster `cluster_id`.
+    /// Creates an envelope that encrypts with `keyring` for the cluster `cluster_id`.
     #[must_use]
     pub fn sealed(keyring: &Keyring, cluster_id: &str) -> Self {
         let derive = |key| AeadKey::derive(key, cluster_id);
         Self(Protection::Encrypted(keyring.keys().iter().map(derive).collect()))
     }
 
-    /// Envelopes that anybody can open and forge, for the cluster `cluster_id`.
+    /// Creates an unencrypted envelope for the cluster `cluster_id`. Anyone can read and forge its datagrams.
     #[must_use]
     pub fn open_to_all(cluster_id: &str) -> Self {
         let cluster = leading_bytes(&hash(b"weir open gossip v0", &[], cluster_id));
         Self(Protection::Plain { cluster })
     }
 
-    /// Whether a key protects these envelopes.
+    /// Returns whether datagrams are encrypted.
     #[must_use]
     pub fn is_sealed(&self) -> bool {
         matches!(self.0, Protection::Encrypted(_))
     }
 
-    /// The id of the key that seals, in hex: derived from the key, and gives nothing of it away.
+    /// Returns the ID of the encryption key in hex. It is derived from the key, and reveals nothing about it.
     #[must_use]
     pub fn key_id(&self) -> Option<String> {
         match &self.0 {
@@ -90,7 +90,7 @@ impl Envelope {
         }
     }
 
-    /// How many keys open: none when anybody does.
+    /// Returns the number of decryption keys; 0 without encryption.
     #[must_use]
     pub fn key_count(&self) -> usize {
         match &self.0 {
@@ -99,9 +99,8 @@ impl Envelope {
         }
     }
 
-    /// Writes the envelope of the concatenated `parts` to `out`, whose previous content goes. Allocates
-    /// only if `out` is too small. Such a datagram has no number, like those of the first release: a cluster of newer
-    /// nodes takes few of them in.
+    /// Encrypts the concatenated `parts` into `out`, replacing its content. Allocates only if `out` is too small. The datagram
+    /// has no sequence number, like those of the first release, so a cluster of newer nodes accepts only a few of them.
     pub fn seal(&self, rng: &mut impl CryptoRng, parts: &[&[u8]], out: &mut Vec<u8>) {
         let mut nonce = [0; NONCE_BYTES];
         if self.is_sealed() {
@@ -110,7 +109,7 @@ impl Envelope {
         self.encrypt_with(&nonce, parts, out);
     }
 
-    /// As [`Envelope::seal`], with a number that no other datagram may have. An open envelope has no place for it.
+    /// Like [`Envelope::seal`], with a sequence number that must be unique. An unencrypted envelope omits it.
     pub(crate) fn encrypt_sequenced(&self, stamp: DatagramId, parts: &[&[u8]], out: &mut Vec<u8>) {
         self.encrypt_with(&stamp.to_nonce(), parts, out);
     }
@@ -130,10 +129,10 @@ impl Envelope {
         }
     }
 
-    /// As [`Envelope::open`], and says which number the datagram has.
+    /// Like [`Envelope::open`], and also returns the datagram's incarnation and sequence number, if it has them.
     ///
     /// # Errors
-    /// The same.
+    /// As for [`Envelope::open`].
     pub(crate) fn decrypt_sequenced<'a>(
         &self,
         datagram: &'a mut [u8],
@@ -146,10 +145,10 @@ impl Envelope {
         Ok((stamp, self.open(datagram)?))
     }
 
-    /// Opens `datagram` in place and returns its plaintext.
+    /// Decrypts `datagram` in place and returns its plaintext.
     ///
     /// # Errors
-    /// Why it is to be dropped. Its bytes may have been overwritten.
+    /// The datagram is invalid and must be dropped. Its bytes may have been overwritten.
     pub fn open<'a>(&self, datagram: &'a mut [u8]) -> Result<&'a mut [u8], DecryptError> {
         let version = *datagram.first().ok_or(DecryptError::TooShort)?;
         match (&self.0, version) {
@@ -232,7 +231,8 @@ impl AeadKey {
     }
 }
 
-/// SHA-256 of a label, a key and a cluster id, each with its length, so that no two inputs run together.
+/// Returns the SHA-256 of a label, a key and a cluster id. Each is prefixed with its length, so that the encoding is
+/// unambiguous.
 fn hash(label: &[u8], key: &[u8], cluster_id: &str) -> [u8; 32] {
     let mut hash = Sha256::new();
     for part in [label, key, cluster_id.as_bytes()] {
@@ -253,22 +253,22 @@ fn hex(bytes: &[u8]) -> String {
 /// Why a datagram was dropped before it was parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum DecryptError {
-    /// Shorter than the smallest envelope.
+    /// The datagram is shorter than the smallest envelope.
     #[error("datagram is too short for a gossip envelope")]
     TooShort,
-    /// An envelope of a version that this node does not know.
+    /// The envelope has a version that this node does not support.
     #[error("unknown gossip envelope version {0}")]
     UnknownVersion(u8),
-    /// An open datagram at a node with a keyring, or a sealed one at a node without.
+    /// An unencrypted datagram reached a node with a keyring, or an encrypted one reached a node without.
     #[error("encryption mismatch: only one of the two nodes has a gossip key")]
     ProtectionMismatch,
-    /// Sealed with a key that is not on the ring.
+    /// The datagram is encrypted with a key that is not in the keyring.
     #[error("datagram is encrypted with a key that is not in the keyring")]
     UnknownKey,
-    /// Tampered with, or sealed for another cluster with the same key.
+    /// The datagram was tampered with, or encrypted for another cluster with the same key.
     #[error("authentication failed: the datagram is forged, corrupted or from another cluster")]
     BadTag,
-    /// Of another cluster (open gossip).
+    /// The unencrypted datagram belongs to another cluster.
     #[error("datagram is from another cluster")]
     WrongCluster,
 }

@@ -12,17 +12,16 @@ use weir_telemetry::log::info;
 use super::dns::PeerResolver;
 use super::scheduler::DnsQuery;
 
-/// Longest wait for the names of peers: where they come later, the default route decides.
+/// The timeout for resolving the names of peers. After it, the default route determines the address.
 const DNS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Addresses that no host has (RFC 5737, RFC 3849): the way there is the default route.
+/// Documentation addresses that no host has (RFC 5737, RFC 3849), so they are routed by the default route.
 const PROBE_ADDRESSES: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
 
-/// The address that peers are to be told where the configuration does not say: that of the interface through which the
-/// peers are reached, or else of the default route. `None` where gossip listens on one address, which is it, and where
-/// there is no route.
+/// Returns the address to advertise if none is configured: that of the interface toward the peers, or else of the default
+/// route. Returns `None` if gossip listens on a specific address, or if there is no route.
 pub async fn advertise_address(config: &Config) -> Option<SocketAddr> {
     let gossip = config.cluster.gossip;
     if config.cluster.advertise.is_some() || !gossip.ip().is_unspecified() {
@@ -37,7 +36,7 @@ pub async fn advertise_address(config: &Config) -> Option<SocketAddr> {
     Some(SocketAddr::new(ip, gossip.port()))
 }
 
-/// The address from which this host sends to `peer`, as its routes say. Nothing is sent.
+/// Returns the source address that the routing table selects for `peer`. Sends nothing.
 pub(crate) fn source_ip_for(peer: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr = match peer {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
@@ -49,7 +48,7 @@ pub(crate) fn source_ip_for(peer: SocketAddr) -> Option<IpAddr> {
     (!source.is_unspecified()).then_some(source)
 }
 
-/// The addresses of the first place that has some.
+/// Returns the configured literal addresses, or else those of the first name that resolves.
 async fn peer_addresses(config: &Config) -> Vec<SocketAddr> {
     let all = || config.cluster.seeds.iter().chain(&config.cluster.dns);
     let addresses: Vec<_> = all().filter_map(|name| name.parse().ok()).collect();

@@ -13,15 +13,16 @@ use weir_io::resolver::{
 
 use super::scheduler::{ADDRESSES_MAX, DnsQuery};
 
-/// A lost datagram costs a start no more than this: pods have less time than the five seconds that resolvers take.
+/// The DNS timeout and attempts. A lost datagram delays the start by only this timeout; the usual five seconds are too long for
+/// pods.
 const RETRY_POLICY: RetryPolicy = RetryPolicy {
     timeout: Duration::from_millis(500),
     attempts: 4,
 };
-/// How much longer than the addresses the SRV records of a name may take: some servers ask the Internet for them.
+/// The extra time that an SRV lookup may take after the address lookup. Some servers forward SRV queries to the Internet.
 const SRV_GRACE: Duration = Duration::from_millis(100);
 
-/// Asks name servers.
+/// Resolves the DNS names of peers.
 #[derive(Debug)]
 pub(crate) struct PeerResolver {
     servers: NameServers,
@@ -29,7 +30,7 @@ pub(crate) struct PeerResolver {
     targets: HashMap<usize, Arc<Mutex<Vec<SrvTarget>>>>,
 }
 
-/// The result of a lookup.
+/// The peer addresses that a lookup found.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ResolvedPeers {
     pub(crate) addresses: Vec<SocketAddr>,
@@ -48,7 +49,7 @@ impl From<Vec<SocketAddr>> for ResolvedPeers {
 }
 
 impl PeerResolver {
-    /// Asks `servers`, or the system's if there are none.
+    /// Creates a resolver that queries `servers`, or the system's name servers if the list is empty.
     pub(crate) fn new(servers: &[SocketAddr]) -> Self {
         Self {
             servers: NameServers::new(servers, Some(RETRY_POLICY)),
@@ -56,7 +57,7 @@ impl PeerResolver {
         }
     }
 
-    /// A lookup that can run by itself.
+    /// Returns a lookup future that does not borrow the resolver, so that it can be spawned.
     pub(crate) fn look_up(
         &mut self,
         query: DnsQuery,
@@ -74,9 +75,9 @@ impl PeerResolver {
     }
 }
 
-/// The SRV records of a service and their ports, or else the A and AAAA records with the configured port.
+/// Resolves a name to its SRV targets with their ports, or else to its A and AAAA records with the configured port.
 async fn resolve(resolver: &Resolver, query: &DnsQuery, known: &mut Vec<SrvTarget>) -> Result<ResolvedPeers, ResolveError> {
-    // The configuration has checked the form.
+    // The format was validated with the configuration.
     let (host, port) = query.name.rsplit_once(':').unwrap_or((&query.name, "0"));
     let port = port.parse().unwrap_or(0);
     let addresses = host_addresses(resolver, host, port, &query.last_addresses);
@@ -93,7 +94,7 @@ async fn resolve(resolver: &Resolver, query: &DnsQuery, known: &mut Vec<SrvTarge
             found = &mut addresses => (None, Some(found)),
         }
     } else {
-        // Where there are no addresses there are no targets either, and to ask for them would have that be kept.
+        // A name without addresses has no SRV targets either, and querying them would get the negative answer cached.
         (None, Some(Ok(addresses.as_mut().await?)))
     };
     let service = match service {
@@ -123,7 +124,7 @@ async fn resolve(resolver: &Resolver, query: &DnsQuery, known: &mut Vec<SrvTarge
         // Some name servers never answer SRV queries.
         Err(error) => (!previous.is_empty()).then_some(error),
     };
-    // The configured port must not replace the known ones.
+    // Do not fall back to the configured port if SRV ports are already known.
     if let Some(error) = failed.as_ref().filter(|_| !previous.is_empty()) {
         return Err(error.clone());
     }

@@ -10,68 +10,69 @@ use weir_io::resolver::{CacheBypassFlags, ResolveError};
 use super::dns::ResolvedPeers;
 use super::status::{DiscoveryStatus, DnsNameStatus};
 
-/// First and longest pause while no peer is known.
+/// The initial and the maximum delay between lookups while no peer is known.
 const SEARCH_BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
-/// Shortest and longest pause once one is: it costs a lookup, and brings clusters together that started apart.
+/// The minimum and the maximum delay between lookups once a peer is known. These lookups merge clusters that started
+/// separately.
 const REFRESH_INTERVAL: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
-/// The longest pause of a cluster's nodes is this times their number: together they ask as often, however many they
-/// are, and a change is seen within 10 s by one of them, which is enough.
+/// The maximum delay between lookups is this value times the number of nodes. The cluster's total query rate is then
+/// independent of its size, and some node sees a change within 10 s, which is enough.
 const REFRESH_PER_NODE: Duration = Duration::from_millis(2_500);
-/// Answers in a row that must show nobody else: an answer may be older than a pod that starts with this one.
+/// The number of consecutive answers that must list only this node. One answer may predate a pod that starts at the same time.
 const ALONE_ANSWERS: u32 = 2;
-/// Longest lookup, with all search domains: the last of them is asked for outside the cluster, which takes long where
-/// there is no way out, and the name may appear meanwhile. Now and then there is time for a server that is slow.
+/// The normal and the long timeout of a lookup, across all search domains. The last domain is queried outside the cluster,
+/// which is slow without egress, and the name may appear meanwhile. The occasional long timeout allows for slow servers.
 const LOOKUP_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
-/// Every so many looks at a name take the longer time.
+/// Every n-th lookup of a name uses the long timeout.
 const LONG_LOOKUP_EVERY: u32 = 4;
-/// Most addresses kept of one name: a headless Service lists every pod.
+/// The maximum number of addresses stored per name. A headless Service lists every pod.
 pub(super) const ADDRESSES_MAX: usize = 1024;
 
-/// What to find out about a place where peers may be.
+/// A request to resolve one seed or DNS name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DnsQuery {
-    /// Which of the places.
+    /// The index of the seed or name in the scheduler.
     pub(crate) index: usize,
     /// `HOST:PORT`, as configured.
     pub(crate) name: String,
-    /// The name stands for many nodes, and may have SRV records.
+    /// Whether the name stands for many nodes, and may have SRV records.
     pub(crate) is_service: bool,
-    /// What was found last.
+    /// The addresses from the last successful lookup.
     pub(crate) last_addresses: Vec<SocketAddr>,
-    /// How it is put.
+    /// The DNS flags that select a separately cached variant of the query.
     pub(crate) cache_flags: CacheBypassFlags,
-    /// Whether to ask for SRV records where there may be no addresses.
+    /// Whether to query SRV records even if the name may have no addresses.
     pub(crate) always_query_srv: bool,
-    /// How long the answer is waited for.
+    /// The time to wait for the answer.
     pub(crate) timeout: Duration,
 }
 
-/// A place where peers may be: a seed, or a name from DNS.
+/// A source of peer addresses: a seed or a DNS name.
 #[derive(Debug)]
 struct PeerSource {
     name: String,
     is_service: bool,
-    /// It is an address itself: there is nothing to look up.
+    /// Whether the source is a literal address, which needs no lookup.
     is_address: bool,
-    /// The last good ones: a failure changes nothing.
+    /// The addresses from the last successful lookup. A failed lookup leaves them unchanged.
     addresses: Vec<SocketAddr>,
     error: Option<ResolveError>,
-    /// Answers in a row that showed this node and nobody else.
+    /// The number of consecutive answers that listed only this node.
     alone_answers: u32,
-    /// When to look next; nothing while an answer is awaited.
+    /// The time of the next lookup; `None` while one is in flight.
     next_lookup: Option<Duration>,
-    /// Looks since peers came or went.
+    /// The number of lookups since this node gained its first peer or lost its last one.
     lookup_count: u32,
 }
 
-/// How a lone node puts its questions, one after the other, and with which look it begins to: each time in a way that a cache
-/// has not answered yet. Else what was said of pods that had not been listed yet would hold for half a minute (CoreDNS with
-/// `cache 30`). The pauses grow, so that some are left however late the pods are listed.
+/// The query variants that a node without peers uses in sequence: the first lookup number, the DNS flags, and whether to always
+/// query SRV. Each variant misses DNS caches, which would otherwise repeat an answer from before the pods were listed for half
+/// a minute (CoreDNS with `cache 30`). The gaps grow, so that unused variants remain however late the pods are listed.
 const QUERY_VARIANTS: [(u32, CacheBypassFlags, bool); 2 * CacheBypassFlags::ALL.len()] = {
     let [first, second, third, fourth] = CacheBypassFlags::ALL;
     [
         (0, first, false),
-        // Two answers that show nobody else have to be two: see `ALONE_ANSWERS`.
+        // The two answers that list only this node must be independent: see `ALONE_ANSWERS`.
         (1, second, false),
         (3, first, true),
         (4, second, true),
@@ -81,14 +82,15 @@ const QUERY_VARIANTS: [(u32, CacheBypassFlags, bool); 2 * CacheBypassFlags::ALL.
         (14, fourth, true),
     ]
 };
-/// After so many looks, which take half a minute, what was answered first has aged.
+/// The number of lookups after which the variants repeat. They take half a minute, by which time the first cached answer has
+/// expired.
 const VARIANT_CYCLE: u32 = 20;
 
-/// The search for peers, for as long as the node runs.
+/// Schedules peer discovery for as long as the node runs.
 #[derive(Debug)]
 pub(super) struct Scheduler {
     sources: Vec<PeerSource>,
-    /// The number of configured places. The dynamic seeds follow them as one place.
+    /// The number of configured sources. The dynamic seeds follow them as one source.
     configured_count: usize,
     local_addresses: BTreeSet<SocketAddr>,
     live_peers: BTreeSet<SocketAddr>,
@@ -99,7 +101,8 @@ pub(super) struct Scheduler {
 }
 
 impl Scheduler {
-    /// A node reached at `local_addresses` that looks for peers at `seeds` and behind the names `services`.
+    /// Creates the scheduler of a node with the address `local_addresses`, which discovers peers through `seeds` and the DNS
+    /// names `services`.
     pub(super) fn new(seeds: &[String], services: &[String], own: SocketAddr) -> Self {
         let source = |name: &String, is_service| {
             let address: Option<SocketAddr> = name.parse().ok();
@@ -129,7 +132,7 @@ impl Scheduler {
         }
     }
 
-    /// Membership shows these live peers. Whoever has lost the last one searches anew at once.
+    /// Updates the live peers. If the last peer is lost, discovery restarts immediately.
     pub(super) fn handle_live_peers(&mut self, live: impl IntoIterator<Item = SocketAddr>, now: Duration) {
         let had_peers = !self.live_peers.is_empty();
         self.live_peers = live.into_iter().map(canonical).collect();
@@ -148,7 +151,7 @@ impl Scheduler {
         }
     }
 
-    /// Replaces the dynamic seeds, and calls the unknown ones at once.
+    /// Replaces the dynamic seeds, and contacts the unknown ones immediately.
     pub(super) fn handle_dynamic_seeds(&mut self, seeds: &[SocketAddr], now: Duration) {
         self.sources.truncate(self.configured_count);
         self.sources.push(PeerSource {
@@ -163,12 +166,12 @@ impl Scheduler {
         });
     }
 
-    /// `address` turned out to be one more of this node.
+    /// Records `address` as another address of this node.
     pub(super) fn add_local_address(&mut self, address: SocketAddr) {
         self.local_addresses.insert(canonical(address));
     }
 
-    /// Does what is due: then there are questions and calls to poll.
+    /// Queues the lookups and contacts that are due, for the caller to poll.
     pub(super) fn handle_timeout(&mut self, now: Duration, rng: &mut impl Rng) {
         for index in 0..self.sources.len() {
             let Some(source) = self.sources.get_mut(index) else {
@@ -187,7 +190,7 @@ impl Scheduler {
         }
     }
 
-    /// The answer to the question about the place number `index`.
+    /// Handles the lookup result for the source at `index`.
     pub(super) fn handle_answer(
         &mut self,
         index: usize,
@@ -232,12 +235,12 @@ impl Scheduler {
         self.schedule_next(index, now, rng);
     }
 
-    /// When [`Scheduler::handle_timeout`] is to be called; never while only answers are awaited.
+    /// Returns when to call [`Scheduler::handle_timeout`]; `None` while all sources are waiting for answers.
     pub(super) fn poll_timeout(&self) -> Option<Duration> {
         self.sources.iter().filter_map(|source| source.next_lookup).min()
     }
 
-    /// What to look up now. Each question is answered once, by [`Scheduler::handle_answer`].
+    /// Returns the next name to resolve. Pass each result to [`Scheduler::handle_answer`] exactly once.
     pub(super) fn poll_query(&mut self) -> Option<DnsQuery> {
         let index = self.pending_queries.pop_front()?;
         let source = self.sources.get(index)?;
@@ -261,12 +264,12 @@ impl Scheduler {
         })
     }
 
-    /// Whom to call now: an address that is neither this node's nor a live peer's.
+    /// Returns the next address to contact, which belongs neither to this node nor to a live peer.
     pub(super) fn poll_contact(&mut self) -> Option<SocketAddr> {
         self.to_contact.pop_first()
     }
 
-    /// What the search has come to.
+    /// Returns the current results of discovery.
     pub(super) fn status(&self) -> DiscoveryStatus {
         let distinct: BTreeSet<_> = self.sources.iter().flat_map(|source| &source.addresses).collect();
         // A single seed usually names another node, and must not look like a cluster of one.
@@ -289,8 +292,8 @@ impl Scheduler {
         is_own && (source.is_address || source.alone_answers >= ALONE_ANSWERS)
     }
 
-    /// Whether names of services are answered for, and not with this node. What is said then is older than this node, so the
-    /// others that start with it may be missing, too.
+    /// Returns whether all service names have answers, and none lists this node. Such answers predate this node, so other nodes
+    /// that start with it may be missing too.
     fn is_unlisted(&self) -> bool {
         let own: BTreeSet<IpAddr> = self.local_addresses.iter().map(SocketAddr::ip).collect();
         let mut services = self.sources.iter().filter(|source| source.is_service).peekable();
@@ -305,8 +308,8 @@ impl Scheduler {
             })
     }
 
-    /// How many nodes the names of services show, this one included. A node may have an address of each family, so
-    /// they are not added up.
+    /// Returns the number of nodes that the service names list, including this one. A node may have both an IPv4 and an IPv6
+    /// address, so only the larger family is counted.
     fn listed_nodes(&self) -> Option<usize> {
         let services = || self.sources.iter().filter(|source| source.is_service);
         if services().any(|source| source.addresses.is_empty()) {
@@ -330,8 +333,8 @@ impl Scheduler {
         self.to_contact.extend(unknown);
     }
 
-    /// Sets when the place number `index` is due again: soon while no peer is known, but later each time. The pause
-    /// is random, so that nodes that start together do not ask together.
+    /// Schedules the next lookup of the source at `index`, with exponential backoff while no peer is known. Jitter keeps nodes
+    /// that start together from querying together.
     fn schedule_next(&mut self, index: usize, now: Duration, rng: &mut impl Rng) {
         let nodes = u32::try_from(self.live_peers.len() + 1).unwrap_or(u32::MAX);
         let Some(source) = self.sources.get_mut(index) else {
@@ -352,7 +355,7 @@ impl Scheduler {
 }
 
 impl PeerSource {
-    /// How to ask for it now, and whether for SRV records that may not be there.
+    /// Returns the DNS flags for the current lookup, and whether to always query SRV records.
     fn query_variant(&self) -> (CacheBypassFlags, bool) {
         let lookup = self.lookup_count % VARIANT_CYCLE;
         let current = QUERY_VARIANTS.iter().rev().find(|(begins, ..)| *begins <= lookup);
@@ -370,7 +373,7 @@ impl PeerSource {
     }
 }
 
-/// An IPv4 address is the same however it was written (RFC 4291, section 2.5.5.2).
+/// Converts an IPv4-mapped IPv6 address to IPv4 (RFC 4291, section 2.5.5.2).
 fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }

@@ -3,32 +3,32 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Discovery at one moment.
+/// A snapshot of the state of peer discovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DiscoveryStatus {
-    /// Distinct addresses that seeds and names lead to, this node's included.
+    /// The number of distinct addresses from seeds and DNS names, including this node's.
     pub addresses: usize,
-    /// The names that are looked up.
+    /// The status of each DNS name.
     pub names: Vec<DnsNameStatus>,
-    /// Lookups since the start by outcome.
+    /// The number of lookups since the start, by outcome.
     pub lookups: [(&'static str, u64); 3],
-    /// Since when no peer is alive, on the monotonic clock of the gossip thread; `None` while one is.
+    /// The time since which no peer is alive, on the gossip thread's monotonic clock; `None` while a peer is alive.
     pub alone_since: Option<Duration>,
-    /// There is nowhere to look, or whatever there is has shown this node and nobody else, twice.
+    /// Whether there are no sources, or all of them list only this node. A DNS name must do so twice in a row.
     pub(crate) lists_only_self: bool,
-    /// The names of `cluster.dns` are answered for, and none of them shows this node: so they may not show others yet.
+    /// Whether the names in `cluster.dns` have answers that omit this node, and so may omit other nodes too.
     pub(crate) is_unlisted: bool,
-    /// How many nodes the names of `cluster.dns` show; `None` until each has shown some.
+    /// The number of nodes that the names in `cluster.dns` list; `None` until each name has listed some.
     pub(crate) listed_nodes: Option<usize>,
 }
 
-/// A name that peers are looked for behind.
+/// The lookup result of a DNS name used for peer discovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DnsNameStatus {
     /// `HOST:PORT`, as configured.
     pub name: String,
-    /// The last good addresses.
+    /// The addresses from the last successful lookup.
     pub addresses: Vec<SocketAddr>,
-    /// Why the last lookup gave none.
+    /// The error of the last lookup, if it failed.
     pub error: Option<String>,
 }

@@ -19,20 +19,20 @@ use super::scheduler::Scheduler;
 use super::status::DiscoveryStatus;
 use crate::clock::Clock;
 
-/// The longest sleep: what ends it earlier is an answer or a change of membership.
+/// The maximum sleep of the loop. A DNS answer or a membership change ends it earlier.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
 
-/// Feeds chitchat the addresses that seeds and names lead to.
+/// The task that resolves seeds and DNS names, and passes their addresses to chitchat.
 pub(crate) struct Discovery {
     scheduler: Scheduler,
     resolver: PeerResolver,
     dynamic_seeds: Option<DynamicSeeds>,
-    /// The port of addresses that may be further ones of this node; none where gossip listens on one address alone.
+    /// The gossip port, if gossip listens on a wildcard address. Discovered addresses with this port may belong to this node.
     wildcard_port: Option<u16>,
     status: watch::Sender<Arc<DiscoveryStatus>>,
 }
 
-/// What the configuration says about where to look.
+/// The configured sources of peer addresses.
 #[derive(Clone, Debug)]
 pub(crate) struct DiscoveryConfig {
     seeds: Vec<String>,
@@ -55,7 +55,7 @@ impl DiscoveryConfig {
 }
 
 impl Discovery {
-    /// The search of a node that is reached at `own`, and how it goes.
+    /// Creates the discovery task of a node with the address `own`, and a receiver for its status.
     pub(crate) fn new(config: &DiscoveryConfig, own: SocketAddr) -> (Self, watch::Receiver<Arc<DiscoveryStatus>>) {
         let mut scheduler = Scheduler::new(&config.seeds, &config.services, own);
         if let Some(seeds) = &config.dynamic_seeds {
@@ -72,7 +72,7 @@ impl Discovery {
         (discovery, receiver)
     }
 
-    /// Searches for as long as the node runs.
+    /// Discovers peers for as long as the node runs.
     pub(crate) async fn run(
         mut self,
         mut view: watch::Receiver<Arc<ClusterView>>,
@@ -118,12 +118,13 @@ impl Discovery {
         }
     }
 
-    /// Whether `address` is one more of this node: in a dual-stack cluster a name lists both families of each pod.
+    /// Returns whether `address` is another address of this node. In a dual-stack cluster, DNS lists both addresses of each
+    /// pod.
     fn is_local(&self, address: SocketAddr) -> bool {
         self.wildcard_port == Some(address.port()) && source_ip_for(address) == Some(address.ip())
     }
 
-    /// Tells how the search goes, and people only what has changed.
+    /// Publishes the discovery status, and logs the changes.
     fn publish(&self) {
         let status = self.scheduler.status();
         let previous = Arc::clone(&self.status.borrow());

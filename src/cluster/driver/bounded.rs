@@ -17,28 +17,28 @@ use super::bounded_log::{ShareNotice, ShareLog};
 use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 
-/// The module that said it when people began to filter by it.
+/// The log target. It keeps this module's former path, so that existing log filters still match.
 const LOG_TARGET: &str = "weir::cluster::steward";
 
-/// The escrow and those it works with.
+/// Connects the escrow to the limiter, replication and membership.
 pub(crate) struct EscrowDriver {
     escrow: Escrow,
     shares: Arc<ShareTable>,
     limiter: Arc<Limiter>,
     mode: watch::Receiver<ModeVersion>,
     membership: mpsc::Sender<MembershipCommand>,
-    /// The versions of the roster and the estate record that membership has.
+    /// The versions of the roster record and the handoff record that were last passed to membership.
     published_versions: [u64; 2],
     log: ShareLog,
-    /// The configured gathering condition.
+    /// The configured minimum number of members to bootstrap a cluster.
     min_roster: usize,
-    /// It is a majority of the nodes that DNS shows, too.
+    /// Whether bootstrapping also requires a majority of the nodes that DNS lists.
     min_roster_by_dns: bool,
 }
 
 impl EscrowDriver {
-    /// The driver of `me`. `grace` is how long rows outlive their windows. The replication core is to be given
-    /// [`EscrowDriver::shares`].
+    /// Creates the driver for the replica `me`. `grace` is how long rows outlive their windows. Pass [`EscrowDriver::shares`]
+    /// to the replication core.
     pub(crate) fn new(
         me: ReplicaId,
         config: RosterConfig,
@@ -66,8 +66,8 @@ impl EscrowDriver {
         driver
     }
 
-    /// DNS shows so many nodes, this one included, or none yet: then somebody else has to be there first, since nodes
-    /// that start together may all not be listed yet, and each would found a cluster of its own.
+    /// Updates the bootstrap minimum from the number of nodes that DNS lists, including this one. If DNS lists none yet, a
+    /// second node is required: otherwise unlisted nodes that start together would each form their own cluster.
     pub(crate) fn handle_listed_nodes(&mut self, nodes: Option<usize>) {
         if self.min_roster_by_dns {
             let majority = nodes.map_or(2, |nodes| nodes / 2 + 1);
@@ -75,7 +75,7 @@ impl EscrowDriver {
         }
     }
 
-    /// The shares that the escrow takes.
+    /// Returns the table of this node's shares.
     pub(crate) fn shares(&self) -> &Arc<ShareTable> {
         &self.shares
     }
@@ -84,12 +84,12 @@ impl EscrowDriver {
         self.escrow.handle_members(view.sights(), now.wall);
     }
 
-    /// When the escrow wants a turn, on the wall clock; the rules are looked at with every tick of replication.
+    /// Returns the escrow's next deadline, in wall-clock time. The rules are checked on every replication tick regardless.
     pub(crate) fn poll_timeout(&self) -> Option<UnixMillis> {
         self.escrow.poll_timeout()
     }
 
-    /// Does what is to be done now. Cheap when that is nothing.
+    /// Applies rule and mode changes, advances the escrow and publishes its records. Cheap if there is nothing to do.
     pub(crate) fn poll(&mut self, replication: &mut Replication, now: Now) {
         let applied = (*self.mode.borrow()).into();
         if self.escrow.look_at_rules(&self.limiter, applied, now) {
@@ -103,7 +103,7 @@ impl EscrowDriver {
         self.publish();
     }
 
-    /// Begins to leave; [`EscrowDriver::can_exit`] says when this node may go.
+    /// Starts leaving the cluster. [`EscrowDriver::can_exit`] reports when this node may stop.
     pub(crate) fn leave(&mut self, now: Now) {
         self.escrow.leave(now.wall);
         self.publish();
@@ -130,7 +130,7 @@ impl EscrowDriver {
         self.escrow.reading()
     }
 
-    /// Hands records that have changed to membership. Where its queue is full, the next turn tries again.
+    /// Passes changed records to membership. If its queue is full, the next poll retries.
     fn publish(&mut self) {
         let membership = &self.membership;
         let send = |published: &mut u64, version, key, text: &dyn Fn() -> String| {
@@ -152,7 +152,7 @@ impl EscrowDriver {
     }
 }
 
-/// What the configuration says about the roster.
+/// Returns the roster settings from the configuration.
 pub(crate) fn roster_config(config: &Config) -> RosterConfig {
     let listen = config.cluster.join_grace;
     let config = &config.bounded;

@@ -8,17 +8,17 @@ use weir_core::replica::ReplicaId;
 use weir_core::{Period, UnixMillis};
 use weir_telemetry::log::{info, warn};
 
-/// The module that said it when people began to filter by it.
+/// The log target. It keeps this module's former path, so that existing log filters still match.
 const LOG_TARGET: &str = "weir::cluster::notices";
 
-/// What was said already.
+/// The conditions that have already been logged.
 #[derive(Debug, Default)]
 pub(crate) struct ShareLog {
     without_share: Vec<LoggedPeriod>,
     stale_replicas: BTreeSet<ReplicaId>,
 }
 
-/// A period without a share, as it was told last.
+/// The last logged state of a period without a share.
 #[derive(Debug)]
 struct LoggedPeriod {
     period: Period,
@@ -26,23 +26,23 @@ struct LoggedPeriod {
     reason: Discriminant<NoShareReason>,
 }
 
-/// One thing to say.
+/// A bounded mode event to log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ShareNotice {
-    /// This node has no share of the window in progress.
+    /// This node has no share of the current window.
     NoShare {
         period: Period,
         until: UnixMillis,
         reason: NoShareReason,
     },
-    /// It has one again.
+    /// This node has a share again.
     ShareRestored { period: Period, members: usize },
-    /// A former life of a node that is back counts as a member of its own.
+    /// A previous incarnation of a restarted node still counts as a separate member.
     StaleReplica { replica: ReplicaId },
 }
 
 impl ShareLog {
-    /// What `status` has that was not said before.
+    /// Returns notices for the conditions in `status` that have not been logged yet.
     pub(crate) fn update(&mut self, status: &EscrowStatus) -> Vec<ShareNotice> {
         let mut notices: Vec<_> = status
             .periods
@@ -58,8 +58,8 @@ impl ShareLog {
         notices
     }
 
-    /// Reasons follow each other quickly while nodes meet: only a later window is worth another line, and only
-    /// with another reason.
+    /// Returns a notice if a period lost or regained its share. The reason changes quickly while nodes join, so a missing share
+    /// is logged again only for a later window with a different reason.
     fn update_period(&mut self, status: &PeriodStatus) -> Option<ShareNotice> {
         let period = status.period;
         let logged = self.without_share.iter().position(|logged| logged.period == period);
@@ -90,7 +90,7 @@ impl ShareLog {
     }
 }
 
-/// Dead members of whose node another life is alive.
+/// Returns the dead members whose node has another live incarnation.
 fn stale_replicas(members: &[MemberStatus]) -> impl Iterator<Item = &ReplicaId> {
     let counted = |member: &&MemberStatus| member.departed_until.is_none();
     let alive = move |replica: &ReplicaId| {
@@ -108,7 +108,7 @@ fn stale_replicas(members: &[MemberStatus]) -> impl Iterator<Item = &ReplicaId> 
 }
 
 impl ShareNotice {
-    /// Writes it to the log.
+    /// Writes the notice to the log.
     pub(crate) fn log(&self) {
         match self {
             Self::NoShare {

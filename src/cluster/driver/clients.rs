@@ -19,28 +19,28 @@ use weir_core::replica::ReplicaId;
 use crate::membership::task::LegacyReplicas;
 use crate::transport::socket::Sender;
 
-/// An unanswered question is repeated at this interval.
+/// The interval for resending an unanswered survey question.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// An operator waits this long for a peer that does not answer.
+/// The time that a survey waits for a peer that does not answer.
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// The most questions of peers that wait for an answer. Peers repeat the rest.
+/// The maximum number of queued survey questions from peers. Further ones are dropped, and the peers resend them.
 pub(crate) const QUERIES_MAX: usize = 16;
 
 /// The result of a survey for one live peer.
 #[derive(Clone, Debug)]
 pub enum SurveyReply {
-    /// It answered.
+    /// The peer answered.
     Answered(PeerReply),
-    /// It did not answer in time.
+    /// The peer did not answer in time.
     TimedOut,
-    /// Its version knows no surveys and no records of single clients.
+    /// The peer's version supports neither surveys nor per-client records.
     Unsupported,
 }
 
 /// The replies of all live peers.
 pub type Replies = Vec<(ReplicaId, SurveyReply)>;
 
-/// A question of a peer.
+/// A survey question received from a peer.
 #[derive(Debug)]
 pub struct PeerQuery {
     /// The question.
@@ -52,7 +52,7 @@ pub struct PeerQuery {
 struct Survey {
     question: Vec<u8>,
     unanswered: Vec<(ReplicaId, SyncPeer)>,
-    /// The answers to a barrier whose versions this node does not hold yet.
+    /// The peers that answered a barrier with log versions that this node does not hold yet.
     pending_barriers: Vec<(ReplicaId, Digest)>,
     replies: Replies,
     retry_at: Duration,
@@ -60,7 +60,7 @@ struct Survey {
     done: oneshot::Sender<Replies>,
 }
 
-/// See the module.
+/// Replicates per-client records, and tracks the surveys in progress.
 pub(crate) struct ClientDriver {
     pub(crate) sync: ClientSync,
     view: Arc<ClusterView>,
@@ -189,7 +189,7 @@ impl ClientDriver {
         });
     }
 
-    /// Sends what is due. Returns whether more is.
+    /// Sends the pending records and survey messages. Returns whether more are pending.
     pub(crate) async fn poll(&mut self, sender: &mut Sender, context: SyncContext, now: Now) -> bool {
         if !self.surveys.is_empty() {
             self.poll_surveys(now.monotonic);

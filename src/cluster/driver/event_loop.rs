@@ -1,7 +1,7 @@
-//! The gossip thread's main loop: it owns the replication core and everything that goes in and out of it.
+//! The gossip thread's main loop, which owns the replication core and all of its input and output.
 //!
-//! Every wake is one turn in a fixed order, so that what peers said is merged before what we counted is
-//! sent. Request threads only ever set a flag and wake this loop.
+//! Every wakeup runs one iteration in a fixed order, so that received counts are merged before local counts are sent. Request
+//! threads only ever set a flag and wake this loop.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,42 +34,41 @@ use crate::membership::task::MembershipCommand;
 use crate::status::ClusterStatus;
 use crate::transport::socket::{Received, Receiver, Sender, Transport};
 
-/// Datagrams taken in before what is due is sent: a flood delays our own news by well under a
-/// millisecond.
+/// The maximum number of datagrams received per iteration. A flood then delays local updates by well under a millisecond.
 const RECEIVE_BATCH_MAX: usize = 64;
-/// Datagrams sent before the loop looks at its socket again, so that a burst to many peers does not
-/// overflow the receive buffer meanwhile.
+/// The maximum number of datagrams sent before the socket is read again, so that the receive buffer does not overflow during a
+/// burst to many peers.
 const SEND_BATCH_MAX: usize = 256;
-/// Slots looked through at once for a snapshot: a fraction of a millisecond.
+/// The number of table slots scanned at once for a snapshot, which takes a fraction of a millisecond.
 const SNAPSHOT_BATCH: u32 = 1024;
 /// The shortest sleep of the runtime.
 const SLEEP_MIN: Duration = Duration::from_millis(1);
-/// The status is for people and scrapers.
+/// The interval for refreshing the status, which only operators and scrapers read.
 const STATUS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Counts for a snapshot, and the slot to go on at.
+/// A batch of rows for a snapshot, and the slot at which to continue.
 pub(crate) type SnapshotRows = (Vec<DeltaRow>, Option<u32>);
 
-/// What the rest of the node asks of the core.
+/// A request from the rest of the node to the gossip thread.
 pub(crate) enum DriverCommand {
-    /// The counts of each row by replica.
+    /// Returns the counts of each row, by replica.
     RowCounts(Vec<RowRef>, oneshot::Sender<Vec<RowCounts>>),
-    /// The counts of long windows in some slots from this one on.
+    /// Returns the rows of long windows for one batch of slots, starting at the given slot.
     SnapshotRows(u32, oneshot::Sender<SnapshotRows>),
-    /// Flush everything and pass on all rights; answered once every live peer has acknowledged it, and the heir
-    /// that it owns them.
+    /// Flushes all counts and hands off all tokens. Replies once every live peer has acknowledged the counts, and the successor
+    /// the tokens.
     Leave(oneshot::Sender<()>),
-    /// Put a question to all live peers, or without one, wait for their counts.
+    /// Sends a question to all live peers. Without a question, waits for their counts.
     Survey(Option<Box<SurveyQuery>>, oneshot::Sender<Replies>),
-    /// Answer the question of a peer.
+    /// Answers a peer's survey question.
     Answer(Box<(PeerQuery, PeerReply)>),
-    /// The roster, for the operator.
+    /// Returns the roster, for the operator.
     Roster(oneshot::Sender<EscrowStatus>),
-    /// Give a node up; answered with its replicas that depart.
+    /// Removes a node from the roster, and returns its removed replicas.
     Forget(NodeId, oneshot::Sender<Result<Vec<ReplicaId>, ForgetError>>),
 }
 
-/// The replication core with its ears and its mouth.
+/// The event loop's state: the replication core with its socket and channels.
 pub(crate) struct Driver {
     pub(crate) replication: Replication,
     pub(crate) escrow: EscrowDriver,
@@ -81,11 +80,12 @@ pub(crate) struct Driver {
     pub(crate) to_membership: mpsc::Sender<MembershipCommand>,
     pub(crate) view: watch::Receiver<Arc<ClusterView>>,
     pub(crate) discovery: watch::Receiver<Arc<DiscoveryStatus>>,
-    /// Some rule is bounded from the start: then a node listens for peers of a former life, whatever names show.
+    /// Whether any rule uses bounded mode at startup. The node then waits for peers of a previous incarnation, whatever DNS
+    /// lists.
     pub(crate) starts_bounded: bool,
     pub(crate) commands: mpsc::Receiver<DriverCommand>,
     pub(crate) flusher: Flusher,
-    /// The newest flush that the pacer still holds something of.
+    /// The ticket of the newest flush whose datagrams have not all been sent.
     pub(crate) pending_flush: Option<u64>,
     pub(crate) clock: Clock,
     pub(crate) readiness: Readiness,
@@ -96,7 +96,7 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// Runs until every handle is gone.
+    /// Runs until every handle is dropped.
     pub(crate) async fn run(mut self) {
         while self.drain_commands() {
             let has_backlog = self.poll().await;
@@ -109,27 +109,27 @@ impl Driver {
         }
     }
 
-    /// Waits for something to do.
+    /// Waits for the next event or deadline.
     async fn wait(&mut self) {
         let core = self.replication.poll_timeout();
         let escrow = self.escrow.poll_timeout().map(|at| self.clock.deadline(at));
         let deadline = escrow.map_or(core, |at| at.min(core));
         tokio::select! {
-            // Biased to save the random draw: the order is of no consequence, since each wake leads to
-            // the same turn, which looks at everything.
+            // Biased to avoid the random draw. The order does not matter, because every wakeup runs the same iteration, which
+            // checks everything.
             biased;
             () = self.flusher.wait_for_request() => {}
             () = self.receiver.readable() => {}
             () = self.clock.sleep_until(deadline) => {}
             Ok(()) = self.view.changed() => self.view.mark_changed(),
-            // A closed channel is found by the next look at the commands, which ends the loop.
+            // The next `drain_commands` detects a closed channel, which ends the loop.
             command = self.commands.recv() => if let Some(command) = command {
                 self.handle_command(command);
             },
         }
     }
 
-    /// Carries out what was asked since the last look; `false` when nobody is left to ask.
+    /// Handles all queued commands. Returns `false` once all senders are dropped.
     fn drain_commands(&mut self) -> bool {
         loop {
             match self.commands.try_recv() {
@@ -140,8 +140,8 @@ impl Driver {
         }
     }
 
-    /// One turn: membership, then merges, then shares, then what was counted here, then timers, then what is to
-    /// be sent. Returns whether something is left to do at once.
+    /// Runs one iteration: membership, received datagrams, shares, local counts, timers, and then sending. Returns whether more
+    /// work is ready.
     async fn poll(&mut self) -> bool {
         if self.view.has_changed().unwrap_or(false) {
             let view = Arc::clone(&self.view.borrow_and_update());
@@ -165,11 +165,11 @@ impl Driver {
         let notices = self.replication.handle_turn(!more_received, self.clock.now());
         notices.into_iter().for_each(clock::log);
         if was_connected && !self.replication.is_in_touch() {
-            // The runtime has not looked at the socket since this node stood still, and would call it empty. It does
-            // before any timer fires.
+            // The runtime has not polled the socket since this node was paused, and would report it as empty. It polls before
+            // any timer fires.
             self.clock.sleep_until(self.clock.monotonic() + SLEEP_MIN).await;
         }
-        // Before requests are seen to that want rights: a window may just have started.
+        // Update the shares before handling requests that need tokens: a window may just have started.
         self.escrow.poll(&mut self.replication, self.clock.now());
         if let Some(ticket) = self.flusher.take_request() {
             self.replication.handle_local_change(self.clock.now());
@@ -180,8 +180,8 @@ impl Driver {
             self.replication.handle_timeout(now);
         }
         let more_to_send = self.transmit().await;
-        // What waits in the core's outbox has not left either. And a request that waits since this node stood still is
-        // answered when its peers have been.
+        // Datagrams in the core's outbox are not sent yet either. A request that has waited since this node was paused is
+        // released only once the peers have been resynchronized.
         let is_flushed = !more_to_send && !self.replication.has_due() && self.replication.is_in_touch();
         if let Some(ticket) = self.pending_flush.take_if(|_| is_flushed) {
             self.flusher.complete(ticket);
@@ -197,7 +197,7 @@ impl Driver {
         more_received || more_to_send || more_records
     }
 
-    /// What names show decides whether anybody is to be waited for.
+    /// Passes the discovery results to readiness and the escrow, which decide whether to wait for peers.
     pub(crate) fn handle_discovery(&mut self) {
         let discovery = Arc::clone(&self.discovery.borrow_and_update());
         self.readiness
@@ -227,7 +227,7 @@ impl Driver {
                     }
                 }
                 Some(Received::Unverified(from)) => {
-                    // A full queue has other things to do: the next such message asks again.
+                    // If the queue is full, the next such message retries.
                     let _ = self.to_membership.try_send(MembershipCommand::Handshake(from));
                 }
                 Some(Received::Nothing) => {}
@@ -237,7 +237,8 @@ impl Driver {
         true
     }
 
-    /// Sends what the core has ready: what leaves, and when, `weir_core::gossip` decides.
+    /// Sends the datagrams that the core has ready, and returns whether more may be. `weir_core::gossip` decides their content
+    /// and timing.
     async fn transmit(&mut self) -> bool {
         for _ in 0..SEND_BATCH_MAX {
             let Some(transmit) = self.replication.poll_transmit() else {
@@ -248,7 +249,7 @@ impl Driver {
         true
     }
 
-    /// What follows from the state of the core after a turn.
+    /// Updates the status and the readiness after an iteration, and completes a pending leave.
     fn publish_state(&mut self) {
         let now = self.clock.now();
         if now.monotonic >= self.next_status_at {
@@ -270,7 +271,7 @@ impl Driver {
             && self.clients.sync.is_acknowledged()
             && let Some(acknowledged) = self.leave_reply.take()
         {
-            // A caller that stopped waiting leaves without the answer.
+            // The caller may have stopped waiting.
             let _ = acknowledged.send(());
         }
     }

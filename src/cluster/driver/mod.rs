@@ -1,6 +1,6 @@
 //! Runs the state machines of `weir-core` on the gossip thread, with a real socket and clock.
 //!
-//! - `event_loop`: replication of counters, and the order of each turn.
+//! - `event_loop`: replication of counters, and the order of each iteration.
 //! - `clients`: replication of client records, and surveys.
 //! - `bounded`, `bounded_log`: bounded mode, and its log lines.
 //! - `readiness`: decides when a starting node may take traffic.

@@ -4,25 +4,25 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-/// Decides when a node may take traffic: once it knows what can be known of peers, or nobody answered.
-/// Otherwise a new node would admit keys again that the cluster has exhausted.
+/// Decides when a node may take traffic: once it has caught up with its peers, or no peer has responded. Otherwise a new node
+/// would admit requests for keys that the cluster has already exhausted.
 pub(crate) struct Readiness {
     ready: watch::Sender<bool>,
-    /// Nobody is there to be waited for, as far as discovery shows.
+    /// Whether discovery shows that there is no peer to wait for.
     is_alone: bool,
-    /// Names are answered for, but not with this node yet.
+    /// Whether the DNS answers still omit this node.
     is_unlisted: bool,
-    /// When DNS was last seen not to list this node. The wait for a peer starts there, because the first answer that lists
-    /// the node also names its peers, which have yet to be called.
+    /// The last time at which DNS did not list this node. The wait for a peer starts then, because the first answer that lists
+    /// the node also names its peers, which have yet to be contacted.
     unlisted_at: Duration,
-    /// How long the start waits for a peer.
+    /// The time that a starting node waits for a peer.
     join_grace: Duration,
     has_peers: bool,
     has_met_peers: bool,
 }
 
-/// How many times as long a node waits for a peer while DNS does not list it: pods that start together are soon listed, but
-/// caches tell so late. Where DNS lists nobody who is not ready, this wait has to end by itself.
+/// The multiple of `join_grace` that a node waits for a peer while DNS does not list it. Pods that start together are listed
+/// soon, but caches delay the answer. The wait must be finite, because DNS may list only ready pods.
 const UNLISTED_FACTOR: u32 = 4;
 
 impl Readiness {
@@ -38,7 +38,7 @@ impl Readiness {
         }
     }
 
-    /// Discovery shows this node and nobody else, or somebody.
+    /// Records whether discovery lists only this node.
     pub(crate) fn set_alone(&mut self, is_alone: bool) {
         self.is_alone = is_alone;
     }
@@ -54,15 +54,15 @@ impl Readiness {
         *self.ready.borrow()
     }
 
-    /// Membership shows live peers, or none.
+    /// Records whether membership has live peers.
     pub(crate) fn set_has_peers(&mut self, has_peers: bool) {
         self.has_peers = has_peers;
         self.has_met_peers |= has_peers;
     }
 
-    /// Looks at the state at the monotonic instant `now`, and returns whether the node is ready from now on. Once ready,
-    /// a node stays ready. While a peer lives, it is for the core to say how long there is something to wait for: a
-    /// million counts take their time, and what nobody can give takes none.
+    /// Evaluates readiness at the monotonic time `now`, and returns whether the node has just become ready. Once ready, a node
+    /// stays ready. While a peer is alive, there is no timeout here and `is_caught_up` decides: syncing a million counts takes
+    /// time, and unavailable counts are not waited for.
     pub(crate) fn update(&mut self, now: Duration, is_caught_up: impl FnOnce() -> bool) -> bool {
         if *self.ready.borrow() {
             return false;
@@ -78,7 +78,7 @@ impl Readiness {
         is_ready
     }
 
-    /// How long after its start a node that has met nobody counts alone.
+    /// Returns the time since the start after which a node without peers becomes ready on its own.
     fn join_deadline(&self) -> Duration {
         let longest = self.join_grace.saturating_mul(UNLISTED_FACTOR);
         if self.is_unlisted {

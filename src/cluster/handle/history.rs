@@ -15,7 +15,7 @@ use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 use crate::{ClusterError, ClusterHandle, ClusterStatus};
 
-/// The losses that can shorten a report.
+/// The kinds of capacity loss that can make a usage report undercount.
 const COUNT_LOSSES: [CapacityLoss; 5] = [
     CapacityLoss::CounterEvicted,
     CapacityLoss::CounterRejected,
@@ -31,8 +31,8 @@ impl ClusterHandle {
         self.history().set_meters(meters, wall_clock());
     }
 
-    /// Merges the histories of the peers, and publishes the result. Waits for the counts of the live peers if they have news, or
-    /// if it is `for_report`. Returns the peers whose counts did not arrive.
+    /// Merges the histories of the peers, and publishes the result. Waits for the counts of the live peers if their histories
+    /// add anything, or if `for_report` is set. Returns the peers whose counts did not arrive.
     ///
     /// # Errors
     /// [`ClusterError::Stopped`].
@@ -104,7 +104,7 @@ impl ClusterHandle {
         self.history().gaps(meter, window)
     }
 
-    /// Returns the history of a snapshot that begins at `now`. This node counts nothing after one that `is_last`.
+    /// Returns the history to store with a snapshot that starts at `now`. `is_last` means that this node has stopped counting.
     pub(crate) fn history_for_disk(&self, is_last: bool, now: UnixMillis) -> History {
         let (members, status, mut history) = (self.members(), self.status(), self.history());
         self.record_losses(&mut history, &members, now);
@@ -117,7 +117,7 @@ impl ClusterHandle {
         saved
     }
 
-    /// Tells the peers that this node leaves with counts that none of them has acknowledged.
+    /// Announces that this node is leaving with counts that no peer has acknowledged.
     pub(crate) async fn publish_unflushed(&self) -> Result<(), ClusterError> {
         self.history().unflushed_at = wall_clock();
         let text = self.history().to_text();
@@ -141,7 +141,7 @@ impl ClusterHandle {
     }
 }
 
-/// Returns the time of the last frame from `member`, or else of its start.
+/// Returns the time of the last frame from `member`, or its start time if no frame has arrived.
 fn last_seen(member: &Member, status: &ClusterStatus, now: UnixMillis) -> UnixMillis {
     let link = status.peers.iter().find(|peer| peer.replica == member.replica);
     match link.and_then(|link| link.last_heard) {

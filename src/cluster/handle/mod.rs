@@ -35,16 +35,16 @@ use crate::flusher::Flusher;
 use crate::membership::attributes;
 use crate::membership::task::{MembershipCommand, LegacyReplicas};
 
-/// Rows that one request for counts may name.
+/// The maximum number of rows in one request for counts.
 const ROWS_MAX: usize = 1_000;
 
-/// How the gossip thread ended.
+/// The exit result of the gossip thread.
 pub(super) type GossipResult = Result<(), Arc<str>>;
 
-/// A running cluster shell. The gossip thread stops without a goodbye when the last handle is dropped;
-/// use [`ClusterHandle::leave`] to go in order.
+/// A handle to the running gossip thread. Dropping the last handle stops the thread without notifying peers; use
+/// [`ClusterHandle::leave`] for a graceful shutdown.
 pub struct ClusterHandle {
-    /// Only read, for snapshots. The released handle is unwind-safe.
+    /// Used read-only, for snapshots. Wrapped because the handle is unwind-safe in the released API.
     pub(super) limiter: AssertUnwindSafe<Arc<Limiter>>,
     pub(super) store: Option<Arc<SnapshotStore>>,
     pub(super) history: Mutex<History>,
@@ -67,25 +67,23 @@ pub struct ClusterHandle {
     pub(super) driver: mpsc::Sender<DriverCommand>,
 }
 
-/// Whether the counters and the rights of a leaving node arrived.
+/// Whether peers acknowledged the counts and tokens of a departing node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaveOutcome {
-    /// Every live peer has acknowledged everything that this node counted, and its heir, if there is one, that
-    /// it owns this node's rights.
+    /// Every live peer has acknowledged all counts of this node, and its successor, if any, has acknowledged its tokens.
     Acknowledged,
-    /// The deadline passed first; peers may miss the last counts of this node, and its rights may be lost for
-    /// their windows.
+    /// The deadline passed first. Peers may miss the last counts of this node, and its tokens may be lost for their windows.
     TimedOut,
 }
 
 impl ClusterHandle {
-    /// What request threads call when a counted row is due.
+    /// Returns the handle with which request threads wake the gossip thread to send urgent counts.
     #[must_use]
     pub fn flusher(&self) -> Flusher {
         self.flusher.clone()
     }
 
-    /// The gossip address that peers are told, with the actual port.
+    /// Returns the gossip address that is advertised to peers, with the bound port.
     #[must_use]
     pub fn gossip_address(&self) -> SocketAddr {
         self.address
@@ -97,38 +95,38 @@ impl ClusterHandle {
             .store(Arc::new(Envelope::sealed(keys, &self.cluster_id)));
     }
 
-    /// A snapshot of replication and transport, at most a moment old.
+    /// Returns the most recently published status of replication and transport.
     #[must_use]
     pub fn status(&self) -> Arc<ClusterStatus> {
         self.status.load_full()
     }
 
-    /// Returns the state of burst protection, at most a moment old.
+    /// Returns the most recently published health of the leases that protect against bursts.
     #[must_use]
     pub fn lease_health(&self) -> Arc<LeaseHealth> {
         self.lease_health.load_full()
     }
 
-    /// Every known replica, ourselves included, recently dead ones too, in order of node and generation.
+    /// Returns all known replicas, including this one and recently dead ones, sorted by node and generation.
     #[must_use]
     pub fn members(&self) -> Vec<Member> {
         self.view.borrow().members.clone()
     }
 
-    /// How many nodes share the limits, as significance divides by.
+    /// Returns the number of nodes that share the limits, which divides the threshold for urgent updates.
     #[must_use]
     pub fn replicas(&self) -> u32 {
         self.view.borrow().replicas
     }
 
-    /// The cluster-wide mode in force here.
+    /// Returns the cluster-wide sync mode that is active on this node.
     #[must_use]
     pub fn mode(&self) -> ModeVersion {
         *self.mode.borrow()
     }
 
-    /// Sets the mode of the whole cluster. Between local and gossip mode it holds at once here, and within a
-    /// gossip round or two elsewhere; a switch to or from bounded mode holds for windows that start after
+    /// Sets the sync mode of the whole cluster. A switch between local and gossip mode applies immediately on this node, and
+    /// within one or two gossip rounds on peers. A switch to or from bounded mode applies to windows that start after
     /// [`ModeVersion::from`].
     ///
     /// # Errors
@@ -138,14 +136,14 @@ impl ClusterHandle {
         self.query(&self.membership, command).await
     }
 
-    /// What was changed of limits in the running cluster, as far as known here.
+    /// Returns the runtime limit overrides that this node knows.
     #[must_use]
     pub fn limit_changes(&self) -> Arc<LimitChanges> {
         Arc::clone(&self.limits.borrow())
     }
 
-    /// Sets the windows of `rule` in the whole cluster, or takes back what was set. It holds at once here, and within
-    /// a gossip round or two elsewhere; where bounded mode is involved, for windows that start after
+    /// Overrides the windows of `rule` in the whole cluster; `None` removes the override. The change applies immediately on
+    /// this node, and within one or two gossip rounds on peers. In bounded mode it applies to windows that start after
     /// [`LimitChange::from`](super::LimitChange::from).
     ///
     /// # Errors
@@ -154,10 +152,10 @@ impl ClusterHandle {
         self.set_limits_until(rule, windows, None).await
     }
 
-    /// The same, taken back at `until` by whoever runs then.
+    /// Like [`ClusterHandle::set_limits`], but the nodes that are running at `until` then remove the override.
     ///
     /// # Errors
-    /// The same.
+    /// Those of [`ClusterHandle::set_limits`].
     pub async fn set_limits_until(
         &self,
         rule: String,
@@ -168,10 +166,10 @@ impl ClusterHandle {
         Ok(self.query(&self.membership, command).await??)
     }
 
-    /// Tells the peers the digest of the configuration that is now in force.
+    /// Publishes the digest of the active configuration to peers.
     ///
     /// # Errors
-    /// [`ClusterError::Stopped`]; they are not told.
+    /// [`ClusterError::Stopped`]; nothing was published.
     pub async fn set_config_digest(&self, digest: String) -> Result<(), ClusterError> {
         self.publish(attributes::CONFIG_DIGEST, digest).await
     }
@@ -193,68 +191,69 @@ impl ClusterHandle {
         self.credentials.borrow().clone()
     }
 
-    /// Tells the peers where clients can connect now.
+    /// Publishes the current addresses of this node's client listeners.
     ///
     /// # Errors
-    /// [`ClusterError::Stopped`]; they are not told.
+    /// [`ClusterError::Stopped`]; nothing was published.
     pub async fn set_listen(&self, addresses: &[SocketAddr]) -> Result<(), ClusterError> {
         self.publish(attributes::LISTEN, attributes::listen_value(addresses))
             .await
     }
 
-    /// Tells the peers what keeps this node from taking requests; nothing once it takes some.
+    /// Publishes the reasons why this node is not ready for requests. An empty list means that it is ready.
     ///
     /// # Errors
-    /// [`ClusterError::Stopped`]; they are not told.
+    /// [`ClusterError::Stopped`]; nothing was published.
     pub async fn set_missing(&self, missing: &[String]) -> Result<(), ClusterError> {
         self.publish(attributes::READY, attributes::ready_value(missing))
             .await
     }
 
-    /// What live nodes say keeps them from taking requests. Nodes of the first release do not say.
+    /// Returns the reasons for not being ready that each live node has published. Nodes of the first release publish none.
     #[must_use]
     pub fn missing(&self) -> BTreeMap<ReplicaId, Vec<String>> {
         self.view.borrow().lacking.clone()
     }
 
-    /// Tells the peers what goes wrong on this node.
+    /// Publishes the current problems of this node.
     ///
     /// # Errors
-    /// [`ClusterError::Stopped`]; they are not told.
+    /// [`ClusterError::Stopped`]; nothing was published.
     pub async fn set_troubles(&self, text: String) -> Result<(), ClusterError> {
         self.publish(attributes::PROBLEMS, text).await
     }
 
-    /// What live nodes say goes wrong with them.
+    /// Returns the problems that each live node has published.
     #[must_use]
     pub fn troubles(&self) -> BTreeMap<ReplicaId, String> {
         self.problems.borrow().clone()
     }
 
-    /// Whether this node knows what one peer knew when it joined, or waited long enough for one. Once
-    /// true, it stays true.
+    /// Returns whether this node has caught up with one peer after joining, or has timed out waiting for one. Once true, it
+    /// stays true.
     #[must_use]
     pub fn ready(&self) -> bool {
         *self.ready.borrow()
     }
 
-    /// Whether a newer process under this node's id is alive: peers count that one, and no longer this.
+    /// Returns whether a newer process with this node's ID is alive. Peers then count that process as the member instead of
+    /// this one.
     #[must_use]
     pub fn superseded(&self) -> bool {
         self.view.borrow().superseded
     }
 
-    /// Waits until [`ClusterHandle::ready`].
+    /// Waits until [`ClusterHandle::ready`] is true.
     ///
     /// # Errors
-    /// [`ClusterError::Stopped`] if the gossip thread ends before.
+    /// [`ClusterError::Stopped`] if the gossip thread ends first.
     pub async fn wait_ready(&self) -> Result<(), ClusterError> {
         let mut ready = self.ready.clone();
         let waited = ready.wait_for(|ready| *ready).await;
         waited.map(drop).map_err(|_| self.stopped_error())
     }
 
-    /// The counts of each of `rows` by replica, in the order given; at most 1,000 rows are answered.
+    /// Returns the per-replica counts of each of `rows`, in the given order. Only the first 1,000 rows are looked up.
     ///
     /// # Errors
     /// [`ClusterError::Stopped`].
@@ -264,7 +263,7 @@ impl ClusterHandle {
         self.query(&self.driver, command).await
     }
 
-    /// Puts `question` to all live peers, and waits for their answers for a limited time.
+    /// Sends `question` to all live peers, and waits a limited time for their replies.
     ///
     /// # Errors
     /// [`ClusterError::Stopped`].
@@ -274,14 +273,14 @@ impl ClusterHandle {
         self.query(&self.driver, command).await
     }
 
-    /// Returns the questions of peers to the first caller, which answers them with [`ClusterHandle::answer`].
+    /// Takes the channel of survey requests from peers; later calls return `None`. Reply with [`ClusterHandle::answer`].
     #[doc(hidden)]
     pub fn take_inquiries(&self) -> Option<mpsc::Receiver<PeerQuery>> {
         let mut inquiries = self.inquiries.lock().unwrap_or_else(PoisonError::into_inner);
         inquiries.take()
     }
 
-    /// Sends the `answer` to a peer's question.
+    /// Sends the `answer` to a peer's survey request.
     ///
     /// # Errors
     /// [`ClusterError::Stopped`].
@@ -324,7 +323,7 @@ impl ClusterHandle {
         self.store.iter().flat_map(|store| store.problems(now)).collect()
     }
 
-    /// The counts of long windows in some slots of the table from `from` on, and where to go on: for a snapshot.
+    /// Returns one page of the long-window counts for a snapshot, starting at table slot `from`, and the slot of the next page.
     ///
     /// # Errors
     /// [`ClusterError::Stopped`].
@@ -333,7 +332,7 @@ impl ClusterHandle {
         self.query(&self.driver, command).await
     }
 
-    /// The roster, the shares and the wills, as this node sees them.
+    /// Returns this node's view of the roster, the shares and the handoff records.
     ///
     /// # Errors
     /// [`ClusterError::Stopped`].
@@ -341,9 +340,9 @@ impl ClusterHandle {
         self.query(&self.driver, DriverCommand::Roster).await
     }
 
-    /// Declares that `node` is gone for good and that its process has stopped: it takes no share of windows
-    /// that start more than the tolerated clock difference from now. Gives its replicas that depart. If it
-    /// still lives, cut off from here, up to one more limit may be admitted.
+    /// Removes `node` from the roster permanently, assuming that its process has stopped. It gets no share of windows that
+    /// start more than the tolerated clock skew from now. Returns its removed replicas. If it is actually running behind a
+    /// partition, the cluster may admit up to one extra limit.
     ///
     /// # Errors
     /// [`ClusterError::Stopped`] and [`ClusterError::NotForgotten`]; nothing changed.
@@ -352,11 +351,11 @@ impl ClusterHandle {
         Ok(self.query(&self.driver, command).await??)
     }
 
-    /// Leaves in order: tells the cluster, sends what is unsent, passes its rights on, waits up to `deadline`
-    /// for both to be acknowledged, says goodbye and stops the gossip thread. Count nothing after calling it.
+    /// Leaves the cluster gracefully: notifies the peers, flushes unsent counts, hands off tokens, waits up to `deadline` for
+    /// both to be acknowledged, announces the departure and stops the gossip thread. Do not count hits after calling it.
     ///
     /// # Errors
-    /// [`ClusterError::Stopped`] if the thread had ended before; the last counts may be lost.
+    /// [`ClusterError::Stopped`] if the thread had already ended; the last counts may be lost.
     pub async fn leave(&self, deadline: Duration) -> Result<LeaveOutcome, ClusterError> {
         self.query(&self.membership, MembershipCommand::MarkLeaving)
             .await?;
@@ -389,8 +388,8 @@ impl ClusterHandle {
         self.exit_result.borrow().is_some()
     }
 
-    /// Resolves with the reason if the gossip thread fails; never if it ends because it was asked to.
-    /// A node whose gossip thread has failed counts alone and should exit.
+    /// Resolves with the reason if the gossip thread fails. Never resolves after a requested stop. A node whose gossip thread
+    /// has failed no longer shares its counts, and should exit.
     pub async fn failed(&self) -> ClusterError {
         let mut outcome = self.exit_result.clone();
         let failed = outcome.wait_for(|outcome| matches!(outcome, Some(Err(_))));

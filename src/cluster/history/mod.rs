@@ -1,7 +1,7 @@
-//! The times from which the counts of a node may lack hits (docs/internals/adr/0069). Pure; `handle::history` keeps it up to date.
+//! Tracks the periods in which a node's counts may lack hits (docs/internals/adr/0069). Pure; `handle::history` updates it.
 //!
-//! A history is a CRDT that accompanies the counts, in gossip and on disk. Evidence of a loss is merged from any node. Evidence of
-//! completeness is merged only together with the counts that it describes.
+//! A history is a CRDT that accompanies the counts, in gossip and on disk. Evidence of a loss is merged from any node. Evidence
+//! of completeness is merged only together with the counts that it describes.
 
 #[cfg(test)]
 mod tests;
@@ -14,21 +14,21 @@ use serde::{Deserialize, Serialize};
 use weir_core::replica::ReplicaId;
 use weir_core::{UnixMillis, Window};
 
-/// The longest text that is read. The bounds below keep a history shorter.
+/// The maximum size of a serialized history that is parsed. The bounds below keep a history smaller.
 pub(crate) const BYTES_MAX: usize = 56 << 10;
-/// The most reported windows over all rules. The reports of further ones are marked incomplete.
+/// The maximum number of reported windows over all rules. The reports of further windows are marked incomplete.
 const METERS_MAX: usize = 400;
-/// The most intervals and runs that are kept. Dropping one can only mark more reports.
+/// The maximum numbers of retained intervals and runs. Dropping one can only mark more reports as incomplete.
 const INTERVALS_MAX: usize = 32;
 const LOST_RUNS_MAX: usize = 64;
 const SETTLED_RUNS_MAX: usize = 128;
-/// An older snapshot may be a backup, or other nodes may have run since, so it does not vouch for the time after it.
+/// The maximum age of a snapshot whose history is continued. An older one may be a backup, or other nodes may have run since.
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(3_600);
-/// The hits of this time before a node was last heard may not have been sent: the longest `sync.tick`, and repair.
+/// How long before its last frame a node may have counted hits that it never sent: the longest `sync.tick`, plus repair.
 const UNSENT_MARGIN: Duration = Duration::from_secs(15);
 const FOREVER: UnixMillis = UnixMillis(u64::MAX);
 
-/// See the module.
+/// A CRDT that records for which periods a node's counts are complete, and when hits may have been lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct History {
@@ -42,20 +42,20 @@ pub(crate) struct History {
     evicted_at: UnixMillis,
     /// The last time at which a process that is not in `runs` stopped with unsent counts.
     pub(crate) unflushed_at: UnixMillis,
-    /// The end of the restored history, until the meters are first set.
+    /// The end of the history restored from disk. Cleared when `meters` is first set.
     #[serde(skip)]
     restored_until: Option<UnixMillis>,
-    /// The capacity losses of this process that `evicted_at` includes.
+    /// The number of capacity losses of this process that `evicted_at` already reflects.
     #[serde(skip)]
     losses: u64,
 }
 
-/// One process. Hits between the two times may be missing, and both merge by their maximum.
+/// One run of a process. Hits between `held` and `end` may be missing. Both times merge by their maximum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct ProcessRun {
-    /// Its counts have arrived up to this time.
+    /// The time up to which the counts of the process have arrived.
     held: UnixMillis,
-    /// It may have counted up to this time.
+    /// The time up to which the process may have counted.
     end: UnixMillis,
 }
 
@@ -71,7 +71,7 @@ impl History {
         Self::default().resume(None, false, now)
     }
 
-    /// Continues a history from disk, of which the restored counts may reach only up to `valid_until`. If the files are not
+    /// Continues a history from disk. The restored counts may be complete only up to `valid_until`. If the files are not
     /// intact, other processes may have run since.
     pub(crate) fn resume(
         mut self,
@@ -82,7 +82,7 @@ impl History {
         let saved_at = self.covered.last().map(|last| last.1).unwrap_or_default();
         let is_recent = (saved_at..=saved_at.plus(SNAPSHOT_AGE_MAX)).contains(&now);
         if is_intact && is_recent && valid_until.is_none() {
-            // No hits are missing if the final counts of all processes that were live turn up.
+            // No hits are missing if the final counts of all processes that were live arrive later.
             self.covered.push((saved_at, FOREVER));
             for run in self.runs.values_mut().filter(|run| run.end == FOREVER) {
                 run.end = now.max(run.held.plus(Duration::from_millis(1)));
@@ -98,7 +98,8 @@ impl History {
         self
     }
 
-    /// Returns the history for a snapshot of `now`. Each `live` process comes with the time at which it was last heard.
+    /// Returns the history for a snapshot taken at `now`. `live` lists each live process with the time at which it was last
+    /// seen.
     pub(crate) fn for_disk<'a>(
         &self,
         live: impl IntoIterator<Item = (&'a ReplicaId, UnixMillis)>,
@@ -116,7 +117,7 @@ impl History {
         serde_json::to_string(self).expect("all keys are strings")
     }
 
-    /// Text that cannot be read gives a history that vouches for nothing.
+    /// Parses a history. Invalid text yields an empty history, which marks no period as complete.
     pub(crate) fn from_text(text: &str) -> Self {
         let history = (text.len() <= BYTES_MAX).then(|| serde_json::from_str(text).ok());
         history.flatten().unwrap_or_default()
@@ -132,7 +133,7 @@ impl History {
         }
     }
 
-    /// Notes the total of this node's capacity losses.
+    /// Records the total of this node's capacity losses.
     pub(crate) fn record_losses(&mut self, total: u64, now: UnixMillis) {
         if std::mem::replace(&mut self.losses, total) < total {
             // Rounded up, because each change is gossiped.
@@ -140,7 +141,7 @@ impl History {
         }
     }
 
-    /// Notes that `replica`, last heard at `held`, is unreachable.
+    /// Records that `replica`, last seen at `held`, is unreachable.
     pub(crate) fn record_unreachable(&mut self, replica: &ReplicaId, held: UnixMillis, now: UnixMillis) {
         let known = self.runs.get(&replica.to_string()).copied().unwrap_or_default();
         if !known.has_gap() && known.held != FOREVER {
@@ -149,7 +150,7 @@ impl History {
         }
     }
 
-    /// Notes that the final counts of `replica` have arrived.
+    /// Records that the final counts of `replica` have arrived.
     pub(crate) fn record_finished(&mut self, replica: &ReplicaId, now: UnixMillis) {
         let run = self.runs.entry(replica.to_string()).or_default();
         if run.held != FOREVER {
@@ -160,7 +161,7 @@ impl History {
         }
     }
 
-    /// Notes that `replica` was alive at `time`, and that its counts have arrived.
+    /// Records that `replica` was alive at `time`, and that its counts have arrived.
     pub(crate) fn record_synced(&mut self, replica: &ReplicaId, time: UnixMillis) {
         if let Some(run) = self
             .runs
@@ -183,7 +184,7 @@ impl History {
         self.unflushed_at = self.unflushed_at.max(other.unflushed_at);
     }
 
-    /// Merges the rest of the history of a peer whose counts this node holds.
+    /// Merges the evidence of completeness in the history of a peer. This node must already have the counts of that peer.
     pub(crate) fn merge_coverage(&mut self, other: &Self) {
         self.covered.extend(&other.covered);
         for (replica, run) in &other.runs {
@@ -216,7 +217,7 @@ impl History {
             self.unflushed_at = self.unflushed_at.max(run.end);
         }
         lost.truncate(LOST_RUNS_MAX);
-        // These only answer the snapshots that list them as live.
+        // Runs without a gap are only needed to complete the snapshots that list them as live.
         settled.retain(|(_, run)| now.since(run.end) < 2 * SNAPSHOT_AGE_MAX);
         settled.truncate(SETTLED_RUNS_MAX);
         self.runs.extend(lost.into_iter().chain(settled));

@@ -1,33 +1,33 @@
 //! The chitchat key-values that a node publishes about itself.
 //!
-//! Pure. Keys are ASCII and few; values of peers are bounded before they are kept.
+//! Pure. Keys are ASCII and few. Values from peers are bounded in size before they are stored.
 
 use std::net::SocketAddr;
 
 use weir_core::membership::{Attributes, Presence};
 
-/// Key of the newest sync mode, as [`ModeAnnouncement`](weir_core::membership::ModeAnnouncement) writes it.
+/// Key of the newest sync mode, in the format of [`ModeAnnouncement`](weir_core::membership::ModeAnnouncement).
 pub(crate) const MODE: &str = "mode";
-/// Key of the leaving mark.
+/// Key of whether the node is staying, leaving or has left.
 pub(crate) const PRESENCE: &str = "leaving";
 
-/// Key of the roster record, and of the estate record.
+/// Keys of the roster record and the handoff record.
 pub(crate) const ROSTER: &str = "roster";
 pub(crate) const HANDOFF: &str = "estate";
-/// Key of what was changed of limits, as [`LimitChanges`](weir_core::membership::LimitChanges) writes it.
+/// Key of the runtime limit overrides, in the format of [`LimitChanges`](weir_core::membership::LimitChanges).
 pub(crate) const LIMITS: &str = "limits";
 
-/// Key of what keeps a node from taking requests.
+/// Key of the reasons why a node is not ready for requests.
 pub(crate) const READY: &str = "ready";
 
-/// Key of what goes wrong on a node, and the most bytes of it that are kept.
+/// Key of a node's current problems, and the maximum accepted size of its value.
 pub(crate) const PROBLEMS: &str = "troubles";
 pub(crate) const PROBLEMS_BYTES_MAX: usize = 8 << 10;
 
-/// Key by which a node says that it numbers its datagrams, whatever the value. The first release did not.
+/// Key that is present if a node's datagrams have sequence numbers, which the first release lacks. The value is ignored.
 pub(crate) const SEQUENCED: &str = "numbered";
 
-/// Key by which a node says that it replicates the records of single clients, whatever the value.
+/// Key that is present if a node replicates per-client records. The value is ignored.
 pub(crate) const CLIENTS: &str = "clients";
 
 /// Key of the digest of a gateway's consumers and credentials. Absent or empty on other nodes.
@@ -42,16 +42,16 @@ pub(crate) const ADMIN: &str = "admin";
 pub(crate) const LISTEN: &str = "listen";
 const FRAME_VERSION: &str = "frames";
 
-/// Longest text that is kept of a peer's value.
+/// The maximum accepted length of a peer's version or digest.
 const TEXT_BYTES_MAX: usize = 64;
-/// Longest text under [`READY`] that is read: all reasons that there are, twice.
+/// The maximum accepted length of the [`READY`] value: twice the length of all possible reasons.
 const REASONS_BYTES_MAX: usize = 512;
-/// What stands between reasons.
+/// The separator between the reasons in the [`READY`] value.
 const REASON_SEPARATOR: &str = "; ";
-/// Most listeners that are told, and kept of a peer.
+/// The maximum number of listener addresses that are published, or accepted from a peer.
 const LISTENERS_MAX: usize = 16;
 
-/// The key-values that say `attributes`.
+/// Encodes `attributes` as chitchat key-values.
 pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
     let values = [
         (SEQUENCED, Some("yes".to_owned())),
@@ -74,8 +74,8 @@ pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Reads attributes back, but for the records, which [`super::record_cache`] reads; a value that is missing or not
-/// understood counts as not published.
+/// Decodes attributes, except for the records, which [`super::record_cache`] parses. A missing or invalid value counts as not
+/// published.
 pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Attributes {
     let text = |key| {
         let short = value(key).filter(|text| text.len() <= TEXT_BYTES_MAX);
@@ -101,20 +101,20 @@ pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> At
     }
 }
 
-/// Reads the value under [`CREDENTIALS`].
+/// Decodes the [`CREDENTIALS`] value.
 pub(crate) fn read_credentials(value: &str) -> Option<String> {
     (1..=TEXT_BYTES_MAX)
         .contains(&value.len())
         .then(|| value.to_owned())
 }
 
-/// The value under [`LISTEN`]: no more than peers keep.
+/// Encodes the [`LISTEN`] value, with at most as many addresses as peers accept.
 pub(crate) fn listen_value(addresses: &[SocketAddr]) -> String {
     let addresses = addresses.iter().take(LISTENERS_MAX).map(SocketAddr::to_string);
     addresses.collect::<Vec<_>>().join(",")
 }
 
-/// The value under [`PRESENCE`].
+/// Encodes the [`PRESENCE`] value.
 pub(crate) fn presence_value(presence: Presence) -> String {
     match presence {
         Presence::Staying => "no",
@@ -124,7 +124,7 @@ pub(crate) fn presence_value(presence: Presence) -> String {
     .to_owned()
 }
 
-/// The value under [`READY`].
+/// Encodes the [`READY`] value.
 pub(crate) fn ready_value(reasons: &[String]) -> String {
     match reasons {
         [] => "yes".to_owned(),
@@ -132,7 +132,7 @@ pub(crate) fn ready_value(reasons: &[String]) -> String {
     }
 }
 
-/// Reads it back; `None` where it is too long.
+/// Decodes the [`READY`] value. Returns `None` if it is too long.
 pub(crate) fn read_ready(value: &str) -> Option<Vec<String>> {
     let reasons = value
         .split(REASON_SEPARATOR)

@@ -1,8 +1,8 @@
 //! Implements chitchat's transport on the gossip socket.
 //!
-//! chitchat knows messages, not datagrams: a message goes out through a [`Sender`] of its own, and comes
-//! in through a bounded queue that the gossip thread's receive loop fills. `recv` keeps no state across
-//! its await, since chitchat cancels it in a `select!`. What would tell nobody anything stays here.
+//! chitchat handles whole messages, not datagrams. They are sent through a dedicated [`Sender`], and received through a bounded
+//! queue that the gossip thread's receive loop fills. `recv` keeps no state across its await, because chitchat cancels it in a
+//! `select!`. Redundant messages are not sent.
 
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -22,20 +22,20 @@ use super::member_limit;
 use crate::clock::Clock;
 use crate::transport::socket::Sender;
 
-/// Messages that wait for chitchat; each peer has a handshake or two under way. More are dropped, and
-/// the next round makes up for them.
+/// The capacity of chitchat's receive queue; each peer has one or two handshakes in flight. Further messages are dropped, and
+/// the next gossip round repairs the loss.
 pub(crate) const INBOX_MESSAGES_MAX: usize = 256;
 
-/// An acknowledgement that brings nothing, as chitchat writes it: it answers every handshake in which nothing is new.
+/// The encoding of an ACK with an empty delta, which chitchat sends in every handshake without changes.
 const EMPTY_ACK: [u8; 5] = [0x53, 0xb0, 0, 2, 0];
 
-/// One membership message as it arrived, and where to answer it.
+/// The sender's address and the bytes of a received membership message.
 pub(crate) type InboxMessage = (SocketAddr, Vec<u8>);
 
-/// The state of chitchat, which exists only after its socket.
+/// The shared chitchat state. It is set later, because chitchat is created after its socket.
 type ChitchatCell = Arc<OnceLock<Arc<tokio::sync::Mutex<Chitchat>>>>;
 
-/// Hands chitchat its only socket.
+/// The chitchat transport, whose single socket can be opened once.
 pub(crate) struct GossipTransport {
     socket: Mutex<Option<GossipSocket>>,
     chitchat: ChitchatCell,
@@ -97,9 +97,9 @@ struct GossipSocket {
 }
 
 impl GossipSocket {
-    /// Returns the message in `bytes`, without the members that there is no room for.
+    /// Decodes the message in `bytes`, omitting the members that exceed the member limit.
     fn accept(&self, bytes: &mut Vec<u8>) -> Option<ChitchatMessage> {
-        // Its other users run on this thread, and do not hold the lock across an await.
+        // All other users of the lock run on this thread, and do not hold it across an await.
         let chitchat = self.chitchat.get()?.try_lock().ok()?;
         let members = chitchat.node_states();
         let used_bytes = member_limit::digest_bytes(members.keys());
@@ -140,7 +140,7 @@ impl Socket for GossipSocket {
                 anyhow::bail!("the gossip thread has stopped receiving");
             };
             if bytes == EMPTY_ACK {
-                // Of a node that still sends them.
+                // Older versions still send these.
                 continue;
             }
             if let Some(message) = self.accept(&mut bytes) {
@@ -159,12 +159,12 @@ impl Socket for GossipSocket {
     }
 }
 
-/// Whether `message` tells more than who lives. A delta without anything is the byte that ends it.
+/// Returns whether `message` carries state changes, not only heartbeats. An empty delta is a single terminator byte.
 fn has_changes(message: &ChitchatMessage) -> bool {
     matches!(message, ChitchatMessage::SynAck { delta, .. } | ChitchatMessage::Ack { delta } if delta.serialized_len() > 1)
 }
 
-/// chitchat's decoder asserts some of what it reads, so a panic is one more way to be malformed.
+/// Decodes a message. chitchat's decoder has assertions on its input, so a panic is treated as a malformed message.
 fn deserialize(bytes: &[u8]) -> Option<ChitchatMessage> {
     let decode = AssertUnwindSafe(|| ChitchatMessage::deserialize(&mut &*bytes));
     catch_unwind(decode).ok()?.ok()

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Shared by the gossip socket and membership.
+/// The peers that have received this node's final state. Shared by the gossip socket and the membership task.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Receipts(Arc<Mutex<Option<HashSet<SocketAddr>>>>);
 
@@ -16,14 +16,14 @@ impl Receipts {
         *self.lock() = Some(HashSet::new());
     }
 
-    /// Records that `peer` lacks nothing.
+    /// Records that `peer` is up to date.
     pub(crate) fn record(&self, peer: SocketAddr) {
         if let Some(peers) = &mut *self.lock() {
             peers.insert(peer);
         }
     }
 
-    /// Returns whether there is a receipt from a peer that `counts`.
+    /// Returns whether there is a receipt from a peer that satisfies `is_eligible`.
     pub(crate) fn any(&self, is_eligible: impl Fn(SocketAddr) -> bool) -> bool {
         self.lock().iter().flatten().any(|peer| is_eligible(*peer))
     }

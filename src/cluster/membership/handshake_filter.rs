@@ -1,9 +1,9 @@
-//! Skips the membership handshakes that would carry no news.
+//! Skips redundant membership handshakes.
 //!
-//! Pure. A handshake tells each side all that the other knows, whoever begins it. chitchat begins one with a few peers in every
-//! round, and they do the same: half of them come while the other's is still fresh. And where there has been no news for a while,
-//! all they tell is that both sides live, for which two a second are enough (docs/internals/adr/0032). One that gets no answer is
-//! begun again in the next round.
+//! Pure. A handshake synchronizes both sides, regardless of which one starts it. Every node starts one with a few peers in each
+//! round, so half of them repeat a recent handshake in the other direction. When no state has changed for a while, handshakes
+//! only carry heartbeats, for which two per second are enough (docs/internals/adr/0032). An unanswered handshake is retried in
+//! the next round.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -12,19 +12,19 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-/// How long a call for handshakes holds: until chitchat has begun them.
+/// How long a bypass of the filter lasts: long enough for chitchat to start the handshakes.
 const BYPASS_DURATION: Duration = Duration::from_millis(50);
-/// Rounds without news after which a node rests: news reaches a thousand nodes in ten.
+/// The number of rounds without state changes after which a node is idle. A change reaches 1,000 nodes in ten rounds.
 const ROUNDS_UNTIL_IDLE: u32 = 30;
-/// How long a handshake is fresh then: a sixth of the silence that is forgiven.
+/// The time between an idle node's handshakes with one peer: a sixth of the minimum failure timeout.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Has handshakes begin that must not wait for those of others: there is news.
+/// A shared switch that briefly disables the handshake filter, so that a state change spreads without delay.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FilterBypass(Arc<AtomicU64>);
 
 impl FilterBypass {
-    /// Those that begin from `now` on take place.
+    /// Allows all handshakes that start at `now` or shortly after.
     pub(crate) fn activate(&self, now: Duration) {
         self.0
             .store(u64::try_from(now.as_millis()).unwrap_or(u64::MAX), Relaxed);
@@ -35,18 +35,18 @@ impl FilterBypass {
     }
 }
 
-/// What has been heard of peers.
+/// Decides which handshakes to skip, based on the recent handshakes with each peer.
 #[derive(Debug)]
 pub(crate) struct HandshakeFilter {
     interval: Duration,
     bypass: FilterBypass,
-    /// When a handshake last told either side more than who lives.
+    /// The last time at which a handshake carried a state change in either direction.
     changed_at: Duration,
-    /// Only what is fresh is kept.
+    /// The last handshake with each peer. Old entries are removed.
     peers: HashMap<SocketAddr, LastHandshake>,
 }
 
-/// When a peer last took part in a handshake, and when it last began one.
+/// The times at which a peer last took part in a handshake, and last started one.
 #[derive(Debug, Default)]
 struct LastHandshake {
     seen_at: Duration,
@@ -63,29 +63,29 @@ impl HandshakeFilter {
         }
     }
 
-    /// `peer` has begun one.
+    /// Records that `peer` has started a handshake.
     pub(crate) fn record_syn(&mut self, peer: SocketAddr, now: Duration) {
         self.touch(peer, now).syn_at = Some(now);
     }
 
-    /// `peer` has answered one.
+    /// Records that `peer` has replied to a handshake.
     pub(crate) fn record_reply(&mut self, peer: SocketAddr, now: Duration) {
         self.touch(peer, now);
     }
 
-    /// One has told this node or its peer something new, which others may not know yet.
+    /// Records that a handshake carried a state change, which other nodes may still lack.
     pub(crate) fn record_change(&mut self, now: Duration) {
         self.changed_at = now;
     }
 
-    /// Whether one that this node begins with `peer` would tell anything.
+    /// Returns whether this node should start a handshake with `peer`.
     pub(crate) fn is_needed(&self, peer: SocketAddr, now: Duration) -> bool {
         let age = |then| now.saturating_sub(then);
         let bypassed_at = self.bypass.activated_at();
         let is_idle = age(self.changed_at.max(bypassed_at)) >= self.interval * ROUNDS_UNTIL_IDLE;
         let is_fresh = |last: &LastHandshake| {
             last.syn_at.is_some_and(|begun| age(begun) < self.interval)
-                // It still is in the next round.
+                // The last handshake will still be recent in the next round.
                 || is_idle && age(last.seen_at) + self.interval <= IDLE_INTERVAL
         };
         age(bypassed_at) <= BYPASS_DURATION || !self.peers.get(&peer).is_some_and(is_fresh)

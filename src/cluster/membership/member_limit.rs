@@ -7,9 +7,9 @@ use chitchat::{ChitchatId, Deserializable, Serializable};
 
 use crate::transport::fragment::MESSAGE_BYTES_MAX;
 
-/// The rest of a message is for its header, and for the cluster ID or a small delta.
+/// The maximum size of a digest. The rest of a message is reserved for its header, and the cluster ID or a small delta.
 const DIGEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX - 1_024;
-/// A digest entry is an ID, a heartbeat and two versions.
+/// The size of a digest entry without its ID: a heartbeat and two versions.
 const VERSIONS_BYTES: usize = 24;
 /// The magic number and protocol version of chitchat, which the message type follows.
 const MAGIC: [u8; 3] = [0x53, 0xb0, 0];
@@ -21,8 +21,8 @@ pub(crate) fn digest_bytes<'a>(members: impl Iterator<Item = &'a ChitchatId>) ->
     members.map(|id| id.serialized_len() + VERSIONS_BYTES).sum()
 }
 
-/// Removes the unknown members from the digest in `message` that do not fit beside the `used_bytes` of the known ones.
-/// Returns how many it removed; `None` if the message is malformed.
+/// Removes from the digest in `message` the unknown members that do not fit, given the `used_bytes` of the known members.
+/// Returns the number removed, or `None` if the message is malformed.
 pub(crate) fn remove_excess(
     message: &mut Vec<u8>,
     used_bytes: usize,
@@ -64,7 +64,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// With it, a member takes 87 bytes of a digest.
+    /// An address with which a member takes 87 bytes of a digest.
     const IPV6: SocketAddr = SocketAddr::new(std::net::IpAddr::V6(Ipv6Addr::LOCALHOST), 9);
 
     fn member(address: SocketAddr, number: u16) -> ChitchatId {

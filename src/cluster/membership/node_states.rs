@@ -21,7 +21,7 @@ pub(super) fn read_members(chitchat: &Chitchat, records: &mut PeerRecords) -> Ve
     seen
 }
 
-/// What live nodes say under `key`, as far as it can be `read`.
+/// Returns the value that each live node publishes under `key`, omitting those that `read` rejects.
 pub(super) fn live_values<T>(
     chitchat: &Chitchat,
     key: &str,
@@ -38,7 +38,7 @@ pub(super) fn live_values<T>(
 pub(super) fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)> {
     let histories = chitchat.node_states().iter().filter_map(|(id, state)| {
         let history = state.get(attributes::HISTORY);
-        // Only gateways have an admin address, which follows the history.
+        // Only gateways have an admin address, and they publish it after the history.
         let is_listed = history.map_or(state.get(attributes::ADMIN).is_some(), |text| !text.is_empty());
         is_listed.then_some((replica_of(id)?, history.map(str::to_owned)))
     });
@@ -75,7 +75,7 @@ fn read_member(id: &ChitchatId, state: &NodeState, live: bool, records: &mut Pee
         replica,
         address: id.gossip_advertise_addr,
         live,
-        // What is published first is heard first: who is known to number nothing has said all it says of that.
+        // Keys arrive in the order of publication, so a node whose version is known would have sent its sequencing key too.
         is_unnumbered: state.get(attributes::VERSION).is_some() && state.get(attributes::SEQUENCED).is_none(),
         attributes,
     })

@@ -1,6 +1,6 @@
 //! Caches the parsed rosters, handoff records and runtime limits that peers publish.
 //!
-//! Pure. A record is read once per version of its value: views are made far more often than records change.
+//! Pure. Each version of a value is parsed once, because views are rebuilt far more often than records change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use weir_core::membership::LimitChanges;
 use weir_core::replica::ReplicaId;
 use weir_telemetry::log::debug;
 
-/// A value under a key, and its version in the owner's state.
+/// The version and text of a chitchat value, if its key is present.
 pub(crate) type Versioned<'a> = Option<(u64, &'a str)>;
 
-/// What was read of each replica.
+/// The cache of the parsed records of each replica.
 #[derive(Debug, Default)]
 pub(crate) struct PeerRecords {
     rosters: BTreeMap<ReplicaId, CachedRecord<RosterRecord>>,
@@ -22,7 +22,7 @@ pub(crate) struct PeerRecords {
     malformed: u64,
 }
 
-/// A value of some version, and the record in it or in the last one that could be read.
+/// The last seen version of a value, and the last record that was parsed successfully.
 #[derive(Debug)]
 struct CachedRecord<T> {
     version: u64,
@@ -30,32 +30,32 @@ struct CachedRecord<T> {
 }
 
 impl PeerRecords {
-    /// The roster record in `value`; where that cannot be read, the one before it.
+    /// Returns the roster record in `value`, or the previous record if `value` is malformed.
     pub(crate) fn roster(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<RosterRecord>> {
         let parse = |text: &str| RosterRecord::from_text(text).map_err(|error| error.to_string());
         get_or_parse(&mut self.rosters, owner, value, parse, &mut self.malformed)
     }
 
-    /// As [`PeerRecords::roster`], of estate records.
+    /// Like [`PeerRecords::roster`], for handoff records.
     pub(crate) fn handoff(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<HandoffRecord>> {
         let parse = |text: &str| HandoffRecord::from_text(text).map_err(|error| error.to_string());
         get_or_parse(&mut self.handoffs, owner, value, parse, &mut self.malformed)
     }
 
-    /// As [`PeerRecords::roster`], of changed limits.
+    /// Like [`PeerRecords::roster`], for runtime limit overrides.
     pub(crate) fn limits(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<LimitChanges>> {
         let parse = LimitChanges::from_text;
         get_or_parse(&mut self.limits, owner, value, parse, &mut self.malformed)
     }
 
-    /// Forgets all replicas but those that are `known`.
+    /// Removes the records of all replicas that are not `known`.
     pub(crate) fn retain(&mut self, known: impl Fn(&ReplicaId) -> bool) {
         self.rosters.retain(|replica, _| known(replica));
         self.handoffs.retain(|replica, _| known(replica));
         self.limits.retain(|replica, _| known(replica));
     }
 
-    /// Values that could not be read, since the start.
+    /// Returns the number of malformed values since startup.
     pub(crate) fn malformed(&self) -> u64 {
         self.malformed
     }

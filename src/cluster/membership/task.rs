@@ -30,49 +30,49 @@ use super::record_cache::PeerRecords;
 use crate::clock::Clock;
 use crate::flusher::Flusher;
 
-/// How long chitchat knows the dead; for half of it, it tells of them. A node that hears of one begins to count anew,
-/// so where nodes restart sooner than that, nobody ever forgets anybody: digests grow, and whoever has ceased to tell is sent
-/// the whole state again and again. [`MemberTable`] remembers the dead for longer, and tells nobody.
+/// How long chitchat retains a dead node; it gossips the node for the first half of that time. A node that learns of a dead
+/// node restarts the period, so if nodes restart more often than this, dead nodes are never removed: digests grow, and a node
+/// that has stopped gossiping one is repeatedly sent its whole state. [`MemberTable`] retains dead nodes longer, without
+/// gossiping them.
 const DEAD_NODE_GRACE: Duration = Duration::from_secs(30);
-/// Rounds of silence that are forgiven at least.
+/// The minimum number of gossip rounds without a heartbeat that failure detection tolerates.
 const SILENT_ROUNDS_MIN: u32 = 8;
-/// chitchat weighs the interval between heartbeats that it begins with as so many that it has seen.
+/// The number of samples that the initial heartbeat interval counts as in chitchat's failure detector.
 const PRIOR_WEIGHT: usize = 5;
-/// Silence that is forgiven at least: a throttled or paused process comes back within it, and taking it
-/// for dead would cost accuracy, while a dead peer costs a few datagrams.
+/// The minimum time without a heartbeat that failure detection tolerates. A throttled or paused process recovers within it.
+/// Declaring it dead would cost accuracy, while keeping a dead peer costs only a few datagrams.
 const SILENCE_MIN: Duration = Duration::from_secs(3);
-/// What depends on time alone is looked at this often.
+/// The interval at which time-dependent state is refreshed.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// How many peers are told at once of something that should not wait for the next round; they tell on.
+/// The maximum number of peers that are sent an urgent change before the next round. They spread it further.
 const URGENT_PEERS_MAX: usize = 32;
 /// The time between the handshakes of a departing node: several round trips on a local network.
 const DEPART_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What the rest of the node asks of membership.
+/// A command for the membership task.
 pub(crate) enum MembershipCommand {
     /// Set the mode of the whole cluster.
     SetMode(SyncMode, oneshot::Sender<ModeVersion>),
-    /// Change the windows of a rule in the whole cluster, until an instant if there is one, or take back what was
-    /// changed.
+    /// Override the windows of a rule in the whole cluster, optionally until a deadline, or remove the override.
     SetLimits(
         String,
         Option<Windows>,
         Option<UnixMillis>,
         oneshot::Sender<Result<(), ChangeError>>,
     ),
-    /// Begin a handshake with whoever is there.
+    /// Start a handshake with the node at this address.
     Handshake(SocketAddr),
-    /// Publish a value under a key of [`attributes`], and tell peers at once.
+    /// Publish a value under a key of [`attributes`], and gossip it immediately.
     Publish(&'static str, String),
     /// Return the history of each known gateway that has published one, or `None` if its version has none.
     Histories(oneshot::Sender<Vec<(ReplicaId, Option<String>)>>),
-    /// Tell the cluster that this node is about to leave.
+    /// Announce that this node is about to leave.
     MarkLeaving(oneshot::Sender<()>),
-    /// Announce the departure, wait up to this long for a peer to receive it, and stop. Answered when done.
+    /// Announce the departure, wait up to this long for a peer to receive it, and stop. Replies when done.
     Depart(Duration, oneshot::Sender<()>),
 }
 
-/// What membership is started with.
+/// The startup settings of the membership task.
 pub(crate) struct MembershipConfig {
     pub(crate) me: ReplicaId,
     pub(crate) cluster_id: String,
@@ -82,7 +82,7 @@ pub(crate) struct MembershipConfig {
     pub(crate) attributes: Attributes,
 }
 
-/// The chitchat task and its interpreter.
+/// The membership task, which runs chitchat and derives the cluster view from its state.
 pub(crate) struct Membership {
     chitchat: Arc<ChitchatHandle>,
     table: MemberTable,
@@ -93,17 +93,17 @@ pub(crate) struct Membership {
     clock: Clock,
     bypass: FilterBypass,
     receipts: Receipts,
-    /// What this node says of the mode.
+    /// The sync mode that this node publishes.
     announced: ModeAnnouncement,
     records: PeerRecords,
-    /// How often somebody who is missing was to be called.
+    /// The round-robin counter that selects the next missing node to probe.
     probe_index: usize,
     changed: Arc<Notify>,
     // Unsubscribe when dropped.
     _listeners: [ListenerHandle; 4],
 }
 
-/// The channels between membership and the rest.
+/// The channels between the membership task and the rest of the node.
 pub(crate) struct MembershipChannels {
     pub(crate) mode: watch::Sender<ModeVersion>,
     pub(crate) limits: watch::Sender<Arc<LimitChanges>>,
@@ -114,7 +114,7 @@ pub(crate) struct MembershipChannels {
     pub(crate) commands: mpsc::Receiver<MembershipCommand>,
 }
 
-/// Membership cannot go on; the node is deaf without it.
+/// A fatal error of the membership task, without which the node cannot track its peers.
 #[derive(Debug, thiserror::Error)]
 #[error("membership stopped: {0:#}")]
 pub(crate) struct MembershipStopped(anyhow::Error);
@@ -138,7 +138,7 @@ impl Membership {
         let wake = Arc::clone(&changed);
         let _listeners = handle
             .with_chitchat(|chitchat| {
-                // What cannot wait for the next look.
+                // Changes of these keys must not wait for the next periodic refresh.
                 let urgent = [
                     attributes::MODE,
                     attributes::ROSTER,
@@ -175,12 +175,12 @@ impl Membership {
         Ok(membership)
     }
 
-    /// The running chitchat, to feed it addresses.
+    /// Returns the chitchat handle, to which discovery passes peer addresses.
     pub(crate) fn chitchat(&self) -> Arc<ChitchatHandle> {
         Arc::clone(&self.chitchat)
     }
 
-    /// Interprets membership until this node has departed.
+    /// Handles commands and membership changes until this node has departed.
     pub(crate) async fn run(mut self) -> Result<(), MembershipStopped> {
         let mut live_nodes = self
             .chitchat
@@ -214,7 +214,7 @@ impl Membership {
         match command {
             MembershipCommand::SetMode(mode, reply) => {
                 let next = self.set_mode(mode).await;
-                // A caller that has gone away still set the mode.
+                // The mode stays set even if the caller no longer waits for the reply.
                 let _ = reply.send(next);
             }
             MembershipCommand::SetLimits(rule, windows, until, reply) => {
@@ -282,7 +282,7 @@ impl Membership {
             }
             self.apply_mode(received).await;
         }
-        // Before anybody hears of new peers: who joins has their limits before it is ready.
+        // Before the view is published, so that a joining node has the limits of its peers before it becomes ready.
         self.merge_limits(&view).await;
         let previous = Arc::clone(&self.channels.view.borrow());
         log_changes(&previous, &view);
@@ -290,7 +290,7 @@ impl Membership {
             self.limiter.set_replicas(view.replicas);
         }
         if *previous != view {
-            // Who has come or gone may be news to others.
+            // Other nodes may not know of this membership change yet.
             self.bypass.activate(self.clock.monotonic());
             self.channels.view.send_replace(Arc::new(view));
         }
@@ -338,7 +338,7 @@ impl Membership {
         }
     }
 
-    /// Puts changed limits in force here, and publishes them: they outlive the node that they were changed on.
+    /// Applies the limit overrides locally and republishes them, so that they outlive the node on which they were set.
     async fn apply_limits(&mut self, changes: LimitChanges) {
         let previous = self.channels.limits.send_replace(Arc::new(changes));
         let changes = Arc::clone(&self.channels.limits.borrow());
@@ -356,7 +356,7 @@ impl Membership {
         drop(self.flusher.request());
     }
 
-    /// Puts `mode` in force here, and publishes it: a mode outlives the node that set it.
+    /// Applies `mode` locally and republishes it, so that it outlives the node on which it was set.
     async fn apply_mode(&mut self, mode: ModeVersion) {
         let clock = self.clock;
         self.announced = self.announced.adopt(mode, &self.limiter, || clock.now().wall);
@@ -382,7 +382,8 @@ impl Membership {
         }
     }
 
-    /// Calls one node that vanished without a word: when a cut heals, chitchat may have forgotten who was behind it.
+    /// Starts a handshake with one node that disappeared without leaving. chitchat may forget the nodes behind a partition
+    /// before it heals.
     fn probe_missing(&mut self) {
         let missing: Vec<SocketAddr> = self.channels.view.borrow().missing().collect();
         self.probe_index = self.probe_index.wrapping_add(1);
@@ -397,7 +398,8 @@ impl Membership {
         }
     }
 
-    /// Peers report a node as unreachable unless they learn that it has left. One peer is enough, because it informs the others.
+    /// Announces the departure, waits up to `wait_max` for a receipt, and stops chitchat. Peers report a node as unreachable
+    /// unless they learn that it has left. One peer is enough, because it informs the others.
     async fn depart(&mut self, wait_max: Duration) {
         self.publish(attributes::PRESENCE, attributes::presence_value(Presence::Left))
             .await;
@@ -441,13 +443,13 @@ fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
         chitchat_id: ChitchatId::new(config.me.node.as_str(), config.me.generation.0, config.advertise),
         cluster_id: config.cluster_id.clone(),
         gossip_interval: config.gossip_interval,
-        // Ours is bound already; chitchat only hands this back to the transport.
+        // The socket is already bound; chitchat only passes this address back to the transport.
         listen_addr: config.advertise,
-        // Discovery feeds addresses: chitchat resolves names once a minute, and forgets them on failure.
+        // Discovery provides the addresses, because chitchat resolves names only once a minute, and forgets them on failure.
         seed_nodes: Vec::new(),
         failure_detector_config: FailureDetectorConfig {
-            // A node is dead after twice the mean of these two: `silence`, and the time between its last heartbeats. A
-            // multiple of that time alone would be five times as long at rest.
+            // A node is declared dead after twice the mean of `silence` and its recent heartbeat interval. A multiple of that
+            // interval alone would be five times as long in an idle cluster.
             phi_threshold: 2.0,
             initial_interval: silence,
             sampling_window_size: PRIOR_WEIGHT,
@@ -491,7 +493,7 @@ fn log_changes(previous: &ClusterView, view: &ClusterView) {
     }
 }
 
-/// Live peers that hash clients by another key.
+/// Returns the live peers that hash client identities with a different key.
 fn mismatched_peers(view: &ClusterView) -> impl Iterator<Item = &ReplicaId> {
     let own = view.members.iter().find(|member| member.is_self);
     let own = own.map_or("", |member| member.attributes.config_digest.as_str());
@@ -507,7 +509,7 @@ fn stop_reason(result: anyhow::Result<()>) -> MembershipStopped {
     })
 }
 
-/// The replicas whose version knows no records of single clients. Membership updates it before it publishes a view.
+/// The replicas whose version does not support per-client records. The membership task updates it before it publishes a view.
 pub(crate) type LegacyReplicas = Arc<ArcSwap<BTreeSet<ReplicaId>>>;
 
 #[cfg(test)]

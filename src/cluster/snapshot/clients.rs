@@ -22,9 +22,10 @@ use super::{SnapshotError, SnapshotStore, format};
 const CLIENTS_SUFFIX: &str = ".clients";
 const CHANGES_SUFFIX: &str = ".changes";
 const MAGIC: &[u8; 15] = b"weir clients 1\n";
-/// Twice the size of the batches that are written.
+/// The maximum size of a batch that is read: twice the size of those that are written.
 const BATCH_BYTES_MAX: usize = 32 << 10;
-/// Further changes go to `.clients`, which bounds the cost of each: this many take about 100 kB.
+/// The maximum number of changes in `.changes`, about 100 kB. Beyond it `.clients` is rewritten, which bounds the cost of a
+/// change.
 const CHANGES_MAX: u64 = 1_000;
 
 /// The [`override_versions`](weir_core::clients::Clients::override_versions) that are on disk.
@@ -67,7 +68,8 @@ impl SnapshotStore {
         }
     }
 
-    /// Replaces the file with `suffix` by the records that follow the versions in `after`. Without any, there is no file.
+    /// Replaces the file with `suffix` by the records that are newer than the versions in `after`. Removes it if there are
+    /// none.
     fn write_records(&self, suffix: &str, limiter: &Limiter, after: &[u64]) -> io::Result<()> {
         let target = self.file.with_suffix(suffix);
         let mut draft: Option<SignedFile> = None;

@@ -4,22 +4,22 @@ use std::io;
 
 use thiserror::Error;
 
-/// Why a snapshot was not written, or not read.
+/// An error in writing or reading a snapshot.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
-    /// The system refused something.
+    /// An I/O operation failed.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// It begins like no snapshot of this version.
+    /// The file is not in a snapshot format that this version supports.
     #[error("invalid snapshot file: unknown format, or written by an incompatible version of Weir")]
     Strange,
-    /// Its checksum was made under another identity key.
+    /// The checksum is wrong: the file is corrupted, or was written with another identity key.
     #[error(
         "snapshot checksum mismatch: the file is corrupted, or belongs to a cluster with a different \
          `cluster.id` or identity secret"
     )]
     Checksum,
-    /// It breaks a bound of the format.
+    /// The file violates a constraint of the format.
     #[error("malformed snapshot file: {0}")]
     Malformed(&'static str),
     /// The gossip thread has ended.

@@ -14,10 +14,10 @@ use weir_core::replica::NodeId;
 use super::SnapshotError;
 use super::format::{self, SnapshotHeader, Reader, Writer};
 
-/// Largest file: some thirty million counts. Beyond it the rest is left out, and the log says so.
+/// The maximum file size, enough for about 30 million counts. Further counts are omitted, which is logged.
 const BYTES_MAX: u64 = 1 << 30;
 
-/// Where a node keeps its snapshot, and the key that it is checked with.
+/// The path of a node's snapshot file, and the key of its checksum.
 #[derive(Clone, Debug)]
 pub struct SnapshotFile {
     path: PathBuf,
@@ -33,49 +33,49 @@ pub struct SnapshotDraft {
     is_full: bool,
 }
 
-/// A file next to a snapshot that is being written. It ends with a checksum, like the snapshot.
+/// An auxiliary file of a snapshot, while it is being written. Like the snapshot, it ends with a checksum.
 pub(super) struct SignedFile {
     target: SnapshotFile,
     file: BufWriter<File>,
     checksum: hmac::Context,
 }
 
-/// What was written.
+/// The size and completeness of a written snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteSummary {
-    /// Counts, one for each replica of a row.
+    /// The number of rows, one for each replica of each counter.
     pub rows: u64,
     /// Size of the file, without its checksum.
     pub bytes: u64,
-    /// Not all rows found a place in it.
+    /// Whether rows were omitted because the file reached its maximum size.
     pub is_full: bool,
 }
 
 impl SnapshotFile {
-    /// For `node` of the cluster with `identity_key`.
+    /// Describes the snapshot at `path` of `node`, in the cluster with `identity_key`.
     #[must_use]
     pub fn new(path: PathBuf, node: NodeId, identity_key: &[u8; 16]) -> Self {
         let key = format::checksum_key(identity_key);
         Self { path, node, key }
     }
 
-    /// Where `config` says, if it does.
+    /// Returns the snapshot file that `config` specifies, if any.
     #[must_use]
     pub fn from_config(config: &Config) -> Option<Self> {
         let path = config.limits.snapshot.as_ref()?.path.clone();
         Some(Self::new(path, config.node_id.clone(), &config.identity_key()))
     }
 
-    /// The file.
+    /// Returns the path of the file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Whether snapshots can be written there at all.
+    /// Checks that the path can hold a snapshot file.
     ///
     /// # Errors
-    /// There is no such folder, or a folder stands where the file should.
+    /// The parent directory does not exist, or the path itself is a directory.
     pub fn check_directory(&self) -> io::Result<()> {
         if self.path.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
@@ -98,18 +98,18 @@ impl SnapshotFile {
         fs::remove_file(probe.temp_path()).and(written)
     }
 
-    /// In the same folder, since a file can only be moved within its file system. Another node beside this one has
-    /// another.
+    /// Returns the path of the temporary file. It is in the same directory, because a rename cannot cross file systems, and
+    /// contains the node ID, so that nodes can share a directory.
     fn temp_path(&self) -> PathBuf {
         let mut name = self.path.as_os_str().to_owned();
         name.push(format!(".{}.new", self.node));
         name.into()
     }
 
-    /// Begins a snapshot. Only its owner can read it: it tells who was how often here, be it by hashes.
+    /// Starts writing a snapshot. Only its owner can read the file, because it holds request counts per hashed client.
     ///
     /// # Errors
-    /// The folder is not there, or cannot be written to.
+    /// The directory does not exist, or is not writable.
     pub fn draft(&self, head: &SnapshotHeader) -> io::Result<SnapshotDraft> {
         let file = BufWriter::new(self.create_temp()?);
         let writer = Writer::new(file, &self.key, self.node.clone(), head)?;
@@ -121,7 +121,7 @@ impl SnapshotFile {
         })
     }
 
-    /// Returns the place of another file next to this one.
+    /// Returns the file whose path is this one plus `suffix`.
     pub(super) fn with_suffix(&self, suffix: &str) -> Self {
         let mut sibling = self.clone();
         sibling.path.as_mut_os_string().push(suffix);
@@ -139,7 +139,7 @@ impl SnapshotFile {
         suffixes.iter().map(|suffix| self.with_suffix(suffix)).collect()
     }
 
-    /// Begins a file of another format than a snapshot's.
+    /// Starts writing a checksummed file that is not in the snapshot format.
     pub(super) fn create_signed(&self) -> io::Result<SignedFile> {
         Ok(SignedFile {
             target: self.clone(),
@@ -152,7 +152,7 @@ impl SnapshotFile {
     fn create_temp(&self) -> io::Result<File> {
         let path = self.temp_path();
         remove_if_present(&path)?;
-        // A new file, so that no link leads elsewhere.
+        // Create a new file, so that no link can redirect the write.
         OpenOptions::new()
             .write(true)
             .create_new(true)
@@ -165,14 +165,14 @@ impl SnapshotFile {
         draft.flush()?;
         draft.get_ref().sync_all()?;
         fs::rename(self.temp_path(), &self.path)?;
-        // The new name has to be on the disk as well.
+        // Sync the directory to make the rename durable.
         File::open(parent_dir(&self.path))?.sync_all()
     }
 
-    /// Opens the snapshot that is there, after a look at the whole of it; `None` where there is none.
+    /// Opens the snapshot after verifying its checksum. Returns `None` if there is none.
     ///
     /// # Errors
-    /// It is to be left alone, and why.
+    /// The file is unreadable or invalid, and must not be overwritten.
     pub fn open(&self) -> Result<Option<Reader<BufReader<File>>>, SnapshotError> {
         let file = self.open_verified()?;
         file.map(|file| Reader::new(BufReader::new(file))).transpose()
@@ -196,10 +196,10 @@ impl SnapshotFile {
 }
 
 impl SnapshotDraft {
-    /// Adds rows, as long as there is room.
+    /// Adds rows, unless the file has reached its maximum size.
     ///
     /// # Errors
-    /// They cannot be written.
+    /// The write failed.
     pub fn add(&mut self, rows: Vec<DeltaRow>) -> io::Result<()> {
         if self.writer.bytes >= BYTES_MAX {
             self.is_full |= !rows.is_empty();
@@ -209,10 +209,10 @@ impl SnapshotDraft {
         self.writer.add(rows)
     }
 
-    /// Puts it in its place once it is on the disk.
+    /// Syncs the snapshot to disk, and atomically replaces the previous one.
     ///
     /// # Errors
-    /// The former snapshot is still there.
+    /// The write failed; the previous snapshot remains.
     pub fn commit(self) -> io::Result<WriteSummary> {
         let written = WriteSummary {
             rows: self.rows,

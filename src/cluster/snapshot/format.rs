@@ -5,9 +5,9 @@
 //! frames, each:         u32 length, frame of docs/internals/protocol.md §3 with one delta
 //! end:                  u32 0, HMAC-SHA256 of all before
 //! ```
-//! Numbers are little endian. Frames have a version of their own, so that a newer node reads what an older one wrote.
-//! The log of the deltas is of generation 0, which no replica has: a row without a subject was counted by whoever wrote
-//! the file, and never told to anybody.
+//! Numbers are little endian. Frames have their own version, so that a newer node can read the file of an older one. The deltas
+//! use a log of generation 0, which no replica has. A row without a subject was counted by the node that wrote the file, and
+//! never sent to a peer.
 
 use std::io::{self, Read, Write};
 
@@ -22,21 +22,21 @@ use super::SnapshotError;
 const MAGIC: &[u8; 16] = b"weir snapshot 1\n";
 /// Bytes of the checksum.
 pub(super) const CHECKSUM_BYTES: usize = 32;
-/// Longest text about limits: what nodes publish of them has the same bound.
+/// The maximum size of the serialized limit overrides, the same as in gossip.
 const LIMITS_BYTES_MAX: usize = 32 << 10;
-/// Rows of one frame: each may take 400 bytes, and a group of its own another hundred.
+/// The maximum number of rows per frame. A row takes up to 400 bytes, plus 100 if it starts a new group.
 const ROWS_MAX: usize = 128;
 
-/// What a snapshot says beside its rows.
+/// The header of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotHeader {
-    /// When it was begun.
+    /// The time at which the write started.
     pub written_at: UnixMillis,
-    /// What was changed of limits in the running cluster, as nodes publish it.
+    /// The runtime limit overrides, in the format in which nodes publish them.
     pub limits: String,
 }
 
-/// The key that snapshots are checked with: only nodes of one cluster have it.
+/// Returns the HMAC key for snapshot checksums, which only the nodes of one cluster have.
 pub(super) fn checksum_key(identity_key: &[u8; 16]) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, identity_key)
 }
@@ -94,7 +94,7 @@ impl<W: Write> Writer<W> {
         Ok(())
     }
 
-    /// Adds the checksum.
+    /// Appends the end marker and the checksum.
     pub(super) fn finish(mut self) -> io::Result<W> {
         self.put(&0_u32.to_le_bytes())?;
         self.out.write_all(self.checksum.sign().as_ref())?;
@@ -114,7 +114,7 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// Whether the last of `length` bytes are the checksum of those before.
+/// Verifies that the `length` bytes of input end with the checksum of the preceding bytes.
 pub(super) fn verify_checksum(mut bytes: impl Read, length: u64, key: &hmac::Key) -> Result<(), SnapshotError> {
     let mut remaining = length
         .checked_sub(CHECKSUM_BYTES as u64)
@@ -129,7 +129,7 @@ pub(super) fn verify_checksum(mut bytes: impl Read, length: u64, key: &hmac::Key
     }
     let mut given = [0; CHECKSUM_BYTES];
     bytes.read_exact(&mut given)?;
-    // Nothing is gained by guessing: who can write the file can delete it.
+    // A constant-time comparison is unnecessary: an attacker who can write the file can also delete it.
     if checksum.sign().as_ref() == given {
         Ok(())
     } else {
@@ -137,17 +137,17 @@ pub(super) fn verify_checksum(mut bytes: impl Read, length: u64, key: &hmac::Key
     }
 }
 
-/// Reads a snapshot whose checksum is right, or any bytes: it believes none of them.
+/// Parses a snapshot. It does not verify the checksum, and treats all input as untrusted.
 pub struct Reader<R> {
     input: R,
     head: SnapshotHeader,
 }
 
 impl<R: Read> Reader<R> {
-    /// Reads the head.
+    /// Reads the header.
     ///
     /// # Errors
-    /// It is none.
+    /// The input does not start with a valid header.
     pub fn new(mut bytes: R) -> Result<Self, SnapshotError> {
         let mut magic = [0; MAGIC.len()];
         bytes.read_exact(&mut magic)?;
@@ -166,15 +166,15 @@ impl<R: Read> Reader<R> {
         Ok(Self { input: bytes, head })
     }
 
-    /// What it says beside its rows.
+    /// Returns the header.
     pub fn head(&self) -> &SnapshotHeader {
         &self.head
     }
 
-    /// The next rows; `None` at the end.
+    /// Returns the next batch of rows, or `None` at the end.
     ///
     /// # Errors
-    /// What follows is no frame of rows.
+    /// The next bytes are not a valid frame of rows.
     pub fn next_rows(&mut self) -> Result<Option<Vec<DeltaRow>>, SnapshotError> {
         let frame = read_sized(&mut self.input, FRAME_BYTES_MAX)?;
         if frame.is_empty() {
@@ -189,7 +189,7 @@ impl<R: Read> Reader<R> {
     }
 }
 
-/// Reads a length of at most `most`, and so many bytes.
+/// Reads a length-prefixed byte string of at most `bytes_max` bytes.
 pub(super) fn read_sized(bytes: &mut impl Read, bytes_max: usize) -> Result<Vec<u8>, SnapshotError> {
     let mut length = [0; 4];
     bytes.read_exact(&mut length)?;
@@ -214,7 +214,7 @@ pub(super) mod tests {
         end: UnixMillis(1_767_657_600_000),
     };
 
-    /// Rows as large as they come, every third of them counted by the writer alone.
+    /// Returns rows of the maximum size. Every third one has no subject, so only the writer knows it.
     pub(in crate::snapshot) fn rows(count: u64) -> Vec<DeltaRow> {
         let row = |n: u64| DeltaRow {
             version: 0,

@@ -17,8 +17,8 @@ const HISTORY_SUFFIX: &str = ".history";
 const MAGIC: &[u8; 15] = b"weir history 1\n";
 
 impl SnapshotStore {
-    /// Returns the history with which `me` continues the snapshot of `snapshot_at`, which is zero if there is none. Records
-    /// this start before any request is counted, so that the next start can detect a crash. Blocks.
+    /// Returns the history with which `me` continues from the snapshot written at `snapshot_at` (zero if there is none).
+    /// Records this start before any request is counted, so that the next start can detect a crash. Blocks.
     pub(crate) fn resume_history(&self, me: &ReplicaId, snapshot_at: UnixMillis, now: UnixMillis) -> History {
         let (saved_with, saved) = self.load(HISTORY_SUFFIX, read).unwrap_or_default();
         // If they differ, another version has run, or one of the files is from a backup.
@@ -37,7 +37,7 @@ impl SnapshotStore {
         history
     }
 
-    /// Writes the `history` of the snapshot of `snapshot_at`. Blocks.
+    /// Writes the `history` that belongs to the snapshot written at `snapshot_at`. Blocks.
     pub(super) fn write_history(&self, history: &History, snapshot_at: UnixMillis) -> io::Result<()> {
         self.check_writable()?;
         let (mut file, text) = (self.file.with_suffix(HISTORY_SUFFIX).create_signed()?, history.to_text());
@@ -54,7 +54,7 @@ fn read(mut file: File) -> Result<(UnixMillis, History), SnapshotError> {
     let (mut magic, mut snapshot_at) = ([0; MAGIC.len()], [0; 8]);
     file.read_exact(&mut magic)?;
     file.read_exact(&mut snapshot_at)?;
-    // It also lists the live nodes.
+    // The bound is higher than in gossip, because a stored history also lists the live nodes.
     let history = serde_json::from_slice(&format::read_sized(&mut file, 8 * BYTES_MAX)?).ok();
     let history = history
         .filter(|_| magic == *MAGIC)

@@ -36,5 +36,5 @@ pub use writer::SnapshotWriter;
 /// The suffix of the copy of ended windows.
 pub(super) const PREVIOUS_SUFFIX: &str = ".previous";
 
-/// A snapshot that was found whole.
+/// A reader for a snapshot whose checksum has been verified.
 pub(super) type VerifiedSnapshot = Reader<BufReader<File>>;

@@ -1,7 +1,7 @@
-//! Loads the files of a node's snapshot, keeps those that it cannot load, and reports failures.
+//! Loads the files of a node's snapshot, quarantines those that it cannot load, and reports failures.
 //!
-//! A file that cannot be loaded is renamed before anything is written in its place. If a later start can load such a file, and
-//! has no other, it takes that file back.
+//! A file that cannot be loaded is renamed before its path is written again. If a later start can load such a file, and has no
+//! other, it restores that file.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,15 +18,15 @@ use super::SnapshotError;
 use super::clients::SavedVersions;
 use super::file::SnapshotFile;
 
-/// Follows the name of a file that was set aside, and precedes the time.
+/// The suffix of a quarantined file. A timestamp follows it.
 const UNREADABLE_SUFFIX: &str = ".unreadable-";
 /// A write that takes longer is reported as failing. The largest file takes half of this.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The files of one node.
+/// The snapshot files of one node, and their load and write errors.
 pub(crate) struct SnapshotStore {
     pub(super) file: SnapshotFile,
-    /// Held while the records of clients are written.
+    /// The versions of the client records on disk. Locked while those records are written.
     pub(super) saved: Mutex<SavedVersions>,
     state: Mutex<StoreState>,
 }
@@ -36,7 +36,7 @@ struct StoreState {
     unreadable: Vec<UnreadableFile>,
     writing_since: Option<UnixMillis>,
     write_error: Option<String>,
-    /// An earlier process ran without one of the files.
+    /// Whether a quarantined file was restored, which means that an earlier process ran without it.
     has_recovered: bool,
 }
 
@@ -44,7 +44,7 @@ struct StoreState {
 struct UnreadableFile {
     path: PathBuf,
     error: String,
-    /// It could not be renamed, so a write would destroy it.
+    /// Whether the file could not be renamed, so that a write would destroy it.
     is_in_place: bool,
 }
 
@@ -107,12 +107,12 @@ impl SnapshotStore {
         error.map_or(Ok(()), |error| Err(io::Error::other(error)))
     }
 
-    /// Notes that a snapshot is being written since `now`.
+    /// Records that a snapshot write started at `now`.
     pub(super) fn record_start(&self, now: UnixMillis) {
         self.state().writing_since = Some(now);
     }
 
-    /// Notes the outcome of a write.
+    /// Records the result of a write.
     pub(crate) fn record_result(&self, error: Option<String>) {
         let mut state = self.state();
         (state.writing_since, state.write_error) = (None, error);

@@ -20,11 +20,11 @@ use crate::ClusterHandle;
 /// The delay of a requested snapshot, so that a series of requests does not keep the disk busy.
 const REQUEST_DELAY: Duration = Duration::from_secs(1);
 
-/// Writes the counts of one node to its place, one snapshot at a time.
+/// Writes the counts of one node to its snapshot file, one snapshot at a time.
 pub struct SnapshotWriter {
     store: Arc<SnapshotStore>,
     cluster: Arc<ClusterHandle>,
-    /// Held during a write. True once the last one has begun.
+    /// Whether the final snapshot has started. Locked during each write.
     is_finished: Mutex<bool>,
     requested: Notify,
     counters: SnapshotCounters,
@@ -39,7 +39,7 @@ struct SnapshotCounters {
 }
 
 impl SnapshotWriter {
-    /// A keeper of the counts of `cluster`.
+    /// Creates a writer for the counts of `cluster`.
     #[must_use]
     pub fn new(file: SnapshotFile, cluster: Arc<ClusterHandle>) -> Self {
         let loaded = cluster.store.clone().filter(|it| it.file.path() == file.path());
@@ -52,7 +52,7 @@ impl SnapshotWriter {
         }
     }
 
-    /// Writes a snapshot every `interval`, for ever.
+    /// Writes a snapshot every `interval`. Never returns.
     pub async fn run(&self, interval: Duration, clock: impl Fn() -> UnixMillis) {
         loop {
             if tokio::time::timeout(interval, self.requested.notified())
@@ -70,12 +70,13 @@ impl SnapshotWriter {
         self.requested.notify_one();
     }
 
-    /// Writes one now. A failure is logged, counted and reported as a problem.
+    /// Writes a snapshot now. A failure is logged, counted and reported as a problem.
     pub async fn write(&self, now: UnixMillis) {
         let _ = self.save(now, false).await;
     }
 
-    /// Like [`SnapshotWriter::write`]. No write follows the one that `is_last`, before which the node must have stopped counting.
+    /// Like [`SnapshotWriter::write`], but returns the error. `is_last` rejects all later writes; the node must have stopped
+    /// counting.
     ///
     /// Do not cancel it and write again, because its threads may still use the temporary files.
     ///
@@ -111,7 +112,7 @@ impl SnapshotWriter {
     }
 
     async fn try_write(&self, now: UnixMillis, is_last: bool) -> Result<WriteSummary, SnapshotError> {
-        // It is read first, so that it claims no count that the rows lack.
+        // Read the history first, so that it claims no count that the rows lack.
         let history = self.cluster.history_for_disk(is_last, now);
         let head = SnapshotHeader {
             written_at: now,
@@ -146,7 +147,7 @@ impl SnapshotWriter {
         .await
     }
 
-    /// How it went so far.
+    /// Returns the statistics of the writes so far.
     #[must_use]
     pub fn stats(&self) -> SnapshotStats {
         SnapshotStats {
@@ -161,7 +162,7 @@ impl SnapshotWriter {
 /// The files of counts that are being written.
 struct Drafts {
     all: SnapshotDraft,
-    /// Begun by the first row of an ended window.
+    /// The copy of ended windows, created for the first row of such a window.
     ended: Option<SnapshotDraft>,
     ended_file: SnapshotFile,
     now: UnixMillis,
@@ -179,7 +180,7 @@ impl Drafts {
     }
 
     fn add(&mut self, rows: Vec<DeltaRow>) -> io::Result<()> {
-        // A row without a subject passes to the next process, so an old copy of it could be counted twice.
+        // The next process takes over a row without a subject, so an old copy of it could be counted twice.
         let is_ended = |row: &&DeltaRow| row.key.window.end <= self.now && row.subject.is_some();
         let ended: Vec<_> = rows.iter().filter(is_ended).cloned().collect();
         if !ended.is_empty() {
@@ -196,7 +197,7 @@ impl Drafts {
     }
 }
 
-/// Disks may be slow, and the thread that waits answers probes.
+/// Runs `write` on a blocking thread, because disks may be slow and the calling thread serves health probes.
 async fn run_blocking<T: Send + 'static>(
     write: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, SnapshotError> {

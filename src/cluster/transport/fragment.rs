@@ -1,10 +1,10 @@
 //! The plaintext format of a datagram, and the fragmentation of membership messages.
 //!
-//! Pure. The first byte of a plaintext is its channel: a replication frame (which always fits), a whole
-//! membership message, or a fragment of one. chitchat's messages may fill 65,507 bytes, and IP fragments
-//! do not survive every overlay network, so they are cut and put together here.
+//! Pure. The first byte of a plaintext is its channel: a replication frame (which always fits), a whole membership message, or
+//! a fragment of one. chitchat's messages can reach 65,507 bytes, and some overlay networks drop IP fragments, so this module
+//! splits and reassembles them.
 //!
-//! Promises that reassembly keeps no more than [`Reassembly::BYTES_MAX`] whatever arrives.
+//! Reassembly never stores more than [`Reassembly::BYTES_MAX`], whatever the input.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -22,39 +22,39 @@ pub const HEADER_BYTES_MAX: usize = 7;
 /// First byte of the plaintext that carries a replication frame.
 pub const FRAME_HEADER: &[u8] = &[CHANNEL_FRAME];
 
-/// What a plaintext carries.
+/// The parsed content of a decrypted datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content<'a> {
     /// A replication frame.
     Frame(&'a [u8]),
     /// A whole membership message.
     Message(&'a [u8]),
-    /// A part of one.
+    /// A fragment of a membership message.
     Fragment(Fragment<'a>),
 }
 
 /// A part of a membership message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fragment<'a> {
-    /// Which message, unique per sender while fragments of it may be on the way.
+    /// The message ID, unique per sender while fragments of the message may be in flight.
     pub message: u32,
-    /// Which part; below `count`.
+    /// The position of this fragment in the message; less than `count`.
     pub index: u8,
-    /// How many parts there are; at least 1.
+    /// The number of fragments in the message; at least 1.
     pub count: u8,
-    /// The bytes.
+    /// The message bytes in this fragment.
     pub payload: &'a [u8],
 }
 
-/// A plaintext that carries nothing known.
+/// The error for a plaintext with an unknown channel or a malformed fragment header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("unknown channel or malformed fragment header")]
 pub struct ContentError;
 
-/// Reads the channel of `plaintext`.
+/// Parses `plaintext` according to its channel byte.
 ///
 /// # Errors
-/// [`ContentError`] for an unknown channel, or a fragment that is cut short or out of its own range.
+/// [`ContentError`] for an unknown channel, or a fragment that is truncated or has an index out of range.
 pub fn parse(plaintext: &[u8]) -> Result<Content<'_>, ContentError> {
     match plaintext.split_first() {
         Some((&CHANNEL_FRAME, frame)) => Ok(Content::Frame(frame)),
@@ -78,13 +78,13 @@ fn parse_fragment(bytes: &[u8]) -> Result<Fragment<'_>, ContentError> {
     })
 }
 
-/// A membership message that cannot be sent.
+/// The error for a membership message that needs more than 255 fragments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("membership message of {0} bytes exceeds the maximum of 255 fragments")]
 pub struct MessageTooLong(pub usize);
 
-/// Cuts `message` into plaintexts of at most `plaintext_bytes_max`, each given as its header and payload.
-/// A message that fits goes whole and does not use `id`.
+/// Splits `message` into plaintexts of at most `plaintext_bytes_max`, each returned as its header and payload. A message that
+/// fits is not fragmented, and does not use `id`.
 ///
 /// # Errors
 /// [`MessageTooLong`] if it needs more than 255 fragments.
@@ -114,7 +114,7 @@ pub fn split(
     Ok((0..count).map(piece))
 }
 
-/// The bytes before a payload.
+/// The channel byte and optional fragment header that precede a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlaintextHeader {
     bytes: [u8; HEADER_BYTES_MAX],
@@ -137,17 +137,17 @@ impl PlaintextHeader {
         }
     }
 
-    /// The header as it goes into the plaintext.
+    /// Returns the encoded header.
     #[must_use]
     pub fn as_slice(&self) -> &[u8] {
         self.bytes.get(..self.length).unwrap_or_default()
     }
 }
 
-/// Puts the fragments of membership messages together again.
+/// Reassembles fragmented membership messages.
 #[derive(Debug, Default)]
 pub struct Reassembly {
-    // Oldest first. Short by `MESSAGES_MAX`, so that scanning it beats any index.
+    // Oldest first. `MESSAGES_MAX` keeps it short enough that a linear scan is faster than an index.
     partials: Vec<PartialMessage>,
     bytes: usize,
     expired: u64,
@@ -164,18 +164,17 @@ struct PartialMessage {
 }
 
 impl Reassembly {
-    /// Most bytes kept, bookkeeping included: sixteen of the largest messages.
+    /// The maximum memory use in bytes, including bookkeeping: sixteen of the largest messages.
     pub const BYTES_MAX: usize = 1 << 20;
-    /// Most incomplete messages kept of one address: chitchat has a handshake or two under way.
+    /// The maximum number of incomplete messages per address. chitchat has one or two handshakes in flight.
     pub const MESSAGES_PER_PEER_MAX: usize = 4;
-    /// Most incomplete messages kept in all.
+    /// The maximum total number of incomplete messages.
     pub const MESSAGES_MAX: usize = 256;
-    /// How long an incomplete message is kept: many round trips, and far below chitchat's patience.
+    /// How long an incomplete message is retained: many round trips, but far less than chitchat's failure timeout.
     pub const AGE_MAX: Duration = Duration::from_secs(2);
 
-    /// Takes in `fragment` from `from` at the monotonic instant `now`, and returns the message that it
-    /// completes, if any. Repeated fragments, and fragments that contradict earlier ones, are ignored.
-    /// The oldest messages go when a bound is reached.
+    /// Adds `fragment`, received from `from` at the monotonic time `now`, and returns the message that it completes, if any.
+    /// Ignores duplicates, and fragments that contradict earlier ones. Evicts the oldest messages when a bound is reached.
     pub fn insert(&mut self, from: SocketAddr, fragment: Fragment<'_>, now: Duration) -> Option<Vec<u8>> {
         self.expire(now);
         let known = |partial: &PartialMessage| partial.from == from && partial.message_id == fragment.message;
@@ -199,7 +198,7 @@ impl Reassembly {
         None
     }
 
-    /// How many incomplete messages were given up.
+    /// Returns the number of incomplete messages that were discarded.
     #[must_use]
     pub fn expired(&self) -> u64 {
         self.expired
@@ -253,7 +252,7 @@ impl PartialMessage {
         }
     }
 
-    /// Keeps the fragment and returns its length, or `None` if it brings nothing new.
+    /// Stores the fragment and returns its length, or `None` if it is a duplicate or contradicts earlier fragments.
     fn add(&mut self, fragment: Fragment<'_>) -> Option<usize> {
         if self.parts.len() != usize::from(fragment.count) {
             return None;

@@ -1,8 +1,9 @@
 //! Replay protection for nodes of the first release, whose encrypted datagrams have no sequence number.
 //!
-//! Pure. Nothing in such a datagram says when it was made, so a recording looks like the node itself. What can be told:
-//! a membership message that names this life of ours was made after it began. All answers to our own calls do, so whoever
-//! sends another message is called. Replication frames name nobody. They are taken while such a node is a live member.
+//! Pure. Such a datagram does not show when it was created, so a replay looks like a fresh datagram. However, a membership
+//! message that contains the ID of this incarnation was created after the incarnation started. All replies to this node's
+//! handshakes contain that ID, so any other message is dropped and triggers a handshake with its sender. Replication frames do
+//! not identify their receiver, and are accepted while a node of the first release is a live member.
 
 use std::time::Duration;
 
@@ -10,20 +11,20 @@ use weir_core::replica::ReplicaId;
 
 use super::fragment::Reassembly;
 
-/// An acknowledgement that brings nothing is the most frequent message, and no reason to call anybody.
+/// The size of an empty ACK, which is the most frequent message and does not need to trigger a handshake.
 const EMPTY_ACK_BYTES: usize = 5;
-/// Calls are longer than what may provoke them, so they are few.
+/// The minimum time between triggered handshakes, which can be larger than the datagrams that trigger them.
 const HANDSHAKE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Judges what has no number.
+/// Filters replays among the datagrams that have no sequence number.
 #[derive(Debug)]
 pub(crate) struct LegacyGuard {
-    /// How chitchat writes who we are, up to the generation.
+    /// The node ID and generation of this replica, in chitchat's encoding.
     local_id: Box<[u8]>,
-    /// Some live member does not number what it sends.
+    /// Whether any live member sends datagrams without sequence numbers.
     pub(crate) has_legacy_peers: bool,
     handshake_at: Option<Duration>,
-    /// Apart from those of numbered messages, to which nobody may add an old fragment.
+    /// Separate from the reassembly of sequenced datagrams, so that a replayed fragment cannot be added to their messages.
     pub(crate) reassembly: Reassembly,
 }
 
@@ -40,18 +41,18 @@ impl LegacyGuard {
         }
     }
 
-    /// Whether `message` was made for this life.
+    /// Returns whether `message` contains the ID of this incarnation, so that it cannot be older than this process.
     pub(crate) fn has_local_id(&self, message: &[u8]) -> bool {
         let mut windows = message.windows(self.local_id.len());
         windows.any(|window| *window == *self.local_id)
     }
 
-    /// Whether `message`, which does not name us, may bring news, so that its sender is to be asked for them.
+    /// Returns whether a `message` without this node's ID may carry changes, which justifies a handshake with its sender.
     pub(crate) fn may_have_changes(message: &[u8]) -> bool {
         message.len() > EMPTY_ACK_BYTES
     }
 
-    /// Whether somebody may be called at `now`.
+    /// Returns whether the rate limit allows a handshake at `now`, and records the handshake if so.
     pub(crate) fn allow_handshake(&mut self, now: Duration) -> bool {
         let is_due = self
             .handshake_at

@@ -1,13 +1,13 @@
 //! Replay protection: accepts only fresh datagrams, by their sequence numbers.
 //!
-//! Pure. Whoever recorded a sealed datagram can send it again: after a restart of its receiver, which has forgotten what it
-//! had seen, or of its sender, which would say something else by now. So a receiver asks each life that it hears of, with a
-//! secret made up for it. Only a node that lives can answer, and it says which of its numbers are recent. Of these the receiver
-//! takes each once (after RFC 4303, section 3.4.3). An answer is good for [`PROOF_AGE_MAX`], and asked for anew in time; without
-//! one, what comes is held for as long as an answer takes.
+//! Pure. An attacker can resend a recorded datagram after a restart of its receiver, which has lost its replay window, or of
+//! its sender, whose state has changed since. A receiver therefore challenges each new sender incarnation with a random nonce.
+//! Only a running node can respond, and the response states which of its sequence numbers are recent. The receiver accepts each
+//! of those once (as in RFC 4303, section 3.4.3). A response is valid for [`PROOF_AGE_MAX`], and is renewed before it expires.
+//! Without a valid response, datagrams are buffered until one arrives.
 //!
-//! What is known of a life can be forgotten at any time: then it is asked again. Promises that no datagram is answered by
-//! more than one [`ReplayHandshake`], and that nothing here grows beyond its bound, whatever arrives.
+//! The state of a sender can be dropped at any time, which only causes a new challenge. No datagram triggers more than one
+//! [`ReplayHandshake`], and all state is bounded, whatever the input.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
@@ -17,36 +17,37 @@ use rand::RngCore;
 
 use crate::crypto::nonce::{IncarnationId, DatagramId};
 
-/// What was numbered in this time is recent, and of twice that nothing: above any round trip, since what is held has to wait
-/// for one.
+/// Sequence numbers younger than this count as recent, and those older than twice this never do. It exceeds any round trip,
+/// because a buffered datagram waits for one.
 pub(crate) const RECENT_AGE: Duration = Duration::from_secs(1);
-/// How long an answer is good for. A copy of what was meant for another node can be as old when it is taken.
+/// How long a challenge response is valid. A replay of a datagram for another node can be accepted up to this age.
 pub(crate) const PROOF_AGE_MAX: Duration = Duration::from_secs(20);
-/// The age at which the next answer is asked for. Of a hundred peers that makes ten questions a second, and peers in such a
-/// cluster hear from each other every few seconds.
+/// The age of a response at which a new challenge is sent. With 100 peers that is ten challenges per second, and such peers
+/// exchange datagrams every few seconds.
 const PROOF_RENEW_AGE: Duration = Duration::from_secs(10);
-/// Lives that are known: more than chitchat can carry. Each takes a kilobyte.
+/// The maximum number of tracked sender incarnations, which is more than chitchat supports. Each takes 1 kB.
 const SENDERS_MAX: usize = 2_048;
-/// What is known of a life that has gone is kept for so long.
+/// How long the state of a sender is retained after its last response.
 const SENDER_RETENTION: Duration = Duration::from_secs(600);
-/// Room for datagrams that wait for an answer: those of a round trip, when a node has just started and all peers call it.
+/// The bounds on datagrams that wait for a challenge response. They fit one round trip of traffic from all peers to a new node.
 const PENDING_MAX: usize = 512;
 const PENDING_BYTES_MAX: usize = 1 << 20;
 const PENDING_AGE_MAX: Duration = Duration::from_secs(2);
-/// Questions that wait for an answer: one for each peer of the largest cluster.
+/// The maximum number of outstanding challenges: one for each peer of the largest cluster.
 const CHALLENGES_MAX: usize = 1_024;
 const CHALLENGE_AGE_MAX: Duration = Duration::from_secs(5);
-/// A question may be lost. It is repeated after this time, when another datagram comes.
+/// The minimum time before a challenge, which may have been lost, is resent. Another datagram from the sender triggers the
+/// resend.
 const CHALLENGE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How two lives prove to each other that they are there. Zero stands for nothing.
+/// A challenge-response message by which two incarnations prove to each other that they are running. A zero field is absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplayHandshake {
-    /// The secret that was asked with.
+    /// The nonce of the challenge that this message responds to.
     response: u64,
-    /// With an answer: what the sender numbered up to here may be old.
+    /// In a response: the sender's sequence numbers up to this one may be old.
     recent_after: u64,
-    /// A secret to be answered with.
+    /// A nonce that the receiver must return in its response.
     challenge: u64,
 }
 
@@ -64,7 +65,7 @@ impl ReplayHandshake {
         plaintext
     }
 
-    /// Reads a greeting; `None` if `plaintext` is something else. What a later version appends is ignored.
+    /// Parses a handshake, or returns `None` for any other `plaintext`. Ignores trailing bytes that a later version may add.
     fn parse(plaintext: &[u8]) -> Option<Self> {
         let (&Self::CHANNEL, fields) = plaintext.split_first()? else {
             return None;
@@ -80,12 +81,12 @@ impl ReplayHandshake {
     }
 }
 
-/// What to do with a datagram.
+/// The result of the replay check of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplayDecision {
-    /// Whether to take it in. If not, it was a replay or a greeting, or is held until its sender has answered.
+    /// Whether to process the datagram. If not, it is a replay or a handshake, or is buffered until its sender responds.
     pub(crate) is_accepted: bool,
-    /// What to send to where it came from.
+    /// The handshake to send to the source address.
     pub(crate) reply: Option<ReplayHandshake>,
 }
 
@@ -98,7 +99,7 @@ impl ReplayDecision {
     }
 }
 
-/// A datagram that has opened.
+/// A decrypted datagram that is buffered until its sender responds to a challenge.
 #[derive(Debug)]
 pub(crate) struct PendingDatagram {
     stamp: DatagramId,
@@ -107,12 +108,12 @@ pub(crate) struct PendingDatagram {
     received_at: Duration,
 }
 
-/// How many datagrams were refused.
+/// The numbers of rejected datagrams, by reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RejectCounts {
-    /// Their number was taken before, or too old.
+    /// Datagrams whose sequence number was a duplicate or too old.
     pub(crate) replayed: u64,
-    /// Nobody answered for them.
+    /// Datagrams whose sender did not respond to the challenge in time.
     pub(crate) unverified: u64,
 }
 
@@ -125,13 +126,13 @@ struct Challenge {
     last_sent_at: Duration,
 }
 
-/// Keeps out what was made for another time.
+/// Rejects replayed datagrams, using challenges and a replay window per sender.
 #[derive(Debug)]
 pub(crate) struct ReplayGuard {
     me: IncarnationId,
     sent: DelayedSequence,
     senders: HashMap<IncarnationId, ReplayWindow>,
-    // Oldest first, like all that follow.
+    // This queue and the following ones are ordered oldest first.
     challenges: VecDeque<Challenge>,
     pending: VecDeque<PendingDatagram>,
     pending_bytes: usize,
@@ -153,8 +154,8 @@ impl ReplayGuard {
         }
     }
 
-    /// Notes the time, and that this life has numbered its datagrams up to `sent`. To be called all the time, since answers
-    /// say how far it was a while ago. Gives what was refused since the last call.
+    /// Records that `sent` is this node's newest sequence number at `now`. Call it frequently, because responses report an
+    /// earlier value. Returns the numbers of datagrams rejected since the last call.
     pub(crate) fn tick(&mut self, sent: u64, now: Duration) -> RejectCounts {
         self.sent.update(sent, now);
         let is_old = |held: &PendingDatagram| now.saturating_sub(held.received_at) > PENDING_AGE_MAX;
@@ -164,12 +165,12 @@ impl ReplayGuard {
         std::mem::take(&mut self.rejected)
     }
 
-    /// A datagram that was held, and whose sender has answered since.
+    /// Returns the next buffered datagram whose sender has been verified.
     pub(crate) fn next_verified(&mut self) -> Option<PendingDatagram> {
         self.verified.pop_front()
     }
 
-    /// Judges a datagram that has opened.
+    /// Checks whether a decrypted datagram is a replay.
     pub(crate) fn check(
         &mut self,
         stamp: DatagramId,
@@ -179,7 +180,7 @@ impl ReplayGuard {
         rng: &mut impl RngCore,
     ) -> ReplayDecision {
         if stamp.incarnation == self.me {
-            // A seed that leads back here, or an echo: nothing that this node does not know.
+            // This node's own datagram, from a seed that points here or from an echo.
             return ReplayDecision::skip(None);
         }
         if let Some(handshake) = ReplayHandshake::parse(plaintext) {
@@ -199,7 +200,8 @@ impl ReplayGuard {
             self.add_pending(stamp, from, plaintext, now);
             false
         };
-        // Strangers cannot have more sent than they send, and every peer says something longer soon.
+        // To prevent amplification, a datagram shorter than a handshake triggers none. Every real peer soon sends a longer
+        // one.
         let may_challenge = proof_age >= PROOF_RENEW_AGE && plaintext.len() >= ReplayHandshake::BYTES;
         let challenge = may_challenge
             .then(|| self.challenge(stamp.incarnation, from, now, rng))
@@ -232,7 +234,7 @@ impl ReplayGuard {
         }
     }
 
-    /// The secret to ask `incarnation` with at `from`, unless that was done a moment ago.
+    /// Returns the nonce with which to challenge `incarnation` at `from`, or `None` if a challenge was just sent.
     fn challenge(
         &mut self,
         incarnation: IncarnationId,
@@ -264,8 +266,8 @@ impl ReplayGuard {
         Some(nonce)
     }
 
-    /// Takes in a greeting, and gives the one to reply with. Whoever asks is answered, known or not: an answer is of no use
-    /// to anybody else.
+    /// Handles a handshake, and returns the reply. Every challenge gets a response, even from an unknown sender, because the
+    /// response is useless to any other node.
     fn handle_handshake(
         &mut self,
         incarnation: IncarnationId,
@@ -294,7 +296,7 @@ impl ReplayGuard {
         })
     }
 
-    /// `incarnation` lives: its numbers above `recent_after` are good, once each.
+    /// Marks `incarnation` as verified, so that each of its sequence numbers above `recent_after` is accepted once.
     fn mark_verified(&mut self, incarnation: IncarnationId, recent_after: u64, now: Duration) {
         self.challenges.retain(|sent| sent.incarnation != incarnation);
         if !self.senders.contains_key(&incarnation) {
@@ -327,15 +329,15 @@ impl ReplayGuard {
     }
 }
 
-/// The numbers of one life that were taken.
+/// The sliding window of the sequence numbers accepted from one incarnation.
 #[derive(Debug, Default)]
 struct ReplayWindow {
     newest: u64,
-    /// What is numbered up to here may be old.
+    /// Sequence numbers up to this one may be old, and are rejected.
     recent_after: u64,
-    /// One bit for each number, at the place that it has in a ring.
+    /// One bit for each accepted sequence number, in a ring buffer.
     seen: Box<SeenBitmap>,
-    /// When the life answered last.
+    /// The time of the sender's last challenge response.
     verified_at: Duration,
 }
 
@@ -350,7 +352,7 @@ impl ReplayWindow {
         now.saturating_sub(self.verified_at)
     }
 
-    /// Takes `number`, unless it was taken before, or may be old.
+    /// Accepts `number` and returns true, unless it is a duplicate or may be old.
     fn accept(&mut self, number: u64) -> bool {
         self.advance(number);
         number > self.recent_after && self.seen.insert(number, self.newest)
@@ -364,7 +366,7 @@ impl ReplayWindow {
     }
 }
 
-/// A bit for each of the newest 8,128 numbers at least (RFC 6479): what a node seals in a quarter of a second at most.
+/// A ring bitmap of at least the newest 8,128 sequence numbers (RFC 6479), as many as a node can send in a quarter of a second.
 #[derive(Debug)]
 struct SeenBitmap([u64; Self::WORDS]);
 
@@ -382,14 +384,14 @@ impl SeenBitmap {
         &mut self.0[slot]
     }
 
-    /// Forgets what stood at the places of the words behind that of `newest`, up to that of `number`.
+    /// Clears the words after the one that holds `newest`, up to and including the one that holds `number`.
     fn clear_between(&mut self, newest: u64, number: u64) {
         for index in (newest / 64 + 1..=number / 64).take(Self::WORDS) {
             *self.word(index) = 0;
         }
     }
 
-    /// Notes `number`; false if it stood there, or its place was taken over on the way to `newest`.
+    /// Marks `number` as seen. Returns false if it was seen before, or is too far behind `newest` to be in the ring.
     fn insert(&mut self, number: u64, newest: u64) -> bool {
         if number / 64 + Self::WORDS as u64 <= newest / 64 {
             return false;
@@ -402,18 +404,18 @@ impl SeenBitmap {
     }
 }
 
-/// What a number that only rises was a while ago.
+/// Tracks the value that an increasing sequence number had a short time ago.
 #[derive(Debug, Default)]
 struct DelayedSequence {
-    /// At least [`RECENT_AGE`] ago, and at most twice that while it is followed all the time. A process that was paused meanwhile
-    /// has forgotten nothing of what it said before, so that is no older than the node itself.
+    /// The value from at least [`RECENT_AGE`] ago, and at most twice that, given frequent updates. After a process pause it can
+    /// be older, which is safe because the process still has the state that it sent before.
     delayed: u64,
     sample: u64,
     sampled_at: Duration,
 }
 
 impl DelayedSequence {
-    /// Notes that it is `number` now.
+    /// Records that the sequence number is `number` at `now`.
     fn update(&mut self, number: u64, now: Duration) {
         if now.saturating_sub(self.sampled_at) >= RECENT_AGE {
             self.delayed = self.sample;

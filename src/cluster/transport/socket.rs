@@ -1,8 +1,7 @@
 //! The UDP socket of membership and replication. It encrypts all that it sends, and drops what it cannot decrypt.
 //!
-//! Owns the socket, the sealing of what goes out and the opening of what comes in. Promises that a full
-//! send buffer delays the gossip thread by a bounded time, that no datagram, however malformed, is more than
-//! counted, and that under a key none is taken in that was recorded earlier.
+//! A full send buffer delays the gossip thread only for a bounded time. A malformed datagram is only counted. With a gossip
+//! key, replayed datagrams are rejected.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket as StdUdpSocket};
@@ -25,20 +24,19 @@ use super::stats::TransportCounters;
 use crate::crypto::nonce::{IncarnationId, Sequencer};
 use crate::crypto::seal::Envelope;
 
-/// Asked of the kernel for each direction: a burst of thousands of datagrams fits while the thread is
-/// busy. With the default of about 200 KiB, 9 % were lost at 50,000 changed keys a tick.
+/// The requested size of each kernel socket buffer, which holds a burst of thousands of datagrams while the thread is busy.
+/// With the default of about 200 KiB, 9% were lost at 50,000 changed keys per tick.
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
-/// Largest payload of a UDP datagram, and so of what may arrive: peers may be set to larger datagrams.
+/// The size of the receive buffer. It fits any UDP payload, because peers may be configured for larger datagrams.
 const RECEIVE_BYTES_MAX: usize = 65_535;
-/// How often, a millisecond apart, room is looked for in a full send buffer before a datagram is dropped: what is lost is
-/// repaired.
+/// The number of retries, 1 ms apart, on a full send buffer before a datagram is dropped. Anti-entropy repairs the loss.
 const SEND_RETRIES_MAX: u32 = 10;
 const SEND_RETRY_DELAY: Duration = Duration::from_millis(1);
 
-/// A bound socket that no runtime knows yet.
+/// A bound socket that is not yet registered with a runtime.
 pub(crate) struct BoundSocket {
     socket: StdUdpSocket,
-    /// The actual address.
+    /// The local address, with the bound port.
     pub(crate) address: SocketAddr,
 }
 
@@ -47,7 +45,7 @@ impl BoundSocket {
     pub(crate) fn bind(address: SocketAddr) -> io::Result<Self> {
         let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
         if address.is_ipv6() && address.ip().is_unspecified() {
-            // `[::]` means every address, those of IPv4 too, whatever the system's default.
+            // `[::]` must include the IPv4 addresses, regardless of the system default.
             socket.set_only_v6(false)?;
         }
         socket.set_nonblocking(true)?;
@@ -70,7 +68,7 @@ impl BoundSocket {
 }
 
 fn grow_buffers(socket: &Socket) {
-    // The kernel caps silently what it may not grant, so the answer is read back.
+    // The kernel silently caps the size, so read it back.
     let asked = socket
         .set_recv_buffer_size(SOCKET_BUFFER_BYTES)
         .and_then(|()| socket.set_send_buffer_size(SOCKET_BUFFER_BYTES));
@@ -91,9 +89,9 @@ fn grow_buffers(socket: &Socket) {
     }
 }
 
-/// The socket with what seals and opens, shared by everything on the gossip thread.
+/// The gossip socket and its encryption state, shared by all tasks of the gossip thread.
 pub(crate) struct Transport {
-    /// Only watched for what can be read: each datagram that has left would wake the thread once more.
+    /// Registered for read readiness only, because write readiness would wake the thread after each sent datagram.
     socket: AsyncFd<StdUdpSocket>,
     envelope: Arc<ArcSwap<Envelope>>,
     sequence: Sequencer,
@@ -104,7 +102,7 @@ pub(crate) struct Transport {
 }
 
 impl Transport {
-    /// Registers `bound` with the current runtime. No datagram is larger than `datagram_bytes`, sealed.
+    /// Registers `bound` with the current runtime. `datagram_bytes` is the maximum size of a sent datagram after encryption.
     pub(crate) fn new(
         bound: BoundSocket,
         envelope: Arc<ArcSwap<Envelope>>,
@@ -130,7 +128,7 @@ impl Transport {
         &self.counters
     }
 
-    /// The envelope in force.
+    /// Returns the current encryption state.
     pub(crate) fn envelope(&self) -> Arc<Envelope> {
         self.envelope.load_full()
     }
@@ -144,7 +142,7 @@ impl Transport {
         envelope.encrypt_sequenced(self.sequence.next(), parts, datagram);
     }
 
-    /// Sends `greeting` at once or not at all: the next datagram from there brings another.
+    /// Sends `handshake` without retries. If it is lost, the peer's next datagram triggers another.
     fn send_handshake(&self, to: SocketAddr, handshake: ReplayHandshake) {
         let mut datagram = Vec::new();
         self.encrypt(&[&handshake.to_plaintext()], &mut datagram);
@@ -184,7 +182,7 @@ impl Transport {
     }
 }
 
-/// Sends through a [`Transport`], with buffers of its own.
+/// Sends frames and membership messages through a [`Transport`], using its own buffer.
 pub(crate) struct Sender {
     transport: Arc<Transport>,
     datagram: Vec<u8>,
@@ -194,15 +192,15 @@ pub(crate) struct Sender {
 impl Sender {
     pub(crate) fn new(transport: Arc<Transport>) -> Self {
         Self {
-            // Random, so that a restarted node does not continue a message of its former life.
+            // Random, so that a restarted node does not reuse a message ID of its previous incarnation.
             message_id: StdRng::from_os_rng().next_u32(),
             transport,
             datagram: Vec::new(),
         }
     }
 
-    /// Sends one replication frame to every address in `to`, sealed once: the same ciphertext to all
-    /// says no more than one of them.
+    /// Sends one replication frame to every address in `to`. It is encrypted once, because identical copies of a ciphertext
+    /// reveal no more than one.
     pub(crate) async fn send_frame(&mut self, to: &[SocketAddr], frame: &[u8]) {
         if frame.len() + fragment::FRAME_HEADER.len() > self.transport.plaintext_bytes_max {
             self.transport.counters.too_long.add(1);
@@ -240,20 +238,20 @@ impl Sender {
     }
 }
 
-/// What arrived, opened.
+/// The content of a received datagram, after decryption and reassembly.
 #[derive(Debug)]
 pub(crate) enum Received<'a> {
     /// A replication frame.
     Frame(&'a [u8]),
-    /// A whole membership message and where to answer.
+    /// The sender's address and a complete membership message.
     Message(SocketAddr, Vec<u8>),
-    /// A membership message that may be old: whoever is there is to be called, and says what is true now.
+    /// The source of a membership message that may be a replay. Start a handshake with it to get its current state.
     Unverified(SocketAddr),
-    /// Something that was counted, or a fragment that completes nothing yet.
+    /// Nothing to process: a dropped datagram, or a fragment of an incomplete message.
     Nothing,
 }
 
-/// Receives through a [`Transport`]; there is one.
+/// The single receiver of a [`Transport`], which decrypts datagrams, rejects replays and reassembles messages.
 pub(crate) struct Receiver {
     transport: Arc<Transport>,
     datagram: Box<[u8]>,
@@ -264,7 +262,7 @@ pub(crate) struct Receiver {
 }
 
 impl Receiver {
-    /// The receiver of the replica `me`.
+    /// Creates the receiver of the replica `me`.
     pub(crate) fn new(transport: Arc<Transport>, me: &ReplicaId) -> Self {
         Self {
             guard: ReplayGuard::new(transport.sequence.incarnation()),
@@ -276,12 +274,12 @@ impl Receiver {
         }
     }
 
-    /// Whether some live member does not number what it sends.
+    /// Sets whether any live member sends datagrams without sequence numbers.
     pub(crate) fn set_legacy_peers(&mut self, has_legacy_peers: bool) {
         self.legacy_guard.has_legacy_peers = has_legacy_peers;
     }
 
-    /// Waits until something may have arrived.
+    /// Waits until the socket may be readable.
     pub(crate) async fn readable(&self) {
         if let Err(error) = self.transport.socket.readable().await {
             // Only when the runtime shuts down.
@@ -289,7 +287,7 @@ impl Receiver {
         }
     }
 
-    /// The next datagram, or `None` when none is waiting.
+    /// Returns the next datagram, or `None` if none is waiting.
     pub(crate) fn receive(&mut self, now: Duration) -> Option<Received<'_>> {
         let counters = &self.transport.counters;
         let rejected = self.guard.tick(self.transport.sequence.last(), now);
@@ -306,7 +304,7 @@ impl Receiver {
             Ok(received) => received,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return None,
             Err(error) => {
-                // An ICMP answer to an earlier send, or memory pressure: of no lasting meaning.
+                // A transient error: an ICMP reply to an earlier send, or memory pressure.
                 counters.receive_errors.add(1);
                 debug!(%error, "failed to receive gossip datagram");
                 return Some(Received::Nothing);
@@ -329,7 +327,7 @@ impl Receiver {
             return Some(if envelope.is_sealed() {
                 decode_legacy(plaintext, from, &mut self.legacy_guard, counters, now)
             } else {
-                // Anybody can make one of these, so that a number would prove nothing.
+                // Unencrypted datagrams can be forged, so a sequence number would prove nothing.
                 decode(plaintext, from, &mut self.reassembly, counters, now)
             });
         };
@@ -345,7 +343,7 @@ impl Receiver {
     }
 }
 
-/// What `plaintext` carries, put together with the fragments in `reassembly`.
+/// Decodes `plaintext`. A fragment is combined with the earlier ones in `reassembly`.
 fn decode<'a>(
     plaintext: &'a [u8],
     from: SocketAddr,
@@ -370,7 +368,7 @@ fn decode<'a>(
     }
 }
 
-/// As [`decode`], for what a node of the first release sealed, now or earlier.
+/// Like [`decode`], for an encrypted datagram of the first release, which may be a replay.
 fn decode_legacy<'a>(
     plaintext: &'a [u8],
     from: SocketAddr,

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::crypto::seal::DecryptError;
 
-/// A total that only rises. Relaxed: each is read alone, for display.
+/// A monotonic counter. Its ordering is relaxed, because each counter is read independently, for display.
 #[derive(Debug, Default)]
 pub(crate) struct Total(AtomicU64);
 
@@ -18,7 +18,7 @@ impl Total {
     }
 }
 
-/// The live totals of one transport.
+/// The live counters of one transport.
 #[derive(Debug, Default)]
 pub(crate) struct TransportCounters {
     pub(crate) datagrams_received: Total,
@@ -85,20 +85,20 @@ impl TransportCounters {
 /// Totals of the gossip socket since start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TransportStats {
-    /// Datagrams that arrived, whatever became of them.
+    /// The number of received datagrams, including dropped ones.
     pub datagrams_received: u64,
-    /// Their bytes, sealed.
+    /// The bytes received, before decryption.
     pub bytes_received: u64,
     /// Datagrams handed to the kernel.
     pub datagrams_sent: u64,
-    /// Their bytes, sealed.
+    /// The bytes sent, after encryption.
     pub bytes_sent: u64,
-    /// What was dropped on the way in or out, by reason; every reason is listed, in a fixed order.
+    /// The numbers of inbound and outbound drops by reason. Every reason is listed, in a fixed order.
     pub dropped: Vec<(&'static str, u64)>,
 }
 
 impl TransportStats {
-    /// How many were dropped for `reason`; zero for an unknown one.
+    /// Returns the number of drops for `reason`, or zero for an unknown reason.
     #[must_use]
     pub fn dropped_for(&self, reason: &str) -> u64 {
         let of_reason = self.dropped.iter().find(|(name, _)| *name == reason);

@@ -1,4 +1,4 @@
-//! `Cli` and `Command`.
+//! The released forms of `Cli` and `Command`.
 
 use std::ffi::OsString;
 use std::process::ExitCode;

@@ -42,7 +42,7 @@ impl Convert<Vec<String>> for Vec<WindowLimit> {
     }
 }
 
-/// The parser of the command has validated the texts.
+/// Parses the limits, which the command line parser has already validated.
 impl Convert<Vec<WindowLimit>> for Vec<String> {
     fn convert(self) -> Vec<WindowLimit> {
         self.iter().filter_map(|text| text.parse().ok()).collect()

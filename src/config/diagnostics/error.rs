@@ -9,13 +9,13 @@ use thiserror::Error;
 
 use super::key_path::KeyPath;
 
-/// Most errors that are kept; the rest is counted. A person mends a screenful at a time.
+/// The maximum number of retained errors; further ones are only counted. Users fix about one screenful at a time.
 const ERRORS_MAX: usize = 100;
 
-/// Where a value was written.
+/// The source of a configuration value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
-    /// In a file; line and column count from 1. The whole file, where they are 0.
+    /// A position in a file. Line and column count from 1; both are 0 for the whole file.
     File {
         /// The file's name as given.
         file: Arc<str>,
@@ -24,20 +24,20 @@ pub enum Origin {
         /// Column in characters, from 1.
         column: usize,
     },
-    /// In an object of Kubernetes: its kind, namespace and name, such as `HTTPRoute shop/cart`.
+    /// A Kubernetes object, given by kind, namespace and name, such as `HTTPRoute shop/cart`.
     Object(Arc<str>),
-    /// In a flag or the environment variable that stands for it.
+    /// A command line flag, or its equivalent environment variable.
     Flag {
         /// The flag, with its dashes.
         flag: &'static str,
         /// The environment variable.
         variable: &'static str,
     },
-    /// In an environment variable that has no flag.
+    /// An environment variable that has no flag.
     Variable(Cow<'static, str>),
-    /// The name of the host.
+    /// The hostname of the machine.
     HostName,
-    /// Nowhere: it is missing, or a default.
+    /// No source: the value is missing, or is a default.
     Nowhere,
 }
 
@@ -55,16 +55,16 @@ impl fmt::Display for Origin {
     }
 }
 
-/// One thing that is wrong.
+/// One configuration error, with its position and remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub struct ConfigError {
-    /// Where it was written.
+    /// The source of the invalid value.
     pub origin: Origin,
-    /// The key, such as `rules[0].windows[1]`; empty for the whole.
+    /// The key, such as `rules[0].windows[1]`; empty if the error is about the whole source.
     pub key: String,
-    /// What is wrong. Never holds a secret.
+    /// The description of the problem. It never contains a secret.
     pub problem: String,
-    /// What to do; empty when the problem says it.
+    /// The suggested fix; empty if it is obvious from the problem.
     pub remedy: String,
 }
 
@@ -94,7 +94,7 @@ impl fmt::Display for ConfigError {
     }
 }
 
-/// Everything that is wrong, in the order of the file, then of flags and variables. Never empty.
+/// All errors of a configuration: those of the file in order, then those of flags and variables. Never empty.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub struct ConfigErrors {
     errors: Vec<ConfigError>,
@@ -104,7 +104,7 @@ pub struct ConfigErrors {
 }
 
 impl ConfigErrors {
-    /// The errors; the first hundred if there are more.
+    /// Returns the errors, at most the first 100.
     #[must_use]
     pub fn as_slice(&self) -> &[ConfigError] {
         &self.errors
@@ -116,7 +116,7 @@ impl ConfigErrors {
         self.paths.iter().zip(&self.errors)
     }
 
-    /// How many more there are.
+    /// Returns the number of errors beyond the first 100.
     #[must_use]
     pub fn omitted(&self) -> usize {
         self.omitted
@@ -148,14 +148,14 @@ impl fmt::Display for ConfigErrors {
     }
 }
 
-/// Collects errors while the rest is read on.
+/// Collects errors, so that parsing can continue after the first one.
 #[derive(Debug, Default)]
 pub struct ErrorCollector {
     errors: std::cell::RefCell<Vec<(ConfigError, KeyPath)>>,
 }
 
 impl ErrorCollector {
-    /// Notes that the value at `at` is wrong.
+    /// Records an error about the value at `at`.
     pub fn error(&self, at: &Location, problem: impl Into<String>, remedy: impl Into<String>) {
         let error = ConfigError {
             origin: at.origin.clone(),
@@ -188,11 +188,11 @@ impl ErrorCollector {
         errors.splice(..0, causes.into_iter().map(unlocated));
     }
 
-    /// The errors noted, sorted by where they were written, or `None`.
+    /// Returns the recorded errors sorted by origin, or `None` if there are none.
     pub fn into_errors(self) -> Option<ConfigErrors> {
         let mut errors = self.errors.into_inner();
         errors.sort_by(|a, b| a.0.origin.cmp(&b.0.origin));
-        // What is read twice is told of once.
+        // A value that is read twice is reported once.
         errors.dedup_by(|a, b| a.0 == b.0);
         let omitted = errors.len().saturating_sub(ERRORS_MAX);
         errors.truncate(ERRORS_MAX);
@@ -205,17 +205,17 @@ impl ErrorCollector {
     }
 }
 
-/// The place of a value: where it was written and the key it has.
+/// The location of a value: its origin and its key path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Location {
-    /// Where it was written.
+    /// The source of the value.
     pub origin: Origin,
-    /// Its key.
+    /// The key path of the value.
     pub key: KeyPath,
 }
 
 impl Location {
-    /// The place of `key` in the section at this place.
+    /// Returns the location of `key` in the section at this location.
     pub fn child(&self, key: &str) -> Self {
         Self {
             origin: self.origin.clone(),
@@ -224,7 +224,7 @@ impl Location {
     }
 }
 
-/// The name of `names`, which are in lower case, that `text` was most likely meant to be.
+/// Returns the entry of the lowercase `names` that `text` most likely misspells.
 pub fn nearest<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let text = text.to_lowercase();
     let distance = |name: &str| strsim::damerau_levenshtein(&text, name);
@@ -233,11 +233,11 @@ pub fn nearest<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> Opti
         .filter(|name| name.len().abs_diff(text.len()) <= 3)
         .map(|name| (distance(name), name))
         .min()?;
-    // A third of the letters wrong is a slip of the hand; more is another word.
+    // An edit distance of up to a third of the length is a typo; more is a different word.
     (edits * 3 <= name.len().max(3)).then_some(name)
 }
 
-/// [`nearest`], as a remedy; empty when none is near.
+/// Returns a "did you mean" remedy with the [`nearest`] name, or an empty string if none is close.
 pub fn did_you_mean<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     nearest(text, names).map_or_else(String::new, |name| format!("did you mean `{name}`?"))
 }

@@ -13,7 +13,7 @@ pub enum PathStep {
 }
 
 impl PathStep {
-    /// Returns whether it leads to the value of `key`.
+    /// Returns whether this step selects the value of `key`.
     #[must_use]
     pub fn is_key(&self, key: &str) -> bool {
         matches!(self, Self::Key(own) if **own == *key)
@@ -37,7 +37,7 @@ impl KeyPath {
         self.join(PathStep::Index(index))
     }
 
-    /// Returns its steps.
+    /// Returns the steps of the path.
     #[must_use]
     pub fn steps(&self) -> &[PathStep] {
         &self.0

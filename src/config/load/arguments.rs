@@ -7,38 +7,38 @@ use crate::schema::setting::{IfAbsent, Key, Settings};
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 
-/// A setting as a flag and an environment variable, or as a variable alone.
+/// A setting that is available as a flag and an environment variable, or only as a variable.
 #[derive(Clone, Debug)]
 pub struct Argument {
-    /// Where it stands in a file, such as `sync` and `tick`.
+    /// The key path in a configuration file, such as `sync` and `tick`.
     pub path: Vec<&'static str>,
     /// The flag with its dashes, if it has one.
     pub flag: Option<&'static str>,
     /// The environment variable.
     pub variable: String,
-    /// What stands for the value in the help.
+    /// The placeholder for the value in the help text.
     pub value_name: &'static str,
-    /// What the help says, with the default.
+    /// The help text, including the default.
     pub help: String,
-    /// How many values it takes.
+    /// The number of values that the argument takes.
     pub values: ArgumentValues,
-    /// Whether nobody may see the value.
+    /// Whether the value is a secret that must not be shown.
     pub is_secret: bool,
 }
 
-/// How many values an argument takes.
+/// The number of values that an argument takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ArgumentValues {
-    /// One.
+    /// Exactly one value.
     One,
-    /// None or one: the flag alone says `true`.
+    /// An optional boolean value; the flag alone means `true`.
     Switch,
-    /// Any number.
+    /// Any number of values.
     Many,
 }
 
 impl Argument {
-    /// What errors call it.
+    /// Returns the origin by which errors refer to this argument.
     #[must_use]
     pub fn origin(&'static self) -> Origin {
         match self.flag {
@@ -71,7 +71,7 @@ impl Argument {
     }
 }
 
-/// All of them, in the order of the documentation.
+/// Returns all arguments, in the order of the documentation.
 #[must_use]
 pub fn arguments() -> &'static [Argument] {
     static ARGUMENTS: LazyLock<Vec<Argument>> = LazyLock::new(|| {
@@ -92,13 +92,13 @@ fn collect_arguments(section: &Settings, prefix: &[&'static str], arguments: &mu
     }
 }
 
-/// The environment variable that stands for `flag`.
+/// Returns the name of the environment variable that is equivalent to `flag`.
 pub(crate) fn variable_name(flag: &str) -> String {
     let name = flag.trim_start_matches("--").replace('-', "_");
     format!("WEIR_{}", name.to_uppercase())
 }
 
-/// What the flag says of itself, and the default unless it says that, too.
+/// Returns the help text of `key`, with its default appended unless the key is secret or the text already has it.
 fn help(key: &Key) -> String {
     let default = match key.absent {
         IfAbsent::Error => "none".to_owned(),

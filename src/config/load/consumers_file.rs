@@ -7,14 +7,14 @@ use super::yaml_parser;
 use crate::diagnostics::error::{ConfigError, ConfigErrors, Origin};
 use crate::tree::{MapEntry, Node, Value};
 
-/// Largest file of consumers: a hundred thousand with a key each, and room to spare.
+/// The maximum size of a consumers file. It easily fits 100,000 consumers with one key each.
 pub const CONSUMERS_FILE_BYTES_MAX: usize = 32 << 20;
 
-/// Most values in it.
+/// The maximum number of YAML values in a consumers file.
 const NODES_MAX: usize = 2_000_000;
 
 impl Layer {
-    /// The file that `consumers_file` names, which is to be read for [`Layer::add_consumers`].
+    /// Returns the path in the `consumers_file` setting. The caller reads that file for [`Layer::add_consumers`].
     #[must_use]
     pub fn consumers_file(&self) -> Option<PathBuf> {
         let Value::Map(entries) = &self.root.value else {
@@ -27,11 +27,11 @@ impl Layer {
         }
     }
 
-    /// Adds the consumers in the `text` of a file that errors call `name`. It has the key `consumers`, as the configuration
-    /// has it, and no other.
+    /// Adds the consumers in `text`, the content of a file that errors refer to as `name`. Its only key is `consumers`, in the
+    /// same format as in the configuration.
     ///
     /// # Errors
-    /// The text is empty, too large, not YAML, or has other keys. The consumers are not checked here.
+    /// The text is empty, too large, not YAML, or has other keys. The consumers are not validated here.
     pub fn add_consumers(&mut self, name: &str, text: &str) -> Result<(), ConfigErrors> {
         let bounds = crate::yaml::Bounds {
             bytes: CONSUMERS_FILE_BYTES_MAX,
@@ -86,7 +86,7 @@ impl Layer {
         let existing = entries.iter_mut().find(|entry| &*entry.key == "consumers");
         match existing.map(|entry| &mut entry.node.value) {
             Some(Value::List(list)) => list.append(&mut nodes),
-            // One alone may be written without a list; what is nothing at all is reported when it is read.
+            // A null value counts as an empty list. Any other value is left for the section reader to validate.
             Some(value @ Value::Null) => *value = Value::List(nodes),
             Some(_) => {}
             None => entries.push(MapEntry {

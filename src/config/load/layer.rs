@@ -9,12 +9,11 @@ use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 use crate::tree::{Node, Value};
 
-/// What one source says: some of the settings, unchecked. Layers are laid over one another and then
-/// read and checked by [`crate::Config::resolve`].
+/// The unvalidated settings of one source. Layers are merged, and then parsed and validated by [`crate::Config::resolve`].
 #[derive(Clone, Debug)]
 pub struct Layer {
     pub(crate) root: Node,
-    /// What could not be laid over another layer.
+    /// Errors that arise while layers are built and merged.
     pub(crate) errors: Vec<ConfigError>,
     /// Warnings that arise while layers are merged and secrets are expanded.
     pub(crate) warnings: Vec<ConfigError>,
@@ -29,11 +28,11 @@ impl Default for Layer {
 }
 
 impl Layer {
-    /// Reads a YAML document. `name` is what errors call the file.
+    /// Parses a YAML document. Errors refer to it as `name`.
     ///
     /// # Errors
-    /// When the text is too large, is no YAML, is nested too deeply, or has no keys at its top: beside another layer
-    /// such a file would count as an empty one. Keys and values are not checked here.
+    /// The text is too large, is not YAML, is nested too deeply, or is not a mapping, which a merge would otherwise treat as an
+    /// empty file. Keys and values are not validated here.
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
         let root = yaml_parser::parse(name, text, yaml_parser::BOUNDS)?;
         if let Some(error) = detect_foreign_format(&root) {
@@ -45,7 +44,7 @@ impl Layer {
         }
     }
 
-    /// What `root` says, which is a map.
+    /// Creates a layer from `root`, which must be a map.
     pub(crate) fn from_root(root: Node) -> Self {
         Self {
             root,
@@ -66,7 +65,7 @@ impl Layer {
         self.root.put(path, Node::scalars(origin, texts));
     }
 
-    /// Sets the one rule that `--limit` and `--limit-by` stand for: `default`, for every request.
+    /// Sets the single rule that `--limit` and `--limit-by` define. It is named `default`, and applies to every request.
     pub fn set_rule(&mut self, windows: (Origin, &[String]), count_by: Option<(Origin, &str)>) {
         let by = count_by.map(|(origin, text)| ("by", origin, text));
         self.set_rule_with(windows, by.as_slice());
@@ -86,7 +85,7 @@ impl Layer {
         self.root.put(&["rules"], Node::list(origin, vec![rule]));
     }
 
-    /// Sets the one upstream that `--upstream` stands for: `default`, with these targets.
+    /// Sets the single upstream that `--upstream` defines. It is named `default`, and has the given `targets`.
     pub fn set_upstream(&mut self, origin: Origin, targets: &[String]) {
         let mut upstream = Node::map(origin.clone());
         upstream.put(&["name"], Node::scalar(origin.clone(), "default"));
@@ -94,7 +93,7 @@ impl Layer {
         self.root.put(&["upstreams"], Node::list(origin, vec![upstream]));
     }
 
-    /// Notes that what `origin` says makes no sense here.
+    /// Adds an error about the value that `origin` sets.
     pub fn refuse(&mut self, origin: Origin, problem: &str, remedy: &str) {
         self.errors.push(ConfigError::new(origin, problem, remedy));
     }
@@ -105,7 +104,7 @@ impl Layer {
         self.warnings.push(ConfigError::new(origin, problem, remedy));
     }
 
-    /// Whether it has no keys.
+    /// Returns whether the layer has no keys.
     #[doc(hidden)]
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -128,15 +127,15 @@ impl Layer {
         found.is_some_and(|(node, values, absent)| node.differs_from_default(values, absent))
     }
 
-    /// Where the setting `key`, such as `listen[0].tls.client_ca`, was written; else the flag that would set it, or the section
-    /// in which it would be.
+    /// Returns the origin of the setting `key`, such as `listen[0].tls.client_ca`. If it is unset, returns the flag that would
+    /// set it, or the origin of its section.
     #[must_use]
     pub fn origin_of(&self, key: &str) -> Origin {
         let mut node = &self.root;
         for step in key.split('.') {
             let (name, index) = step.split_once('[').unwrap_or((step, ""));
             let Some(entry) = node.get(name) else {
-                // A section that flags made has the origin of one of them, which says nothing of this key.
+                // A section created by flags has the origin of one of those flags, which is unrelated to this key.
                 let setting = key.split('[').next().unwrap_or(key).split('.');
                 let mut flags = super::arguments::arguments()
                     .iter()
@@ -158,10 +157,10 @@ impl Layer {
         node.origin.clone()
     }
 
-    /// This layer over `lower`: what both say, this one decides.
+    /// Merges this layer over `lower`. If both set a value, this layer wins.
     ///
-    /// `rules`, `upstreams` and `routes` are the exception. Flags can say only the simplest of them, so a file's
-    /// rules silently replaced by one flag would be a surprise; saying both is an error.
+    /// Setting `rules`, `upstreams` or `routes` in both is an error instead. Flags can express only their simplest forms, so
+    /// one flag must not silently replace the rules of a file.
     #[must_use]
     pub fn over(mut self, mut lower: Self) -> Self {
         for key in ["rules", "upstreams", "routes"] {

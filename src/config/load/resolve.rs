@@ -18,7 +18,7 @@ use crate::sections::syntax::path;
 use crate::sections::traffic;
 use crate::{Config, load};
 
-/// Reads and checks a whole configuration.
+/// Parses and validates a whole configuration.
 pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, ConfigErrors> {
     let report = ErrorCollector::default();
     let mut root = Section::open(&layer.root, KeyPath::default(), &report);
@@ -40,7 +40,7 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
     ];
     let ratelimit = ratelimit::read(&mut root, &used_addresses, (sync.mode, &bounded), &report);
     let (kubernetes, tenancy) = kubernetes::read(&mut root, &report);
-    // A node may serve other proxies only, or what is in the cluster's objects.
+    // A node needs no routes if it only serves the rate limit service, or takes its routes from Kubernetes objects.
     let may_forward_nothing = root.is_section("ratelimit") || kubernetes.enabled;
     let modes = (sync.mode, &bounded);
     let traffic = traffic::read(
@@ -105,19 +105,18 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
 }
 
 impl Config {
-    /// Reads and checks what the merged layers say.
+    /// Parses and validates the merged layers.
     ///
     /// # Errors
-    /// Everything that is wrong, not only the first: unknown keys, values out of range, names that do
-    /// not exist, settings that contradict one another.
+    /// Lists every unknown key, value out of range, unknown name and contradiction.
     pub fn resolve(layer: impl Borrow<Layer>, surroundings: &HostInfo) -> Result<Self, ConfigErrors> {
         load::resolve::resolve(layer.borrow(), surroundings)
     }
 
-    /// Reads and checks one YAML document by itself. `name` is what errors call the file.
+    /// Parses and validates one YAML document. Errors refer to it as `name`.
     ///
     /// # Errors
-    /// As [`Config::resolve`] and [`Layer::from_yaml`].
+    /// Those of [`Config::resolve`] and [`Layer::from_yaml`].
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
         Self::resolve(Layer::from_yaml(name, text)?, &HostInfo::default())
     }

@@ -1,8 +1,7 @@
 //! Parses YAML into a tree of strings with their lines and columns.
 //!
-//! Works on the parser's events, not through serde: serde stops at the first error and does not know
-//! where a key stood. Bounds size, nesting and what aliases unfold to, so that no file can exhaust
-//! memory.
+//! Uses the parser's events instead of serde, which stops at the first error and does not record the positions of keys. Bounds
+//! the size, nesting and alias expansion, so that no file can exhaust memory.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -13,26 +12,27 @@ use crate::diagnostics::error::{ConfigError, Origin};
 use crate::tree::{MapEntry, Node, Value};
 use crate::yaml::{Bounds, Budget};
 
-/// Largest configuration file: ten thousand routes and as many upstreams with long names are half of it.
+/// The maximum size of a configuration file. 10,000 routes and 10,000 upstreams with long names take half of it.
 pub const FILE_BYTES_MAX: usize = 8 << 20;
 
-/// Most values after aliases are unfolded: a small file of nested aliases would otherwise grow without
-/// limit ("billion laughs"). Ten thousand routes with their upstreams, some twenty values each, are less than half of it.
+/// The maximum number of values after alias expansion, which prevents a "billion laughs" attack. 10,000 routes with their
+/// upstreams, at about 20 values each, take less than half of it.
 const NODES_MAX: usize = 500_000;
 
-/// The key under which a section takes over the keys of others (<https://yaml.org/type/merge.html>).
+/// The YAML merge key, which imports the keys of other mappings (<https://yaml.org/type/merge.html>).
 const MERGE_KEY: &str = "<<";
 
-/// Most texts that the values of one file share. Keys and common values appear early, and a larger set would only hold unique ones.
+/// The maximum number of interned strings per file. Keys and common values appear early, so a larger set would only add unique
+/// ones.
 const INTERNED_MAX: usize = 1024;
 
-/// Those of a configuration.
+/// The size bounds of a configuration file.
 pub(crate) const BOUNDS: Bounds = Bounds {
     bytes: FILE_BYTES_MAX,
     nodes: NODES_MAX,
 };
 
-/// Reads one YAML document; an empty one is an empty map.
+/// Parses one YAML document. An empty document yields an empty map.
 pub fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError> {
     let documents = parse_documents(name, text, bounds)?;
     if let Some(second) = documents.get(1) {
@@ -46,11 +46,11 @@ pub fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError
     Ok(first.map_or_else(|| Node::map(Origin::Nowhere), |document| document.root))
 }
 
-/// One of the documents of a file.
+/// One YAML document of a file.
 pub struct Document {
-    /// Where it begins: at its dashes, if it has them.
+    /// The start of the document: its `---` marker, if it has one.
     pub start: Origin,
-    /// What it says; a map where it says nothing.
+    /// The content of the document; an empty map if it has none.
     pub root: Node,
 }
 
@@ -72,18 +72,18 @@ pub fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Doc
     Ok(builder.documents)
 }
 
-/// A list or map whose end has not come yet.
+/// A list or map that is still being parsed.
 struct OpenCollection {
     node: Node,
-    /// The key that waits for its value.
+    /// The key whose value has not been parsed yet.
     pending_key: Option<(Arc<str>, Origin)>,
-    /// The maps whose keys this one takes over where it has none of its own. The first that has a key decides.
+    /// The maps that `<<` merges into this one. Its own keys take precedence, and then the earliest map.
     merged: Vec<Node>,
     anchor: usize,
 }
 
 impl OpenCollection {
-    /// The whole of it, with the keys that it takes over.
+    /// Returns the finished node, including its merged keys.
     fn close(self) -> Node {
         let Self { mut node, merged, .. } = self;
         if let Value::Map(entries) = &mut node.value
@@ -112,7 +112,7 @@ fn shrink<T>(items: &mut Vec<T>) {
     *items = exact;
 }
 
-/// What a section can merge: another one, or a list of them.
+/// Returns the maps in the value of a merge key, which must be a map or a list of maps.
 fn merge_sources(node: Node) -> Result<Vec<Node>, ConfigError> {
     let is_map = |node: &Node| matches!(node.value, Value::Map(_));
     match node.value {
@@ -132,7 +132,7 @@ struct TreeBuilder {
     file: Arc<str>,
     stack: Vec<OpenCollection>,
     documents: Vec<Document>,
-    /// Where the document that is read begins.
+    /// The start of the current document.
     document_start: Origin,
     anchors: HashMap<usize, Node>,
     interned: HashSet<Arc<str>>,
@@ -183,7 +183,7 @@ impl TreeBuilder {
         }
     }
 
-    /// A plain `~`, `null` or nothing is no value (YAML 1.2 core schema, 10.3.2).
+    /// Converts a scalar. A plain `~`, `null` or empty scalar is null (YAML 1.2 core schema, 10.3.2).
     fn scalar(&mut self, text: &str, style: ScalarStyle) -> Value {
         if style == ScalarStyle::Plain && matches!(text, "" | "~" | "null" | "Null" | "NULL") {
             return Value::Null;
@@ -205,7 +205,7 @@ impl TreeBuilder {
         });
     }
 
-    /// Hangs a complete node into the innermost open list or map.
+    /// Registers the anchor of a complete node, and adds the node to the innermost open list or map.
     fn finish(&mut self, node: Node, anchor: usize) -> Result<(), ConfigError> {
         if anchor > 0 {
             self.anchors.insert(anchor, node.clone());

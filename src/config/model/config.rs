@@ -25,56 +25,56 @@ use crate::model::routes::route::{RouteConfig, RoutingConfig};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::upstreams::upstream::UpstreamConfig;
 
-/// Everything a node needs to know, checked: holding one means it is valid.
+/// The complete, validated configuration of a node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
     /// This node's name.
     pub node_id: NodeId,
-    /// Where clients connect. Empty only where a program asked for that.
+    /// The listeners for clients. Empty only if an embedding program requested none.
     pub listen: Vec<ListenerConfig>,
     /// The admin API.
     pub admin: AdminConfig,
     /// Membership and transport.
     pub cluster: ClusterConfig,
-    /// How counters are shared.
+    /// Counter replication.
     pub sync: SyncConfig,
-    /// How the bounded mode behaves.
+    /// The settings of bounded mode.
     pub bounded: BoundedConfig,
-    /// The rules and the bounds of counting.
+    /// The rate limit rules, and the settings that they share.
     pub limits: LimitsConfig,
-    /// The names of groups, if they are declared.
+    /// The names of the declared consumer groups.
     pub consumer_groups: Vec<String>,
-    /// Whom requests can prove to be from. Clones of the configuration share them.
+    /// The consumers that requests can authenticate as. Shared by clones of the configuration.
     pub consumers: Arc<Vec<Consumer>>,
-    /// The file that more of them were read from.
+    /// The file that additional consumers were read from.
     pub consumers_file: Option<PathBuf>,
     /// The rate limit service. Its rules are among those of `limits`.
     pub ratelimit: RatelimitConfig,
-    /// How names of upstreams are looked up.
+    /// Name resolution for upstreams.
     pub dns: DnsConfig,
-    /// Where requests may go; at least one unless every route answers by itself.
+    /// The upstreams. Empty only if no route forwards requests.
     pub upstreams: Vec<UpstreamConfig>,
-    /// How requests are compared with routes.
+    /// Options for route matching.
     pub routing: RoutingConfig,
-    /// Which requests go where; at least one. Clones of the configuration share them.
+    /// The routes; at least one. Shared by clones of the configuration.
     pub routes: Arc<Vec<RouteConfig>>,
-    /// Bounds and timeouts of the request path.
+    /// Size limits and timeouts for requests.
     pub proxy: ProxyConfig,
-    /// How trusted proxies describe their requests.
+    /// The settings for trusted proxies in front of this node.
     pub downstream: DownstreamConfig,
-    /// What is written of each request.
+    /// The access log.
     pub access_log: AccessLogConfig,
-    /// Where traces go.
+    /// Trace export.
     pub tracing: TracingConfig,
     /// Logging.
     pub log: LogConfig,
-    /// When it is read anew.
+    /// Automatic configuration reloads.
     pub reload: ReloadConfig,
-    /// What is taken from Kubernetes.
+    /// The Kubernetes controller.
     pub kubernetes: KubernetesConfig,
-    /// What Kubernetes namespaces may share.
+    /// The isolation between Kubernetes namespaces.
     pub tenancy: TenancyConfig,
-    /// The routes and upstreams from Kubernetes that are counted as one.
+    /// The routes and upstreams generated from Kubernetes objects that share rate limit counters.
     pub counter_names: CounterNames,
     /// The settings of routes and consumers that their released types have no field for.
     pub extensions: Extensions,
@@ -85,8 +85,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// The files beside its own that a configuration may be refused for, or is made of: those of TLS to upstreams, and that
-    /// of consumers.
+    /// Returns the files that each reload reads, other than the configuration file: upstream TLS files, the consumers file and
+    /// secret files.
     #[must_use]
     pub fn files_read_at_reload(&self) -> Vec<PathBuf> {
         let sections = self.upstreams.iter().map(|upstream| &upstream.tls);
@@ -111,8 +111,8 @@ impl Config {
 }
 
 impl Config {
-    /// Returns the configured rules. A node with the rate limit service also gets one hidden rule for each of these
-    /// periods, which counts descriptors whose limit comes with the request.
+    /// Returns the configured rules. A node with the rate limit service also gets one hidden rule for each supported period,
+    /// which counts the descriptors whose limit comes with the request.
     #[doc(hidden)]
     #[must_use]
     pub fn limiter_rules(&self) -> Vec<Rule> {
@@ -124,7 +124,7 @@ impl Config {
                 .expect("the window is valid");
             let mut rule = Rule::new(format!("{}{period}", Self::REQUEST_LIMIT_PREFIX), [window]);
             rule.count_by = CountBy::Descriptor;
-            // Tokens are shared out before any request states its limit.
+            // Not bounded mode, which divides tokens before any request states its limit.
             rule.mode = Some(match self.sync.mode {
                 SyncMode::Local => SyncMode::Local,
                 _ => SyncMode::Gossip,
@@ -145,14 +145,14 @@ impl Config {
 }
 
 impl Config {
-    /// Whether some rule is bounded from the start.
+    /// Returns whether any rule starts in bounded mode.
     #[must_use]
     pub fn is_bounded(&self) -> bool {
         let mut rules = self.limits.rules.iter();
         rules.any(|rule| rule.mode.unwrap_or(self.sync.mode) == SyncMode::Bounded)
     }
 
-    /// Whether some rule counts with the peers from the start.
+    /// Returns whether any rule starts in a mode that shares its counters with peers.
     #[must_use]
     pub fn shares_counters(&self) -> bool {
         let mut rules = self.limits.rules.iter();

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-/// Maps routes and upstreams to the names that rate limits know them by. An unlisted one stands for itself.
+/// Maps routes and upstreams to the names under which rate limits count them. An unlisted one is counted under its own name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CounterNames {
     routes: HashMap<String, String>,

@@ -8,16 +8,16 @@ use weir_auth::KeyExpiries;
 use super::routes::llm::LlmConfig;
 use super::routes::route::RouteConfig;
 
-/// See the module.
+/// The settings of routes and consumers that the released `RouteConfig` and `Consumer` have no field for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extensions {
-    /// `consumers[].keys[].expires`.
+    /// The expiry times of API keys, from `consumers[].keys[].expires`.
     pub key_expiries: KeyExpiries,
     /// The routes with `respond.quota`.
     pub(crate) quota_routes: BTreeSet<String>,
-    /// `idle_timeout`, by the name of the route.
+    /// The `idle_timeout` settings, by route name.
     pub(crate) idle_timeouts: BTreeMap<String, Duration>,
-    /// `llm`, by the name of the route.
+    /// The `llm` settings, by route name.
     pub(crate) llm_routes: BTreeMap<String, LlmConfig>,
 }
 
@@ -34,7 +34,7 @@ impl Extensions {
         self.idle_timeouts.get(&route.name).copied()
     }
 
-    /// Returns the `llm` settings of `route`, if it reads its requests.
+    /// Returns the `llm` settings of `route`, if it parses its requests as LLM calls.
     #[must_use]
     pub fn llm(&self, route: &RouteConfig) -> Option<&LlmConfig> {
         self.llm_routes.get(&route.name)

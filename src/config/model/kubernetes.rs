@@ -10,17 +10,17 @@ use ipnet::IpNet;
 pub struct KubernetesConfig {
     /// Whether the controller runs.
     pub enabled: bool,
-    /// The `controllerName` of the classes whose Gateways are this node's.
+    /// The `controllerName` of the GatewayClasses whose Gateways this node serves.
     pub controller: String,
-    /// Other controllers whose objects are this node's as well: `kong`, `nginx`.
+    /// Other controllers whose objects this node also serves: `kong`, `nginx`.
     pub take_over: Vec<String>,
     /// The name of this installation within its namespace.
     pub instance: String,
     /// The namespaces to watch; all if empty.
     pub namespaces: Vec<String>,
-    /// Whether statuses, Events and Services are written.
+    /// Whether the controller writes statuses, Events and Services.
     pub writes: bool,
-    /// Whether statuses are left to another controller.
+    /// Whether the controller runs in trial mode, which leaves statuses to another controller.
     pub trial: bool,
     /// Whether routes may lead to Services of type `ExternalName`.
     pub external_names: bool,
@@ -28,26 +28,26 @@ pub struct KubernetesConfig {
     pub nginx_config_map: Option<String>,
     /// `NAMESPACE/NAME` of the TLS Secret for Ingress hosts without their own.
     pub default_certificate: Option<String>,
-    /// The file that keeps the objects for a start without the API server.
+    /// The file that caches the objects, so that a node can start without the API server.
     pub copy: Option<PathBuf>,
-    /// The labels that the pods of this installation have, and no others.
+    /// The labels that select exactly the pods of this installation.
     pub pod_labels: BTreeMap<String, String>,
-    /// The Services of Gateways.
+    /// The settings of the Services that are created for Gateways.
     pub service: GatewayServiceConfig,
 }
 
 /// The settings of the Gateways' Services.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GatewayServiceConfig {
-    /// Their `type`.
+    /// The `type` of the Services.
     pub kind: String,
-    /// Their `externalTrafficPolicy`.
+    /// The `externalTrafficPolicy` of the Services.
     pub external_traffic_policy: String,
-    /// Their `loadBalancerClass`.
+    /// The `loadBalancerClass` of the Services.
     pub load_balancer_class: Option<String>,
-    /// Their `loadBalancerSourceRanges`.
+    /// The `loadBalancerSourceRanges` of the Services.
     pub source_ranges: Vec<IpNet>,
-    /// Their annotations.
+    /// The annotations of the Services.
     pub annotations: BTreeMap<String, String>,
 }
 

@@ -9,51 +9,51 @@ use weir_rules::{HeaderSettings, IpPrefixes, OverflowPolicy, Selector};
 use crate::model::rules::definition::RuleDefinition;
 use crate::text::format::text;
 
-/// The rules and the bounds of counting.
+/// The rate limit rules, and the settings that they share.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LimitsConfig {
-    /// Most rows held at once.
+    /// The maximum number of counters.
     pub max_keys: u32,
-    /// What clients are told of their limits.
+    /// The rate limit headers that clients receive.
     pub headers: HeaderSettings,
-    /// What becomes of a request under a bounded rule that finds no room to count in.
+    /// The handling of a request under a bounded rule when the counter table is full.
     pub overflow: OverflowPolicy,
-    /// How much of an address names a client.
+    /// The IP prefix lengths that identify a client.
     pub ip_prefixes: IpPrefixes,
-    /// How many bytes operators are shown of what a client is counted as; 0: nothing.
+    /// The number of bytes of a client identifier that are shown to operators; 0 hides it.
     pub name_bytes: usize,
-    /// Whom all rules spare.
+    /// The clients that are exempt from all rules.
     pub exempt: Vec<Selector>,
-    /// Who is refused, on every route.
+    /// The clients that are rejected on all routes.
     pub deny: Vec<Selector>,
-    /// Where counts of long windows are kept on disk, if they are.
+    /// The snapshot that stores the counts of long windows on disk, if enabled.
     pub snapshot: Option<SnapshotConfig>,
-    /// The rules, those of the rate limit service at the end.
+    /// The rules, with those of the rate limit service last.
     pub rules: Vec<RuleDefinition>,
 }
 
-/// Shorter windows are not kept: they are over, or nearly, by the time that a cluster is up again.
+/// The shortest window that snapshots store. A shorter one has ended, or nearly, by the time a cluster has restarted.
 pub const SNAPSHOT_WINDOW_MIN: Duration = Duration::from_secs(3_600);
 
-/// Where and how often.
+/// The path and interval of counter snapshots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotConfig {
-    /// The file; each node has its own.
+    /// The path of the snapshot file. Each node has its own.
     pub path: PathBuf,
-    /// How often it is written; what was counted since is forgotten if all nodes are killed at once.
+    /// The time between snapshots. Hits since the last one are lost if all nodes are killed at once.
     pub interval: Duration,
 }
 
 impl SnapshotConfig {
-    /// The section, as a file would say it.
+    /// Returns the section in the structure of the configuration file.
     pub(crate) fn to_json(&self) -> Value {
         json!({ "path": self.path, "interval": text(self.interval) })
     }
 }
 
-/// Whether `limits.max_keys` was written, even with its default value.
+/// Whether `limits.max_keys` was set explicitly, even to its default value.
 ///
-/// All values are equal, so that a configuration equals the one that is read back from its JSON form, which has every key.
+/// All values compare equal, so that a configuration equals the one that is read back from its JSON form, which has every key.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TableSizeOrigin {
     pub(crate) is_explicit: bool,

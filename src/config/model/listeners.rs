@@ -21,25 +21,26 @@ pub struct ListenerConfig {
     pub proxy_protocol: bool,
 }
 
-/// TLS of one listener.
+/// The TLS settings of one listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsConfig {
-    /// At least one; the first is for clients that ask for no name or an unknown one.
+    /// The certificates; at least one. The first is the default for clients that send no SNI name, or an unknown one.
     pub certificates: Vec<CertificateConfig>,
-    /// The oldest version that is spoken.
+    /// The minimum TLS version.
     pub min_version: TlsVersion,
-    /// Whether and how clients prove who they are (mutual TLS).
+    /// The verification of client certificates (mutual TLS), if enabled.
     pub client_auth: Option<ClientAuthConfig>,
 }
 
 /// A certificate and its key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CertificateConfig {
-    /// The file with the certificate, followed by its chain; or its PEM, as [`PemSource`] tells.
+    /// The path of the certificate followed by its chain, or the inline PEM. [`PemSource`] distinguishes the two.
     pub cert: PathBuf,
-    /// The same of its private key.
+    /// The path of the private key, or the inline PEM.
     pub key: PathBuf,
-    /// The names that it is served for, in lower case, `*.` for any one label; empty: those that it says itself.
+    /// The lowercase hostnames to serve the certificate for, where `*.` matches one label. If empty, the names in the
+    /// certificate.
     pub hosts: Vec<String>,
 }
 
@@ -55,20 +56,20 @@ pub enum TlsVersion {
 /// The verification of client certificates.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ClientAuthConfig {
-    /// The same of the authorities whose certificates are accepted.
+    /// The path of the CA certificates that client certificates are verified against, or the inline PEM.
     pub ca: PathBuf,
-    /// Whether a client may come without one.
+    /// Whether a client certificate is required or optional.
     pub mode: ClientAuth,
-    /// Whether upstreams are told of the certificate, by `X-Forwarded-Client-Cert`.
+    /// Whether the client certificate is reported to upstreams in `X-Forwarded-Client-Cert`.
     pub forward: bool,
 }
 
-/// Whether a client may come without a certificate. One that is shown has to be valid in any case.
+/// Whether a client certificate is required. A presented certificate must be valid in either mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// It may not.
+    /// Clients must present a certificate.
     Required,
-    /// It may.
+    /// Clients may connect without a certificate.
     Optional,
 }
 
@@ -93,7 +94,7 @@ impl fmt::Debug for ClientAuthConfig {
 }
 
 impl From<SocketAddr> for ListenerConfig {
-    /// A plain listener.
+    /// Creates an unnamed plaintext listener.
     fn from(address: SocketAddr) -> Self {
         Self {
             name: None,
@@ -104,7 +105,7 @@ impl From<SocketAddr> for ListenerConfig {
     }
 }
 
-/// Whether two listeners cannot both have their address.
+/// Returns whether two listeners cannot bind `a` and `b` at the same time.
 #[must_use]
 pub fn addresses_conflict(a: SocketAddr, b: SocketAddr) -> bool {
     let same_ip = a.ip().to_canonical() == b.ip().to_canonical();
@@ -113,7 +114,7 @@ pub fn addresses_conflict(a: SocketAddr, b: SocketAddr) -> bool {
 }
 
 impl ListenerConfig {
-    /// As the file writes it.
+    /// Returns the listener in the structure of the configuration file.
     pub(crate) fn to_json(&self, forward_auth: bool) -> Value {
         if self.name.is_none() && self.tls.is_none() && !self.proxy_protocol && !forward_auth {
             return json!(self.address);

@@ -3,45 +3,45 @@
 use std::fmt;
 use std::path::PathBuf;
 
-/// Logging.
+/// The settings of the process log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
     /// A `tracing` filter such as `info` or `weir=debug`.
     pub filter: String,
-    /// One JSON object a line instead of text.
+    /// Whether to write one JSON object per line instead of text.
     pub json: bool,
 }
 
-/// What is written of requests.
+/// The settings of the access log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessLogConfig {
-    /// How a line looks; `None`: nothing is written.
+    /// The line format; `None` disables the access log.
     pub format: Option<AccessLogFormat>,
-    /// Where lines go.
+    /// The destination of the lines.
     pub path: AccessLogPath,
-    /// How many of a thousand requests are written.
+    /// The fraction of requests that are logged, in thousandths.
     pub sample_permille: u32,
-    /// Longest text of a client that a line repeats; 0: none.
+    /// The maximum logged length of each client-supplied text, such as the path; 0 omits them.
     pub text_bytes: usize,
 }
 
-/// How a line of the access log looks.
+/// The line format of the access log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccessLogFormat {
-    /// One JSON object.
+    /// One JSON object per line.
     Json,
-    /// Apache's and nginx's combined format, with what only a gateway knows behind it.
+    /// The combined log format of Apache and nginx, followed by gateway-specific fields.
     Text,
 }
 
-/// Where the access log goes.
+/// The destination of the access log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessLogPath {
     /// Standard output.
     Stdout,
-    /// Standard error, where the node's own log is.
+    /// Standard error, shared with the process log.
     Stderr,
-    /// A file, to whose end lines are added. Opened anew on a reload.
+    /// A file that lines are appended to. It is reopened on each reload.
     File(PathBuf),
 }
 
@@ -55,11 +55,11 @@ impl fmt::Display for AccessLogPath {
     }
 }
 
-/// Traces by OpenTelemetry.
+/// The settings of OpenTelemetry tracing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TracingConfig {
-    /// The collector, as `http://HOST:PORT`; `None`: nothing is traced.
+    /// The collector, as `http://HOST:PORT`; `None` disables tracing.
     pub endpoint: Option<String>,
-    /// How many of a thousand requests are traced that begin a trace.
+    /// The sampled fraction of the requests that start a new trace, in thousandths.
     pub sample_permille: u32,
 }

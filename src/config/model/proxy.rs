@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use http::HeaderName;
 
-/// The header by which trusted proxies say whom they speak for.
+/// The header in which trusted proxies send the client's address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClientIpHeader {
-    /// `X-Forwarded-For`, what nearly all proxies write.
+    /// `X-Forwarded-For`, which nearly all proxies send.
     #[default]
     XForwardedFor,
     /// `Forwarded` (RFC 7239).
@@ -36,50 +36,50 @@ pub struct DownstreamConfig {
     pub forward_auth: Vec<usize>,
 }
 
-/// Bounds and timeouts of the request path.
+/// Size limits and timeouts for requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProxyConfig {
     /// Worker threads, each with its own listener and upstream pools.
     pub workers: usize,
-    /// Largest request line in bytes.
+    /// The maximum size of the request line, in bytes.
     pub request_line_bytes_max: usize,
-    /// Largest request head in bytes.
+    /// The maximum size of the request line and headers, in bytes.
     pub header_bytes_max: usize,
-    /// Most request headers.
+    /// The maximum number of request headers.
     pub headers_max: usize,
     /// Largest request body in bytes; `None`: no limit.
     pub body_bytes_max: Option<u64>,
-    /// Longest wait for a request head.
+    /// The timeout for reading the request line and headers.
     pub header_read_timeout: Duration,
-    /// Longest wait for more of a request body, and the time over which its rate is taken.
+    /// The idle timeout for reading a request body, and the interval over which its rate is measured.
     pub body_timeout: Duration,
-    /// Least bytes a second of a request body, while it is waited for; 0: any.
+    /// The minimum rate of a request body in bytes per second, while the proxy waits for it; 0 disables the check.
     pub body_rate_min: u32,
-    /// Longest time for which what a client still sends is discarded once its request was refused.
+    /// The maximum time for which further data from a client is discarded after its request was rejected.
     pub discard_timeout: Duration,
-    /// Longest time in which a client takes nothing of its response, and the time over which its rate is taken.
+    /// The idle timeout for sending a response, and the interval over which its rate is measured.
     pub send_timeout: Duration,
-    /// Least bytes a second that a client takes of what waits for it; 0: any.
+    /// The minimum rate at which a client must read pending response data, in bytes per second; 0 disables the check.
     pub send_rate_min: u32,
-    /// Longest time between two requests on a connection.
+    /// The maximum idle time between two requests on a connection.
     pub keep_alive_timeout: Duration,
-    /// Longest time in which neither side of a tunnel says anything.
+    /// The maximum time for which a tunnel can be idle in both directions.
     pub tunnel_timeout: Duration,
-    /// Most connections per node; more wait in the kernel's backlog.
+    /// The maximum number of connections per node. Further ones wait in the kernel's backlog.
     pub connections_max: usize,
-    /// Most connections per client address, or IPv6 network of 64 bits; `None`: no limit.
+    /// The maximum number of connections per client address or IPv6 /64 network; `None`: no limit.
     pub connections_per_client_max: Option<usize>,
     /// Memory budget of the process in bytes; `None`: derived from the cgroup limit.
     pub memory_bytes_max: Option<u64>,
-    /// Addresses whose forwarding headers and PROXY headers are believed.
+    /// The networks whose forwarding headers and PROXY protocol headers are trusted.
     pub trusted_proxies: Vec<ipnet::IpNet>,
-    /// The header by which they say whom they speak for.
+    /// The header in which trusted proxies send the client's address.
     pub client_ip_header: ClientIpHeader,
-    /// How long a node that was asked to stop serves on, not ready any more, until it does.
+    /// How long a node keeps serving after a shutdown request, while it reports not ready.
     pub drain_delay: Duration,
-    /// How long a stop waits for what is in flight.
+    /// How long a shutdown waits for in-flight requests.
     pub drain_timeout: Duration,
-    /// How names of response header fields are written over HTTP/1.
+    /// The letter case of response header names in HTTP/1.
     pub header_case: HeaderCase,
     /// Adds `Via` to requests.
     pub request_via: bool,
@@ -87,13 +87,13 @@ pub struct ProxyConfig {
     pub debug_headers: bool,
 }
 
-/// How names of header fields are written where their case is free (RFC 9110 §5.1).
+/// The letter case of header names, which are case-insensitive (RFC 9110 §5.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HeaderCase {
-    /// `x-ratelimit-limit-minute`, as HTTP/2 has them.
+    /// Lowercase, as in HTTP/2: `x-ratelimit-limit-minute`.
     #[default]
     Lower,
-    /// `X-RateLimit-Limit-Minute`, as nginx and Kong write them.
+    /// Title case, as in nginx and Kong: `X-RateLimit-Limit-Minute`.
     Title,
 }
 

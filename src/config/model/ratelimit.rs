@@ -6,29 +6,29 @@ use weir_rules::{Period, Rule};
 
 use crate::text::format::Redacted;
 
-/// What callers that name this domain are limited by.
+/// A domain of the rate limit service, with its tree of descriptors.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DomainConfig {
-    /// The name that callers give.
+    /// The domain name that callers send.
     pub name: String,
-    /// What the first entry of a descriptor may be.
+    /// The nodes that match the first entry of a descriptor.
     pub descriptors: Vec<DescriptorConfig>,
 }
 
-/// One entry that descriptors may have at this place, and what follows from it.
+/// A node of the descriptor tree: the entry that it matches, its limit and its children.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescriptorConfig {
     /// The key of the entry.
     pub key: String,
-    /// Its value, in which `*` matches any text. `None`: any that no other descriptor here names.
+    /// The value of the entry, in which `*` matches any text. `None` matches any value that no sibling matches.
     pub value: Option<String>,
     /// The limit of descriptors that end with this entry.
     pub limit: DescriptorLimit,
-    /// Counts and reports, and denies nobody.
+    /// Whether the limit is only counted and reported, without denying requests.
     pub shadow: bool,
-    /// What the next entry may be.
+    /// The child nodes, which match the next entry.
     pub descriptors: Vec<DescriptorConfig>,
-    /// How its limit interacts with other values and other limits.
+    /// The options for how the limit interacts with other values and other limits.
     pub options: DescriptorOptions,
 }
 
@@ -47,22 +47,22 @@ pub struct DescriptorOptions {
 /// The limit of a descriptor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DescriptorLimit {
-    /// None: it is not known to the service.
+    /// No limit is configured, as for a descriptor that the service does not know.
     None,
-    /// None, and the caller is told so.
+    /// Explicitly unlimited, which is reported to the caller.
     Unlimited,
-    /// Nothing is admitted: 0 requests per unit.
+    /// A limit of 0 requests per unit, which denies every request.
     Nothing {
-        /// The unit.
+        /// The time unit of the limit.
         period: Period,
-        /// What callers are told that the limit is called.
+        /// The name of the limit that is reported to callers.
         name: Option<String>,
     },
-    /// A rule that counts by all entries.
+    /// A limit whose rule counts by all entries of the descriptor.
     Rule {
-        /// The rule.
+        /// The rule that enforces the limit.
         rule: Box<Rule>,
-        /// What callers are told that the limit is called.
+        /// The name of the limit that is reported to callers.
         name: Option<String>,
     },
 }
@@ -77,16 +77,16 @@ impl DescriptorConfig {
     }
 }
 
-/// The rate limit service.
+/// The settings of the rate limit service.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct RatelimitConfig {
-    /// Where it listens; `None`: nowhere.
+    /// The listen address; `None` if the service does not listen.
     pub listen: Option<SocketAddr>,
-    /// Bearer token that callers have to give, if set.
+    /// The bearer token that callers must send, if set.
     pub token: Option<String>,
     /// Allows callers without a token on an address that is not loopback.
     pub insecure: bool,
-    /// What is limited, by the domain that callers name.
+    /// The domains, each with its descriptors and limits.
     pub domains: Vec<DomainConfig>,
 }
 

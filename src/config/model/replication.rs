@@ -12,27 +12,27 @@ use crate::text::format::Redacted;
 /// Membership and the gossip transport.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// Only nodes with the same id talk to each other; 1 to 64 bytes.
+    /// The cluster ID, of 1 to 64 bytes. Only nodes with the same ID communicate.
     pub id: String,
-    /// The one UDP socket of membership and replication.
+    /// The bind address of the UDP socket for membership and replication.
     pub gossip: SocketAddr,
-    /// The address that peers reach us at, when it differs from `gossip`.
+    /// The address at which peers reach this node, if it differs from `gossip`.
     pub advertise: Option<SocketAddr>,
-    /// `host:port` of nodes to join through; any one that answers is enough.
+    /// The `host:port` addresses of nodes to join through. One reachable seed is enough.
     pub seeds: Vec<String>,
-    /// `name:port` behind which DNS lists nodes, such as a headless Service of Kubernetes.
+    /// The `name:port` entries whose DNS records list the nodes, such as a headless Kubernetes Service.
     pub dns: Vec<String>,
-    /// File with the gossip keyring; without it gossip is open.
+    /// The file with the gossip keyring. Without a keyring, gossip is unencrypted.
     pub key_file: Option<PathBuf>,
     /// The keyring itself (from `WEIR_GOSSIP_KEY`), same format as the file.
     pub key: Option<String>,
-    /// Allows an open gossip socket on a non-loopback address.
+    /// Allows unencrypted gossip on a non-loopback address.
     pub insecure_gossip: bool,
     /// Secret that client identities are hashed with; the same on all nodes.
     pub identity_secret: Option<String>,
-    /// How often membership gossips.
+    /// The interval between membership gossip rounds.
     pub gossip_interval: Duration,
-    /// How long a start waits for a peer before it counts alone.
+    /// How long a starting node waits for a peer before it proceeds alone.
     pub join_grace: Duration,
 }
 
@@ -54,50 +54,50 @@ impl fmt::Debug for ClusterConfig {
     }
 }
 
-/// How counters are shared.
+/// The settings of counter replication.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SyncConfig {
     /// The cluster-wide mode at start.
     pub mode: SyncMode,
-    /// When what is dirty but not due is pushed.
+    /// The interval at which nonurgent counter changes are sent.
     pub tick: Duration,
-    /// When a change is due, and when it is held back.
+    /// The thresholds that decide whether a counter change is sent immediately or held back.
     pub significance: SendThresholds,
-    /// The divisor of significance is at least this.
+    /// The minimum node count that is assumed when deciding whether a change is urgent.
     pub min_replicas: u32,
-    /// Largest datagram in bytes, sealed.
+    /// The maximum size of a datagram in bytes, after encryption.
     pub datagram_bytes: usize,
     /// The newest version of replication frames that this node announces and sends.
     pub frame_version: u8,
-    /// Windows this far in the past or future are still believed.
+    /// How far in the past or future a window can be before its counter updates are rejected.
     pub max_clock_skew: Duration,
-    /// Counts of local mode are replicated, too, and used by nobody but the audit.
+    /// Whether counts in local mode are replicated too, only for the audit.
     pub audit: bool,
     /// Upper bound on the wait for a lease in gossip mode; zero never waits.
     pub confirmation_wait: Duration,
 }
 
-/// How the bounded mode behaves. In use only where the mode is.
+/// The settings that apply only in bounded mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoundedConfig {
-    /// How far the clocks of two members may differ: the promise rests on it.
+    /// The maximum clock skew between two members, on which the guarantee of bounded mode depends.
     pub skew: Duration,
-    /// Longest that a request waits for rights; zero never waits.
+    /// The maximum time that a request waits for tokens; zero never waits.
     pub wait: Duration,
     /// Whether the round-trip time extends `wait`, as it does unless a duration is configured.
     pub wait_follows_round_trip: bool,
-    /// A cluster takes its first shares only once it has this many members.
+    /// The number of members that a new cluster needs before it assigns its first shares.
     pub min_roster: u32,
-    /// Whether it has to be a majority of the nodes that `cluster.dns` shows, too, since the operator named no number.
+    /// Whether the first roster must also be a majority of the nodes in `cluster.dns`, because `min_roster` was not configured.
     pub min_roster_by_dns: bool,
-    /// After which silence a member is dropped; `None`: never, only by `weir roster forget`.
+    /// The time after which an unreachable member is removed. With `None`, only `weir roster forget` removes it.
     pub forget_after: Option<Duration>,
-    /// Whether a node that founds a cluster of one waits for the next window, too.
+    /// Whether a node that bootstraps a single-node cluster also waits for the next window.
     pub strict_start: bool,
-    /// What a node without a share does.
+    /// The behavior of a node that has no share of a window.
     pub when_without_share: NoSharePolicy,
     /// Allows windows above [`LONG_WINDOW`](crate::LONG_WINDOW).
     pub allow_long_windows: bool,
-    /// Whether a node that comes back may take it that its former process has stopped.
+    /// Whether a restarted node may assume that its previous process has stopped.
     pub retire_on_restart: bool,
 }

@@ -9,7 +9,7 @@ use crate::text::format::Redacted;
 /// The admin API's listener.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AdminConfig {
-    /// Loopback by default; any other address needs a token.
+    /// The listen address. Defaults to loopback; any other address requires a token.
     pub listen: SocketAddr,
     /// Bearer token; required on every `/v1/` request when set.
     pub token: Option<String>,
@@ -24,22 +24,22 @@ impl fmt::Debug for AdminConfig {
     }
 }
 
-/// How names are looked up.
+/// The DNS resolver settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DnsConfig {
-    /// Name servers; empty: the system's.
+    /// The name servers. If empty, the system's are used.
     pub servers: Vec<SocketAddr>,
-    /// Shortest time between two lookups of a name, whatever its TTL.
+    /// The minimum time between two lookups of a name, regardless of its TTL.
     pub ttl_min: Duration,
-    /// Longest.
+    /// The maximum time between two lookups of a name, regardless of its TTL.
     pub ttl_max: Duration,
-    /// Whether SRV records say at which ports servers are.
+    /// Whether SRV records provide the ports of servers.
     pub srv: bool,
 }
 
-/// When a node reads its configuration anew by itself.
+/// The settings for automatic reloads of the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReloadConfig {
-    /// How often it looks whether files have changed; `None`: never, only at SIGHUP.
+    /// The interval between checks for changed files. With `None`, only SIGHUP triggers a reload.
     pub interval: Option<Duration>,
 }

@@ -2,17 +2,17 @@
 
 use std::net::IpAddr;
 
-/// What a node knows of where it runs, read by the shell; defaults follow from it.
+/// Information about the host that a node runs on. The caller supplies it, and defaults are derived from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostInfo {
-    /// `POD_NAME` of the Kubernetes downward API: the node id unless one is given.
+    /// `POD_NAME` from the Kubernetes downward API, which is the default node ID.
     pub pod_name: Option<String>,
-    /// `POD_IP`: advertised when gossip listens on every address.
+    /// `POD_IP`, which is advertised if gossip listens on a wildcard address.
     pub pod_ip: Option<IpAddr>,
-    /// Name of the host: the node id when nothing else gives one.
+    /// The host name, which is the node ID if nothing else provides one.
     pub host_name: Option<String>,
-    /// Processors available: one worker each.
+    /// The number of available processors. Each gets one worker.
     pub processors: Option<usize>,
-    /// Somebody says where the servers of `service:` targets are, as who watches Kubernetes does.
+    /// Whether `service:` targets can be resolved, for example by the Kubernetes controller.
     pub services: bool,
 }

@@ -8,13 +8,11 @@ use crate::sections::rules::json::digest_texts;
 use crate::text::format::hex;
 
 impl Config {
-    /// The key that client identities are hashed with: the first 16 bytes of SHA-256 over the label
-    /// `weir identity v1`, the cluster id and the identity secret, each preceded by its length as a
-    /// big-endian u64.
+    /// Returns the key for hashing client identities: the first 16 bytes of SHA-256 over the label `weir identity v1`, the
+    /// cluster ID and the identity secret, each preceded by its length as a big-endian u64.
     ///
-    /// It depends on nothing that rotates, so that one client stays one while gossip keys change.
-    /// Without a secret it follows from the cluster id alone: identities then still differ between
-    /// clusters, but whoever knows the id can compute them.
+    /// It does not depend on the gossip keys, so a client keeps its counters when they rotate. Without a secret, it is derived
+    /// from the cluster ID alone: hashes still differ between clusters, but anyone who knows the ID can compute them.
     #[must_use]
     pub fn identity_key(&self) -> [u8; 16] {
         let secret = self.cluster.identity_secret.as_deref().unwrap_or("");
@@ -23,11 +21,10 @@ impl Config {
         *key
     }
 
-    /// Hexadecimal digits that are equal on two nodes exactly when they agree on what has to be
-    /// the same in a cluster: its id, the identity key, the tolerated clock difference, how much of an address names a
-    /// client, and each rule. Addresses, timeouts, routes and
-    /// the order of rules do not count; nor does `sync.mode`, which changes at run time. The last eight are those of the
-    /// identity key, for `identity_keys_differ`.
+    /// Returns a hexadecimal digest of the settings that all nodes of a cluster must share: the cluster ID, the identity key,
+    /// the tolerated clock skew, the IP prefix lengths and each rule. It excludes addresses, timeouts, routes, the order of
+    /// rules, and `sync.mode`, which changes at run time. The last eight digits depend only on the identity key, for
+    /// `identity_keys_differ`.
     #[must_use]
     pub fn digest(&self) -> String {
         let key = hex(&self.identity_key());
@@ -51,8 +48,8 @@ impl Config {
     }
 }
 
-/// Whom a digest speaks of. Of a header's value, which may be a secret that somebody thought up, it has one byte of a hash:
-/// two values are told apart 255 times of 256, and whoever reads a digest cannot find out that a guess is right.
+/// Returns the digest input for `selector`. A header value may be a guessable secret, so only one byte of its hash is included:
+/// that distinguishes two values 255 times out of 256, but does not let a reader of the digest confirm a guess.
 fn selector_digest(selector: &Selector, identity_key: &str) -> String {
     match selector {
         Selector::Header(name, value) => {
@@ -63,7 +60,7 @@ fn selector_digest(selector: &Selector, identity_key: &str) -> String {
     }
 }
 
-/// Whether two nodes with these digests count one client as two, since their identity keys differ.
+/// Returns whether two configuration digests show different identity keys, in which case the nodes count one client as two.
 #[must_use]
 pub fn identity_keys_differ(one: &str, other: &str) -> bool {
     fn identity_part(digest: &str) -> Option<&str> {

@@ -13,7 +13,7 @@ use crate::text::format::hex;
 
 type Sha256Hash = [u8; 32];
 
-/// One difference in four billion goes unnoticed. More bytes would only help to confirm guesses of secrets.
+/// The digest length. It misses one difference in four billion; more bytes would only help to confirm guesses of secrets.
 const DIGEST_BYTES: usize = 4;
 
 impl Config {
@@ -83,7 +83,7 @@ fn hash_credential(credential: &Credential, expiries: &KeyExpiries) -> Sha256Has
     ])
 }
 
-/// Fetched keys are left out, because each node refreshes them on its own schedule.
+/// Hashes the settings of a JWT issuer. Fetched keys are excluded, because each node refreshes them on its own schedule.
 fn hash_issuer(issuer: &Issuer) -> Sha256Hash {
     let url = issuer.published.as_ref().map(ToString::to_string);
     let claims = issuer.claims.iter();

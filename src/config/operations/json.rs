@@ -1,4 +1,4 @@
-//! The configuration in force as JSON, in the shape of the file, without its secrets.
+//! Serializes the active configuration as JSON in the format of the file, with secrets redacted.
 
 use serde_json::Value;
 
@@ -10,8 +10,8 @@ use crate::sections::root::ROOT;
 use crate::text::format::without_nulls;
 
 impl Config {
-    /// Every setting that has a value, defaults included, as a file would say it; secrets are replaced
-    /// by a mark. Without secrets, reading it back gives the same configuration.
+    /// Returns every setting that has a value, including defaults, in the format of the file and with secrets redacted. If
+    /// there are no secrets, parsing the result gives the same configuration.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let mut json = self.to_unredacted_json();
@@ -19,7 +19,8 @@ impl Config {
         json
     }
 
-    /// The same with its secrets, but for the hashes of credentials: for who reads it back, and for nobody's eyes.
+    /// Like [`Self::to_json`], but includes all secrets except credential hashes. The result is for parsing, and must never be
+    /// displayed.
     #[doc(hidden)]
     pub fn to_unredacted_json(&self) -> Value {
         self.section_json(&ROOT)
@@ -39,12 +40,12 @@ impl Config {
 }
 
 impl Settings {
-    /// Takes from `json`, which is such a section, what its settings hide.
+    /// Redacts the secrets in `json`, which is an instance of this section.
     pub(crate) fn redact(&self, json: &mut Value) {
         let entries = json.as_object_mut().into_iter().flatten();
         for (name, value) in entries {
             match self.all_keys().find(|key| key.name == name) {
-                // What everybody can read in the manual is no secret.
+                // A default value is documented, so it is not a secret.
                 Some(key) if matches!(key.absent, IfAbsent::Default(default) if value == default) => {}
                 Some(key) => key.values.redact(value),
                 None => *value = REDACTED.into(),

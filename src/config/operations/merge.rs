@@ -11,12 +11,12 @@ use crate::diagnostics::error::{Location, ConfigErrors, Origin, ErrorCollector};
 use crate::model::listeners::{ListenerConfig, addresses_conflict};
 
 impl Config {
-    /// This configuration, and beside it the listeners of `others` with all that they lead to. Requests of either's listeners
-    /// meet the routes and rules of that one alone. Consumers are known to both: of two that have a name or a
-    /// credential in common, that of this configuration is.
+    /// Adds the listeners, routes, upstreams and rules of `others`. A request is matched only against the routes and rules of
+    /// the configuration that its listener came from. Consumers are shared; if two have a name or a credential in common, the
+    /// one in `self` wins.
     ///
     /// # Errors
-    /// Both mean something else by one name, or want the same address.
+    /// Both configurations use the same name or the same listen address.
     pub fn merge(mut self, mut others: Self) -> Result<Self, ConfigErrors> {
         let report = ErrorCollector::default();
         self.report_conflicts(&others, &report);
@@ -45,14 +45,14 @@ impl Config {
             !names.contains(&*one.name) && !credential_ids(one).any(|id| ids.contains(&id))
         };
         let new: Vec<_> = consumers.iter().filter(is_new).cloned().collect();
-        // A consumer that is left out must not shorten the life of a key that it repeats.
+        // A skipped consumer must not set an expiry on a key that it duplicates.
         let hashes = new.iter().flat_map(|one| &one.credentials).map(|one| one.hash);
         let expiring = hashes.filter_map(|hash| Some((hash, *expiries.get(&hash)?)));
         self.extensions.key_expiries.extend(expiring);
         if !new.is_empty() {
             Arc::make_mut(&mut self.consumers).extend(new);
         }
-        // Where none are named, consumers alone say which there are.
+        // If no groups are declared, they are derived from the consumers.
         if !self.consumer_groups.is_empty() {
             let new = groups
                 .into_iter()
@@ -94,7 +94,7 @@ impl Config {
         }
     }
 
-    /// Has rules for everything be for all routes that there are.
+    /// Restricts each rule that applies to all requests to the current routes.
     fn pin_rules_to_routes(&mut self) {
         let routes: Vec<String> = self.routes.iter().map(|route| route.name.clone()).collect();
         for rule in &mut self.limits.rules {
@@ -104,7 +104,7 @@ impl Config {
         }
     }
 
-    /// Names the listeners, and has routes of every listener be for these.
+    /// Gives each listener a name, and restricts each route without a listener list to the current listeners.
     fn pin_routes_to_listeners(&mut self) {
         let listeners: Vec<String> = self.listen.iter_mut().map(ensure_name).collect();
         let routes = Arc::make_mut(&mut self.routes);
@@ -114,7 +114,7 @@ impl Config {
     }
 }
 
-/// By what a consumer is known.
+/// A credential hash or JWT issuer that identifies a consumer.
 #[derive(PartialEq, Eq, Hash)]
 enum CredentialId<'c> {
     Credential(CredentialHash),
@@ -131,7 +131,7 @@ fn keyed_names<'c>(key: &'static str, names: impl Iterator<Item = &'c str>) -> V
     names.map(|name| (key, name.to_owned())).collect()
 }
 
-/// The name of `listener`, which gets that of its address if it has none.
+/// Returns the name of `listener`, after setting it to the address if there is none.
 fn ensure_name(listener: &mut ListenerConfig) -> String {
     let address = listener.address;
     listener.name.get_or_insert_with(|| address.to_string()).clone()

@@ -39,23 +39,25 @@ impl CredentialType {
         }
     }
 
-    /// Whether one of `sources` has this type.
+    /// Returns whether any of `sources` has this credential type.
     #[must_use]
     pub fn is_in(self, sources: &[CredentialSource]) -> bool {
         sources.iter().any(|source| Self::from_source(source) == self)
     }
 }
 
-/// A rule with its tiers that a quota route lists.
+/// A rule, with its tiers, that a quota route lists.
 #[derive(Debug)]
 pub struct QuotaRule {
     /// The name of the rule.
     pub name: String,
-    /// Its routes in order of preference: the index of each, and that of the upstream among the route's upstreams.
+    /// The rule's routes in order of preference, each as the route index and the index of the upstream within that route.
     pub routes: Vec<(usize, usize)>,
-    /// Whether the client-chosen key also selects the route. A route that rejects the caller then protects some of the counters.
+    /// Whether a client-chosen part of the key also selects the route. If so, every route must accept the caller, because each
+    /// protects some of the counters.
     pub needs_all_routes: bool,
-    /// Whether the client chooses a part of the key. A secret in a route's header or query conditions then protects the counters.
+    /// Whether the client chooses a part of the key. If so, a secret in a route's header or query conditions protects the
+    /// counters.
     pub has_client_chosen_key: bool,
 }
 
@@ -65,21 +67,22 @@ pub enum QuotaOmission {
     /// The routes have no listener in common.
     #[error("its routes are on other listeners")]
     Listeners,
-    /// `auth`, `basic_auth` or `external_auth` differs.
+    /// The routes differ in `auth`, `basic_auth` or `external_auth`.
     #[error("its routes use another authentication")]
     Authentication,
 }
 
-/// A route with one of its upstreams, or without any.
+/// A route and one of its upstreams, if it has any.
 struct Destination<'c> {
     indexes: (usize, usize),
     route: &'c RouteConfig,
-    /// The headers that it sets from claims or from the response of its authentication service.
+    /// The headers that the route sets from JWT claims or from the response of its authentication service.
     verified_headers: Vec<&'c HeaderName>,
 }
 
 impl Config {
-    /// Returns each rule that counts by a property of the caller, and how the route `quota` lists it.
+    /// Returns each rule that counts by a property of the caller, with its entry for the route `quota` or the reason why it is
+    /// omitted.
     #[must_use]
     pub fn quota_rules(&self, quota: &RouteConfig) -> Vec<(&Rule, Result<QuotaRule, QuotaOmission>)> {
         let all = self.limited_destinations();
@@ -144,7 +147,7 @@ impl Config {
     }
 }
 
-/// Whether the key of `rule` is the same for all requests of a caller.
+/// Returns whether the key of `rule` is the same for all requests of a caller.
 fn is_keyed_by_caller(rule: &Rule) -> bool {
     let is_of_request = |part: &CountBy| {
         matches!(
@@ -169,7 +172,7 @@ fn quota_rule(
         let authenticates =
             |to: &&Destination<'_>| matches!(part, CountBy::Header(name) if to.verified_headers.contains(&name));
         if scope.iter().any(authenticates) {
-            // Other routes would take the client's word for it.
+            // Other routes would trust the header that the client sent.
             scope.retain(authenticates);
         } else {
             has_client_chosen_key |= matches!(part, CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Query(_));
@@ -188,7 +191,7 @@ fn quota_rule(
     if let Some(omission) = omission.filter(|_| needs_all_routes || scope.is_empty()) {
         return Err(omission);
     }
-    // The routes that know the most about the caller select its tier.
+    // Prefer the routes that verify the most about the caller, because they determine its tier.
     scope.sort_by_cached_key(|to| {
         let read = family.iter().flat_map(|rule| rule_headers(rule));
         let unknown = read.filter(|(_, name)| !to.verified_headers.contains(name));
@@ -202,7 +205,7 @@ fn quota_rule(
     })
 }
 
-/// Whether a condition of `route` reads the value that `part` counts by.
+/// Returns whether a match condition of `route` reads the value that `part` counts by.
 fn matches_on(route: &RouteConfig, part: &CountBy) -> bool {
     let mut headers = route.matches.iter().flat_map(|one| &one.headers);
     let mut query = route.matches.iter().flat_map(|one| &one.query);
@@ -215,7 +218,7 @@ fn matches_on(route: &RouteConfig, part: &CountBy) -> bool {
     }
 }
 
-/// Returns why no request for `quota` proves that its client can use `route`.
+/// Returns the reason, if any, why a request to `quota` cannot prove that its client may use `route`.
 fn omission_reason(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmission> {
     fn is_satisfied<T>(needed: Option<&T>, checked: Option<&T>, proves: impl Fn(&T, &T) -> bool) -> bool {
         needed.is_none_or(|needed| checked.is_some_and(|checked| proves(checked, needed)))

@@ -7,12 +7,12 @@ use crate::schema::setting::{ReloadPolicy, Settings};
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 
-/// A key that needs a restart, such as `cluster.seeds`, and its value in a configuration.
+/// The path of a key that needs a restart, such as `cluster.seeds`, and a function that returns its value.
 type RestartKey = (String, fn(&Config) -> Value);
 
 impl Config {
-    /// The keys in which `next` differs, and which hold until the node is restarted; each once, such as
-    /// `cluster.seeds`. Empty when a running node can go over to it.
+    /// Returns the keys that differ in `next` and take effect only after a restart, such as `cluster.seeds`. Empty if a running
+    /// node can apply `next`.
     #[must_use]
     pub fn restart_changes(&self, next: &Self) -> Vec<String> {
         let changed = restart_keys()
@@ -30,7 +30,7 @@ fn restart_keys() -> Vec<RestartKey> {
     keys
 }
 
-/// Adds those of `section`, whose keys begin with `path`, and which may be held as a whole.
+/// Adds the keys of `section` that need a restart to `keys`, prefixed with `path`. If `needs_restart` is set, all of them do.
 fn add_restart_keys(section: &Settings, (path, needs_restart): (&str, bool), keys: &mut Vec<RestartKey>) {
     for key in section.all_keys() {
         let name = format!("{path}{}", key.name);

@@ -1,4 +1,4 @@
-//! Derives the limiter's view of the rule settings that the released `Rule` lacks.
+//! Extracts the rule settings that the limiter needs and the public `Rule` type lacks.
 
 use std::collections::HashSet;
 
@@ -9,11 +9,12 @@ use crate::Config;
 use crate::model::rules::selector::RuleSelector;
 
 impl Config {
-    /// Derives the limiter's view of the settings that [`Rule`](weir_rules::Rule) lacks. Rules with only defaults are left out.
+    /// Returns, by rule name, the limiter's settings that [`Rule`](weir_rules::Rule) lacks. Rules with only defaults are
+    /// omitted.
     #[must_use]
     pub fn rule_traits(&self) -> PropertiesByRule {
         let rules = &self.limits.rules;
-        // The admin API can derive the tier of other selectors from the client's name.
+        // For tiers with basic selectors, the admin API can derive the tier from the client's name.
         let tiers = rules.iter().filter(|rule| {
             rule.overrides.is_some() && (rule.shares_counters || rule.only.iter().any(RuleSelector::is_extended))
         });
@@ -37,7 +38,8 @@ impl Config {
     }
 }
 
-/// Returns the rate limit key that would read the credential in `source`. The limiter itself knows cookies and `Authorization`.
+/// Returns the rate limit key that would read the credential in `source`. The limiter handles cookies and `Authorization`
+/// itself.
 fn count_by_for(source: &CredentialSource) -> Option<CountBy> {
     match source {
         CredentialSource::Header(name) | CredentialSource::Token(TokenLocation::Header(name)) => Some(CountBy::Header(name.clone())),

@@ -13,8 +13,8 @@ use crate::sections::names::NameRegistry;
 use crate::sections::rules::{limit_kinds, rule};
 
 impl Config {
-    /// Why this configuration cannot hold, while the cluster is in `mode`, with the windows that were set `live`, by the
-    /// names of their rules. `None` where nothing stands against it.
+    /// Returns an error message if this configuration conflicts with the runtime limit overrides `live`, which are listed by
+    /// rule name, while the cluster is in `mode`.
     #[must_use]
     pub fn override_conflict(&self, live: &[(String, Windows)], mode: SyncMode) -> Option<String> {
         live.iter().find_map(|(name, windows)| {
@@ -28,10 +28,10 @@ impl Config {
         })
     }
 
-    /// Like [`Config::check_change`] without other runtime changes.
+    /// Like [`Config::check_change`], but assumes that no other runtime overrides exist.
     ///
     /// # Errors
-    /// The same.
+    /// The same as for [`Config::check_change`].
     pub fn check_rule_windows(
         &self,
         rule: &Rule,
@@ -41,11 +41,11 @@ impl Config {
         self.check_change(rule, windows, &[], mode)
     }
 
-    /// Reads the `windows` that `rule` is to have while the cluster is in `mode`, and other rules have their `live` limits. It keeps
-    /// its queue and its ban.
+    /// Parses and validates new `windows` for `rule`, given the cluster's `mode` and the runtime overrides `live` of other
+    /// rules. The rule keeps its queue and its ban.
     ///
     /// # Errors
-    /// Everything that the reader of files reports about the changed rule and its tiers, in a sentence.
+    /// All errors that a configuration file with the changed rule and its tiers would cause, as one message.
     pub fn check_change(
         &self,
         rule: &Rule,
@@ -82,7 +82,8 @@ impl Config {
         let layer = Item::of_json(&Origin::Nowhere, &json).into_layer();
         let report = ErrorCollector::default();
         let section = Section::open(&layer.root, KeyPath::default(), &report);
-        // A switch to local mode is allowed under rules that a file in that mode cannot have. It restricts no limit.
+        // The cluster can be switched to local mode with rules that a file in that mode cannot have, so that mode adds no
+        // restrictions.
         let mode = mode.max(SyncMode::Gossip);
         rule::read(section, &mut NameRegistry::default(), (mode, &self.bounded), &report);
         if let Some(errors) = report.into_errors() {

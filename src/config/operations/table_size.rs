@@ -1,9 +1,9 @@
-//! Fits the counter table to the memory budget. Pure.
+//! Fits the counter table to the memory budget. Does no I/O.
 
 use crate::Config;
 use crate::sections::limiter::limits::MAX_KEYS;
 
-/// The least memory of a counter in a full table: the measured size on three nodes, and the counts of evicted keys.
+/// The minimum memory per counter in a full table, in bytes: the size measured on three nodes, plus the counts of evicted keys.
 const COUNTER_BYTES_MIN: u64 = 300;
 /// Above this percentage of the budget, a node is under memory pressure.
 const PRESSURE_PERCENT: u64 = 70;
@@ -18,7 +18,7 @@ impl Config {
     #[doc(hidden)]
     #[must_use]
     pub fn table_size(&self, budget_bytes: u64) -> u32 {
-        // A program can have set the field.
+        // An embedding program may have set the field directly.
         if !self.table_size_origin.is_explicit && self.limits.max_keys == MAX_KEYS.default() {
             self.limits.max_keys.min(recommended_size(budget_bytes))
         } else {
@@ -26,7 +26,7 @@ impl Config {
         }
     }
 
-    /// Returns a size that fits, if a full table of `limits.max_keys` does not fit `budget_bytes`.
+    /// Returns a recommended size if a full table of `limits.max_keys` counters does not fit in `budget_bytes`.
     #[doc(hidden)]
     #[must_use]
     pub fn smaller_table_size(&self, budget_bytes: u64) -> Option<u32> {

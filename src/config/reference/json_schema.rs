@@ -1,7 +1,7 @@
-//! The reference as JSON Schema (draft 2020-12).
+//! Generates the JSON Schema (draft 2020-12) of the configuration.
 //!
-//! It accepts what the readers do, in the form that the documentation gives it, and leaves to them what concerns several
-//! keys at once, and whether a duration is in its range.
+//! The schema accepts the documented form of every value that the readers accept. Constraints between keys and the ranges of
+//! durations are checked only by the readers.
 
 use serde_json::{Map, Value, json};
 
@@ -10,17 +10,17 @@ use crate::schema::setting::{IfAbsent, Key, Settings};
 use crate::schema::values::{ValueType, fraction};
 use crate::sections::root::ROOT;
 
-/// Numbers with units, as `humantime` reads them.
+/// The pattern of a duration in `humantime` syntax.
 const DURATION_PATTERN: &str = "^([0-9]+ *(nsec|ns|usec|us|µs|msec|ms|seconds?|secs?|s|minutes?|mins?|m|hours?|hrs?|hr|h|days?|d|\
                         weeks?|wks?|wk|w|months?|M|years?|yrs?|yr|y) *)+$";
 
-/// A number of bytes with an optional unit.
+/// The pattern of a number of bytes with an optional unit.
 const SIZE_PATTERN: &str = r"^[0-9][0-9_]*(\.[0-9]+)? *([Bb]|[KkMmGgTt]([Bb]|[Ii][Bb]?))?$";
 
-/// A value with a reference to a variable or a file.
+/// The pattern of a reference to an environment variable or a file.
 const SECRET_REFERENCE: &str = r"\$\{[^}]+\}";
 
-/// The JSON Schema of a configuration file, for editors and for checks before `weir check`.
+/// Returns the JSON Schema of a configuration file, for editors and for validation before `weir check`.
 #[must_use]
 pub fn json_schema() -> Value {
     let mut definitions = Map::new();
@@ -37,7 +37,7 @@ fn ref_path(section: &Settings) -> String {
     format!("#/$defs/{}", section.name)
 }
 
-/// Adds `section` and all below it, each once: descriptors contain descriptors.
+/// Adds `section` and its subsections to `definitions`. Each is added once, because descriptors are recursive.
 fn add_definition(section: &'static Settings, definitions: &mut Map<String, Value>) {
     if definitions.contains_key(section.name) {
         return;
@@ -82,12 +82,12 @@ impl ValueType {
         match self {
             Self::Text(form) => form.schema(),
             Self::Enum(words) => {
-                // YAML takes 1.2 for a number, unless it stands in quotes.
+                // YAML parses an unquoted 1.2 as a number.
                 let unquoted = words
                     .iter()
                     .map(|word| yaml_value(word))
                     .filter(|word| !word.is_string());
-                // And YAML 1.1 takes on and off for booleans.
+                // YAML 1.1 parses on and off as booleans.
                 let switches = [("on", true), ("off", false)].into_iter();
                 let switches = switches.filter(|(word, _)| words.contains(word));
                 let switches = switches.map(|(_, value)| Value::from(value));
@@ -95,7 +95,7 @@ impl ValueType {
                 json!({ "enum": words.chain(unquoted).chain(switches).collect::<Vec<_>>() })
             }
             Self::Boolean => json!({ "type": "boolean" }),
-            // Of grouped digits, as in 1_000_000, YAML 1.2 makes a text.
+            // YAML 1.2 parses grouped digits, as in 1_000_000, as a string.
             Self::Integer(low, high) => json!({
                 "type": ["integer", "string"],
                 "minimum": low,
@@ -155,7 +155,7 @@ impl TextFormat {
     }
 }
 
-/// A value as YAML reads it: a number, a boolean, a list of such, or a text.
+/// Converts `text` to JSON as YAML would parse it: a number, a boolean, a list or a string.
 pub(super) fn yaml_value(text: &str) -> Value {
     if let Some(items) = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
         return items.split(", ").map(yaml_value).collect();
@@ -163,7 +163,7 @@ pub(super) fn yaml_value(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| text.into())
 }
 
-/// Markdown without the targets of its links, which lead nowhere from an editor.
+/// Replaces each Markdown link with its label, because the targets do not work in an editor.
 pub(super) fn without_links(markdown: &str) -> String {
     let mut text = String::new();
     let mut rest = markdown;

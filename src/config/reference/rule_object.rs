@@ -1,5 +1,5 @@
-//! Rules as objects of Kubernetes have them: the same keys in camelCase, but for those that say which requests a rule is for,
-//! which the object says for all of its rules.
+//! The form of rules in Kubernetes objects. It has the keys of the configuration in camelCase, except for the scope keys: the
+//! object sets one scope for all its rules.
 
 use serde_json::{Map, Value, json};
 
@@ -10,10 +10,11 @@ use crate::schema::setting::{Key, Settings};
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 
-/// Keys that an object has no use for.
+/// The keys that set the scope of a rule, which are omitted in Kubernetes objects.
 const SCOPE_KEYS: [&str; 2] = ["route", "upstream"];
 
-/// The schema of a rule in an object: OpenAPI as Kubernetes wants it, where a value has one type, or any.
+/// Returns the OpenAPI schema of a rule in a Kubernetes object. As Kubernetes requires, each value has a single type or is
+/// untyped.
 #[must_use]
 pub fn rule_object_schema() -> Value {
     let mut schema = section_schema(rule_settings(), &SCOPE_KEYS);
@@ -23,7 +24,8 @@ pub fn rule_object_schema() -> Value {
     schema
 }
 
-/// The rule that an object says, with the keys of the configuration. What is no key stays as it is, for the readers to tell.
+/// Converts a rule from a Kubernetes object to the keys of the configuration. Unknown keys are unchanged, so that the readers
+/// report them.
 #[must_use]
 pub fn rule_from_object(origin: &Origin, object: &Value) -> Item {
     rename_keys(rule_settings(), origin, object)

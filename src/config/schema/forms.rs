@@ -2,36 +2,36 @@
 
 use weir_auth::pem;
 
-/// How a text is written.
+/// The format of a string setting.
 pub(crate) struct TextFormat {
-    /// For people, in Markdown; empty where the meaning of the key says it.
+    /// The description of the format, in Markdown. Empty if the description of the setting covers it.
     pub(crate) doc: &'static str,
-    /// A regular expression that every such text matches; empty: none. What matches may still be wrong.
+    /// A regular expression that all valid values match, or empty if there is none. A matching value may still be invalid.
     pub(crate) pattern: &'static str,
-    /// Texts that are right. If one is a number, it needs no quotes.
+    /// Examples of valid values. If one is a number, the schema allows unquoted values.
     pub(crate) examples: &'static [&'static str],
-    /// Texts that the pattern refuses, and the readers too.
+    /// Examples of values that both the pattern and the readers reject.
     pub(crate) invalid: &'static [&'static str],
     pub(crate) redaction: Redaction,
 }
 
-/// What of a text is shown to nobody, wherever the configuration in force is: `/v1/config`, `weir check`, a log.
+/// The part of a value that is redacted wherever the configuration is shown: `/v1/config`, `weir check` and logs.
 #[derive(Clone, Copy)]
 pub(crate) enum Redaction {
-    /// Nothing: it names something, or says how it behaves.
+    /// The value is not secret, and is shown in full.
     Never,
-    /// All of it: credentials are written there.
+    /// The whole value is redacted, because it can contain credentials.
     All,
-    /// What follows the beginning that this gives.
+    /// Everything after the prefix that this function returns is redacted.
     AfterPrefix(fn(&str) -> &str),
 }
 
-/// Stands where a secret is.
+/// The placeholder that replaces a secret.
 pub(crate) const REDACTED: &str = "(redacted)";
 
 const FILE_EXAMPLE: &str = "/etc/weir/file.pem";
 
-/// Starts a form without examples, whose values are not redacted.
+/// Creates a format without examples, whose values are not redacted.
 const fn format(doc: &'static str, pattern: &'static str) -> TextFormat {
     TextFormat {
         doc,
@@ -55,7 +55,7 @@ impl TextFormat {
         Self { redaction, ..self }
     }
 
-    /// `text` without what it hides.
+    /// Returns `text` with its secret part redacted.
     pub(crate) fn redact(&self, text: &str) -> String {
         match self.redaction {
             Redaction::Never => text.to_owned(),
@@ -68,7 +68,8 @@ impl TextFormat {
     }
 }
 
-/// Of `header:NAME=VALUE` all but the value: whoever knows it is spared. Whom other texts name is no secret.
+/// Returns the part of a selector that is not secret: all of it, except the value in `header:NAME=VALUE`, which can grant an
+/// exemption.
 fn selector_prefix(selector: &str) -> &str {
     let is_header = selector.starts_with("header:");
     let end = selector.find('=').filter(|_| is_header);
@@ -83,7 +84,7 @@ pub(crate) static ADDRESS: TextFormat = format("`ADDRESS:PORT`", r"^([0-9.]*|\[[
     .examples(&["127.0.0.1:8443", "[::1]:8443"])
     .invalid(&["localhost:80", "127.0.0.1", "8000"]);
 
-/// As [`ADDRESS`], and such that one can send to it.
+/// An [`ADDRESS`] that peers can send to.
 pub(crate) static PEER_ADDRESS: TextFormat = format(ADDRESS.doc, ADDRESS.pattern)
     .examples(&["10.0.0.1:7946"])
     .invalid(ADDRESS.invalid);
@@ -126,10 +127,10 @@ pub(crate) static NODE_NAME: TextFormat = format("1 to 64 letters, digits, `-`, 
     .examples(NAME.examples)
     .invalid(NAME.invalid);
 
-/// A name that is somewhere else as well.
+/// A reference to a name that is defined elsewhere.
 pub(crate) static NAME_REF: TextFormat = format("name", NAME.pattern).examples(&["app"]).invalid(NAME.invalid);
 
-/// What a label of Kubernetes may say.
+/// The value of a Kubernetes label.
 pub(crate) static LABEL: TextFormat = format(
     "up to 63 letters, digits, `-`, `_`, `.`",
     "^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$",
@@ -176,7 +177,7 @@ pub(crate) static CONTROLLER: TextFormat = format("`DOMAIN/PATH`", "^[A-Za-z0-9.
     .examples(&["example.com/gateway"])
     .invalid(&["gateway"]);
 
-/// The same, where a listener has it.
+/// A reference to a listener by name.
 pub(crate) static LISTENER_REF: TextFormat = format(NAME_REF.doc, LISTENER_NAME.pattern)
     .examples(NAME_REF.examples)
     .invalid(LISTENER_NAME.invalid);
@@ -187,7 +188,7 @@ pub(crate) static CLUSTER_ID: TextFormat = format("1 to 64 bytes", "^.{1,64}$")
 
 pub(crate) static FILE: TextFormat = format("file path", "^.+$").examples(&[FILE_EXAMPLE]).invalid(&[""]);
 
-/// Certificates or a key.
+/// Certificates or a key, as a file path or inline PEM.
 pub(crate) static PEM: TextFormat = format("file path or PEM", r"^(\s*-----BEGIN|[^\r\n]+$)")
     .examples(&[
         FILE_EXAMPLE,
@@ -196,7 +197,7 @@ pub(crate) static PEM: TextFormat = format("file path or PEM", r"^(\s*-----BEGIN
     .invalid(&["", "two\nlines"])
     .redaction(Redaction::AfterPrefix(pem::redact_pem));
 
-/// What tokens are signed with, where both sides know it.
+/// A shared secret for signing JWTs.
 pub(crate) static JWT_SECRET: TextFormat = format("string or `base64:DATA`", "^.+$")
     .examples(&["a-long-random-text", "base64:c2VjcmV0"])
     .invalid(&[""])
@@ -230,7 +231,7 @@ pub(crate) static JWKS_URL: TextFormat = format("`https://HOST[:PORT]/PATH`", r"
     .examples(&["https://id.example.com/.well-known/jwks.json"])
     .invalid(&["id.example.com/keys", "ftp://id.example.com/keys"]);
 
-/// A consumer or a group.
+/// A selector for a consumer or a group.
 pub(crate) static CALLER: TextFormat = format("`consumer:NAME`, `group:NAME`", "^(consumer|group):.+$")
     .examples(&["consumer:app"])
     .invalid(&["app", "group:", "10.0.0.0/8"]);
@@ -258,7 +259,7 @@ pub(crate) static PERIOD: TextFormat = format("a period, such as `month`", r"^((
     .examples(&["month", "month-from-15@Europe/Berlin", "10s"])
     .invalid(&["monthly", "5/month"]);
 
-/// It has no sample, because it is valid only in some rules.
+/// An amount of dollars. It has no valid example, because only some rules accept it.
 pub(crate) static DOLLARS: TextFormat = format(
     "dollars, such as `$0.05`, with `usage: cost`",
     r"^\$[0-9][0-9_,]*([kKM]|\.[0-9]{1,6})?$",
@@ -350,7 +351,7 @@ pub(crate) static PATH_AND_QUERY: TextFormat = format("path with optional query"
 
 pub(crate) static PATTERN: TextFormat = format("[regex](routing.md#match-requests)", "").examples(&["/v[0-9]+/.*"]);
 
-/// One that values are compared with.
+/// A regular expression that header or query values are matched against.
 pub(crate) static VALUE_PATTERN: TextFormat = format(PATTERN.doc, PATTERN.pattern)
     .examples(PATTERN.examples)
     .invalid(PATTERN.invalid)
@@ -373,15 +374,15 @@ pub(crate) static HEADER_VALUE: TextFormat = format("printable ASCII", "^([!-~](
     .invalid(&[" x", "é"])
     .redaction(Redaction::All);
 
-/// What a field or parameter has or gets, or a response says.
+/// The value of a header or query parameter, or the text of a response.
 pub(crate) static VALUE: TextFormat = format("string", "").examples(&["beta", "1"]).redaction(Redaction::All);
 
-/// The name of a field or parameter.
+/// The name of a header or query parameter.
 pub(crate) static FIELD_NAME: TextFormat = format(VALUE.doc, VALUE.pattern)
     .examples(VALUE.examples)
     .invalid(VALUE.invalid);
 
-/// What a body is.
+/// The `Content-Type` of a body.
 pub(crate) static CONTENT_TYPE: TextFormat = format(HEADER_VALUE.doc, HEADER_VALUE.pattern)
     .examples(HEADER_VALUE.examples)
     .invalid(HEADER_VALUE.invalid);

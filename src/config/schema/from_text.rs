@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::values::ValueType;
 use crate::text::scalars::{BadValue, boolean, duration, integer, fraction, size};
 
-/// A type whose texts are all those that [`ValueType`] allow.
+/// A type that can be parsed from a setting's text using only its declared [`ValueType`].
 pub(crate) trait FromText: Sized {
-    /// Reads `text`, which has to be within `values`.
+    /// Parses `text`, and checks it against the bounds in `values`.
     fn from_text(text: &str, values: &ValueType) -> Result<Self, BadValue>;
 }
 
@@ -45,7 +45,7 @@ impl FromText for Duration {
     }
 }
 
-/// `None` is a word, such as `never`.
+/// Parses the setting's keyword, such as `never`, as `None`.
 impl<T: FromText> FromText for Option<T> {
     fn from_text(text: &str, values: &ValueType) -> Result<Self, BadValue> {
         let ValueType::AnyOf([ValueType::Enum([word]), others]) = values else {

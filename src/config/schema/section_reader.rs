@@ -1,6 +1,6 @@
-//! Reads one mapping of the input, and reports the keys that no reader asked for.
+//! Reads one mapping of the input, and reports unknown keys.
 //!
-//! A section notes what is wrong in the [`ErrorCollector`] and goes on, so that one pass finds every error.
+//! A section records each error in the [`ErrorCollector`] and continues, so that one pass finds all errors.
 
 use super::setting::Setting;
 use crate::diagnostics::error::{Location, Origin, ErrorCollector, did_you_mean};
@@ -9,7 +9,7 @@ use crate::diagnostics::suggestions::synonym;
 use crate::text::scalars::{BadValue, shown};
 use crate::tree::{MapEntry, Node, Value};
 
-/// Most elements of any list: more than an operator maintains by hand, and a bound on what checks cost.
+/// The default maximum length of a list. It exceeds what operators maintain by hand, and bounds the cost of validation.
 pub(crate) const LIST_MAX: usize = 1000;
 
 /// The prefixes of values such as `header:NAME`.
@@ -17,7 +17,7 @@ const VALUE_PREFIXES: [&str; 10] = [
     "claim", "consumer", "cookie", "group", "hash", "header", "model", "path", "query", "sha256",
 ];
 
-/// A value that was read, and where it was written.
+/// A parsed value with its location in the input.
 #[derive(Clone, Debug)]
 pub(crate) struct Spanned<T> {
     pub(crate) value: T,
@@ -25,29 +25,29 @@ pub(crate) struct Spanned<T> {
 }
 
 impl<T> Spanned<Vec<Spanned<T>>> {
-    /// Drops the positions of a list and its items.
+    /// Returns the items without their locations.
     pub(crate) fn into_values(self) -> Vec<T> {
         self.value.into_iter().map(|found| found.value).collect()
     }
 }
 
-/// An element of a list that may be one value, or a section that says more.
+/// A list item that is either a single value or a section.
 pub(crate) enum ListItem<'a, T> {
     Value(Spanned<T>),
     Section(Section<'a>),
 }
 
-/// One map of keys. Every key that is asked for is a known one; [`Section::finish`] reports the others.
+/// A reader for one mapping. It records the keys that are read, and [`Section::finish`] reports the others as unknown.
 pub(crate) struct Section<'a> {
     report: &'a ErrorCollector,
-    /// Where the section begins, and its key.
+    /// The location and key path of the section.
     pub(crate) at: Location,
     entries: &'a [MapEntry],
     known_keys: Vec<&'a str>,
 }
 
 impl<'a> Section<'a> {
-    /// Opens `node` as a section. Anything else than a map is reported and read as an empty one.
+    /// Opens `node` as a section. A node that is not a mapping is reported and treated as empty.
     pub(crate) fn open(node: &'a Node, key: KeyPath, report: &'a ErrorCollector) -> Self {
         let at = node.at(key);
         let entries = match &node.value {
@@ -69,7 +69,7 @@ impl<'a> Section<'a> {
         section
     }
 
-    /// A section without keys in the place of `key`.
+    /// Returns an empty section at the location of `key`.
     pub(crate) fn empty_section(&self, key: &str) -> Section<'a> {
         Section {
             report: self.report,
@@ -79,7 +79,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// The section under `key`, empty if there is none.
+    /// Returns the section under `key`, or an empty one if the key is absent.
     pub(crate) fn section(&mut self, key: &'a str) -> Section<'a> {
         let path = self.path(key);
         match self.node(key) {
@@ -96,23 +96,23 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// The value of `setting`, or its default when it is absent or wrong (which is reported).
+    /// Returns the value of `setting`, or its default if it is absent or invalid. An invalid value is reported.
     pub(crate) fn read<T>(&mut self, setting: &Setting<T>) -> T {
         let found = self.find(setting);
         found.map_or_else(|| setting.default(), |found| found.value)
     }
 
-    /// The value of `setting`, or `None` when it is absent or wrong (which is reported).
+    /// Returns the value of `setting` with its location, or `None` if it is absent or invalid. An invalid value is reported.
     pub(crate) fn find<T>(&mut self, setting: &Setting<T>) -> Option<Spanned<T>> {
         self.value(setting.key.name, |text| setting.parse(text))
     }
 
-    /// Like [`Self::find`], without the position.
+    /// Like [`Self::find`], but without the location.
     pub(crate) fn optional<T>(&mut self, setting: &Setting<T>) -> Option<T> {
         self.find(setting).map(|found| found.value)
     }
 
-    /// Like [`Self::value`], without the position.
+    /// Like [`Self::value`], but without the location.
     pub(crate) fn optional_value<T>(
         &mut self,
         key: &'a str,
@@ -121,7 +121,7 @@ impl<'a> Section<'a> {
         self.value(key, read).map(|found| found.value)
     }
 
-    /// Returns the items of the list `key`, or none if it is absent.
+    /// Returns the items of the list `key`, or an empty list if it is absent.
     pub(crate) fn items<T>(
         &mut self,
         key: &'a str,
@@ -130,13 +130,13 @@ impl<'a> Section<'a> {
         self.values(key, read).map_or(Vec::new(), |list| list.value)
     }
 
-    /// The values of the list `setting`; none when it is absent.
+    /// Returns the values of the list `setting`, or an empty list if it is absent.
     pub(crate) fn list<T>(&mut self, setting: &Setting<T>) -> Vec<T> {
         let found = self.values(setting.key.name, |text| setting.parse(text));
         found.map_or_else(Vec::new, Spanned::into_values)
     }
 
-    /// The value of `key`, or `None` when it is absent or wrong (which is reported).
+    /// Parses the value of `key` with `read`. Returns `None` if it is absent or invalid. An invalid value is reported.
     pub(crate) fn value<T>(
         &mut self,
         key: &'a str,
@@ -147,7 +147,7 @@ impl<'a> Section<'a> {
         read_scalar(node, path, self.report, &read)
     }
 
-    /// The value of `key`, or `default`.
+    /// Returns the value of `key`, or `default` if it is absent or invalid.
     pub(crate) fn value_or<T>(
         &mut self,
         key: &'a str,
@@ -157,7 +157,7 @@ impl<'a> Section<'a> {
         self.value(key, read).map_or(default, |found| found.value)
     }
 
-    /// The values of the list `key`; a single value counts as a list of one. `None` when absent.
+    /// Returns the values of the list `key`, or `None` if it is absent. A single value counts as a list of one.
     pub(crate) fn values<T>(
         &mut self,
         key: &'a str,
@@ -166,7 +166,7 @@ impl<'a> Section<'a> {
         self.values_up_to(key, LIST_MAX, read)
     }
 
-    /// The same, of a list that programs write, and that may be longer.
+    /// Like [`Self::values`], but allows `max` items, for generated lists that can be longer.
     pub(crate) fn values_up_to<T>(
         &mut self,
         key: &'a str,
@@ -190,12 +190,12 @@ impl<'a> Section<'a> {
         })
     }
 
-    /// The sections of the list `key`; none when it is absent.
+    /// Returns the sections in the list `key`, or an empty list if it is absent.
     pub(crate) fn sections(&mut self, key: &'a str) -> Vec<Section<'a>> {
         self.sections_up_to(key, LIST_MAX).collect()
     }
 
-    /// The same, of a list that programs write, and that may be longer. Opens one section at a time.
+    /// Like [`Self::sections`], but allows `max` items, for generated lists that can be longer. Opens the sections lazily.
     pub(crate) fn sections_up_to(
         &mut self,
         key: &'a str,
@@ -210,7 +210,8 @@ impl<'a> Section<'a> {
         sections.map(move |(path, element)| Section::open(element, path, report))
     }
 
-    /// The elements of the list `key`, each a value or a section; one alone counts as a list of one. `None` when absent.
+    /// Returns the items of the list `key`, each a value or a section, or `None` if it is absent. A single item counts as a
+    /// list of one.
     pub(crate) fn values_or_sections<T>(
         &mut self,
         key: &'static str,
@@ -229,12 +230,12 @@ impl<'a> Section<'a> {
         })
     }
 
-    /// Declares `key` without reading it.
+    /// Marks `key` as known without reading it.
     pub(crate) fn allow_key(&mut self, key: &'a str) {
         self.known_keys.push(key);
     }
 
-    /// The keys that are written, each once.
+    /// Returns the keys that are present, without duplicates.
     pub(crate) fn keys(&self) -> Vec<&'a str> {
         let entries: &'a [MapEntry] = self.entries;
         let mut seen = std::collections::HashSet::new();
@@ -242,13 +243,13 @@ impl<'a> Section<'a> {
         keys.filter(|key| seen.insert(*key)).collect()
     }
 
-    /// Whether a section is written under `key`.
+    /// Returns whether the value of `key` is a mapping.
     pub(crate) fn is_section(&self, key: &str) -> bool {
         self.peek(key)
             .is_some_and(|node| matches!(node.value, Value::Map(_)))
     }
 
-    /// The place of `key`, or where it would be.
+    /// Returns the location of `key`, or that of the section if the key is absent.
     pub(crate) fn locate(&self, key: &str) -> Location {
         let entry = self.entries.iter().find(|entry| &*entry.key == key);
         Location {
@@ -257,12 +258,12 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// Whether `key` is written at all.
+    /// Returns whether `key` is present.
     pub(crate) fn has(&self, key: &str) -> bool {
         self.entries.iter().any(|entry| &*entry.key == key)
     }
 
-    /// Reports `key` unless it is written; what is wrong with a written one is reported by its reader.
+    /// Reports an error if `key` is absent. Does not validate its value.
     pub(crate) fn require(&self, key: &'a str, remedy: &str) {
         if !self.has(key) {
             self.report.error(&self.at.child(key), "missing", remedy);
@@ -274,7 +275,7 @@ impl<'a> Section<'a> {
         self.report.error(&self.locate(key), problem, remedy);
     }
 
-    /// Reports the keys that nobody asked for, each with the nearest key that exists.
+    /// Reports the keys that were never read, and suggests the most similar known key for each.
     pub(crate) fn finish(self) {
         for entry in self.entries {
             if self.known_keys.contains(&&*entry.key) {
@@ -296,7 +297,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// Reports the list `key` unless it is written and has an element.
+    /// Reports an error if the list `key` is absent or empty.
     pub(crate) fn require_elements(&self, key: &'a str, remedy: &str) {
         self.require(key, remedy);
         self.reject_empty_list(key, remedy);
@@ -317,7 +318,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// Reports those of `keys` that are null, as when their last entry is commented out. An explicit `[]` or `{}` is valid.
+    /// Reports each of `keys` that is null, as when its last entry is commented out. An explicit `[]` or `{}` is valid.
     pub(crate) fn reject_null(&self, keys: &[&str]) {
         for key in keys {
             if let Some(node) = self.peek(key).filter(|node| node.value == Value::Null) {
@@ -328,7 +329,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// Returns the value of `key` without declaring the key.
+    /// Returns the value of `key` without marking the key as known.
     pub(crate) fn peek(&self, key: &str) -> Option<&'a Node> {
         let entries: &'a [MapEntry] = self.entries;
         let entry = entries.iter().find(|entry| &*entry.key == key);

@@ -8,21 +8,21 @@ use super::values::ValueType;
 use crate::Config;
 use crate::text::scalars::BadValue;
 
-/// One setting whose value is a `T`: its [`Key`], and the reader of its text.
+/// A setting with a value of type `T`: its declaration and its parser.
 pub(crate) struct Setting<T> {
     pub(crate) key: Key,
     parser: Parser<T>,
 }
 
 enum Parser<T> {
-    /// Takes what the key says that it may be.
+    /// A parser that enforces the bounds declared in the [`Key`].
     Typed(fn(&str, &ValueType) -> Result<T, BadValue>),
-    /// Knows by itself what is right.
+    /// A parser that does its own validation.
     Custom(fn(&str) -> Result<T, BadValue>),
 }
 
 impl<T> Setting<T> {
-    /// Reads one value.
+    /// Parses one value.
     pub(crate) fn parse(&self, text: &str) -> Result<T, BadValue> {
         match self.parser {
             Parser::Typed(read) => read(text, &self.key.values),
@@ -30,7 +30,7 @@ impl<T> Setting<T> {
         }
     }
 
-    /// What it is where nobody says it.
+    /// Returns the default value.
     pub(crate) fn default(&self) -> T {
         let IfAbsent::Default(text) = self.key.absent else {
             panic!("`{}` has no default: ask for it by `find`", self.key.name);
@@ -39,68 +39,68 @@ impl<T> Setting<T> {
     }
 }
 
-/// The settings that may stand together in one section.
+/// The schema of a section: the keys that it can contain.
 pub(crate) struct Settings {
-    /// What it is called in the schema; unique.
+    /// The unique name of the section in the JSON Schema.
     pub(crate) name: &'static str,
-    /// Sections whose keys may stand here as well.
+    /// Other sections whose keys this section also accepts.
     pub(crate) with: &'static [&'static Settings],
-    /// Its own keys, in the order that they are shown in.
+    /// The section's own keys, in display order.
     pub(crate) keys: &'static [Key],
 }
 
 impl Settings {
-    /// The keys of `others` may stand here as well.
+    /// Makes the section also accept the keys of `others`.
     pub(crate) const fn with(mut self, others: &'static [&'static Settings]) -> Self {
         self.with = others;
         self
     }
 
-    /// All keys that may stand here.
+    /// Returns all keys that the section accepts.
     pub(crate) fn all_keys(&self) -> impl Iterator<Item = &'static Key> {
         let shared = self.with.iter().flat_map(|section| section.keys);
         shared.chain(self.keys)
     }
 }
 
-/// What is known of a setting, whatever the type of its value.
+/// The declaration of a setting, independent of the Rust type of its value.
 #[derive(Clone, Copy)]
 pub(crate) struct Key {
     pub(crate) name: &'static str,
     pub(crate) values: ValueType,
     pub(crate) absent: IfAbsent,
     pub(crate) flag: Option<Flag>,
-    /// What the help says of the flag, without the default.
+    /// The help text of the flag, without the default.
     pub(crate) help: &'static str,
-    /// An environment variable that says the same without a flag: for secrets.
+    /// The environment variable of a setting that has no flag, such as a secret.
     pub(crate) env_var: Option<&'static str>,
-    /// Whether a file may hold it; other keys exist for a variable only.
+    /// Whether the key is allowed in a file. If not, only its environment variable can set it.
     pub(crate) in_file: bool,
-    /// Its value in a configuration, as a file would say it. None where a section above says it, or its keys do.
+    /// Returns the setting's value in a configuration, as JSON. `None` if a parent section or the child keys serialize it.
     pub(crate) value: Option<fn(&Config) -> Json>,
     pub(crate) reload: ReloadPolicy,
     pub(crate) references: ReferenceMode,
-    /// One sentence or a few, in Markdown, without what `values` and `absent` say.
+    /// A short description in Markdown, without the allowed values and the default.
     pub(crate) doc: &'static str,
 }
 
-/// What it means that a key is not written.
+/// The behavior when a key is absent.
 #[derive(Clone, Copy)]
 pub(crate) enum IfAbsent {
-    /// An error.
+    /// The key is required.
     Error,
-    /// The same as this value.
+    /// The key defaults to this value.
     Default(&'static str),
-    /// What these words say.
+    /// The key has no literal default, and this text documents the behavior.
     Described(&'static str),
 }
 
-/// What of a setting holds until the node is restarted.
+/// Whether a change of a setting takes effect on reload or needs a restart.
 #[derive(Clone, Copy)]
 pub(crate) enum ReloadPolicy {
-    /// Nothing: a running node takes a change up.
+    /// A running node applies the change.
     Live,
-    /// All of it, and of the settings below it.
+    /// A change of the setting or of its children needs a restart.
     Restart,
 }
 
@@ -111,23 +111,23 @@ pub(crate) enum ReferenceMode {
     Value,
     /// A reference provides one list item per line.
     Lines,
-    /// Like `Value`, here and in all settings below, which upstreams receive. Unless the value is a credential, an unset `${NAME}` is
-    /// literal text.
+    /// Like `Value`, for a setting whose values are sent upstream, and its children. Unless the value is a credential, an unset
+    /// `${NAME}` is literal text.
     Forwarded,
-    /// The text is literal, here and in all settings below.
+    /// References are not expanded in this setting or its children.
     Literal,
 }
 
-/// A flag of `weir run`. Its environment variable follows from its name, and the end of its help from the default.
+/// A flag of `weir run`. Its environment variable is derived from its name, and its help text ends with the default.
 #[derive(Clone, Copy)]
 pub(crate) struct Flag {
-    /// With its dashes.
+    /// The name of the flag, including the dashes.
     pub(crate) name: &'static str,
-    /// What stands for its value in the help.
+    /// The placeholder for the value in the help text.
     pub(crate) value_name: &'static str,
 }
 
-/// Settings that may stand together, and what the schema calls them.
+/// Declares a section with its name in the JSON Schema and its keys.
 pub(crate) const fn section(name: &'static str, keys: &'static [Key]) -> Settings {
     Settings {
         name,
@@ -136,7 +136,7 @@ pub(crate) const fn section(name: &'static str, keys: &'static [Key]) -> Setting
     }
 }
 
-/// The beginning of an entry.
+/// Starts the declaration of a setting.
 pub(crate) const fn key(name: &'static str, values: ValueType) -> Key {
     Key {
         name,
@@ -154,66 +154,66 @@ pub(crate) const fn key(name: &'static str, values: ValueType) -> Key {
 }
 
 impl Key {
-    /// Whether nobody may see its value.
+    /// Returns whether the whole value is redacted.
     pub(crate) fn is_secret(&self) -> bool {
         matches!(self.values, ValueType::Text(form) if matches!(form.redaction, Redaction::All))
     }
 
-    /// An error where it is absent.
+    /// Makes the key required.
     pub(crate) const fn required(mut self) -> Self {
         self.absent = IfAbsent::Error;
         self
     }
 
-    /// Absent, it is the same as if `value` were written.
+    /// Sets the default value, as it would be written in a file.
     pub(crate) const fn default(mut self, value: &'static str) -> Self {
         self.absent = IfAbsent::Default(value);
         self
     }
 
-    /// Absent, it means what `words` say.
+    /// Sets the documented behavior of an absent key that has no literal default.
     pub(crate) const fn default_doc(mut self, text: &'static str) -> Self {
         self.absent = IfAbsent::Described(text);
         self
     }
 
-    /// What it means.
+    /// Sets the description.
     pub(crate) const fn doc(mut self, doc: &'static str) -> Self {
         self.doc = doc;
         self
     }
 
-    /// `weir run` has a flag for it; `value_name` stands for the value in the help.
+    /// Adds a flag of `weir run`. `value_name` is the placeholder for the value in the help text.
     pub(crate) const fn flag(mut self, name: &'static str, value_name: &'static str) -> Self {
         self.flag = Some(Flag { name, value_name });
         self
     }
 
-    /// What the help says of the flag, in plain text; the default follows.
+    /// Sets the plain help text of the flag. The default is appended to it.
     pub(crate) const fn help(mut self, help: &'static str) -> Self {
         self.help = help;
         self
     }
 
-    /// There is a variable for it, and no flag: other users can read the arguments of a process.
+    /// Adds an environment variable without a flag, because other users can read the arguments of a process.
     pub(crate) const fn env_var(mut self, env_var: &'static str) -> Self {
         self.env_var = Some(env_var);
         self
     }
 
-    /// Clients receive the value, so it must not come from a secret.
+    /// Disables references to secrets, because clients receive the value.
     pub(crate) const fn sent_to_clients(mut self) -> Self {
         self.references = ReferenceMode::Literal;
         self
     }
 
-    /// Upstreams receive the value, and Weir decides nothing by it.
+    /// Marks the value as only forwarded to upstreams: Weir makes no decision based on it.
     pub(crate) const fn sent_to_upstreams(mut self) -> Self {
         self.references = ReferenceMode::Forwarded;
         self
     }
 
-    /// A referenced file or variable holds one list item per line.
+    /// Makes a referenced file or variable provide one list item per line.
     pub(crate) const fn one_per_line(mut self) -> Self {
         self.references = ReferenceMode::Lines;
         self
@@ -224,19 +224,19 @@ impl Key {
         self
     }
 
-    /// Where its value is in a configuration, and how a file would say it.
+    /// Sets the function that returns the setting's value in a configuration, as JSON.
     pub(crate) const fn value(mut self, value: fn(&Config) -> Json) -> Self {
         self.value = Some(value);
         self
     }
 
-    /// It holds until the node is restarted, and so do the settings below it.
+    /// Marks the setting and its children as taking effect only after a restart.
     pub(crate) const fn needs_restart(mut self) -> Self {
         self.reload = ReloadPolicy::Restart;
         self
     }
 
-    /// Its text is read to a `T`, within the bounds that it has.
+    /// Completes the declaration with the standard parser for `T`, which enforces the declared bounds.
     pub(crate) const fn typed<T: FromText>(self) -> Setting<T> {
         Setting {
             key: self,
@@ -244,7 +244,7 @@ impl Key {
         }
     }
 
-    /// Its text is read by `read`.
+    /// Completes the declaration with the custom parser `read`.
     pub(crate) const fn parse_with<T>(self, read: fn(&str) -> Result<T, BadValue>) -> Setting<T> {
         Setting {
             key: self,

@@ -5,39 +5,39 @@ use std::fmt::Display;
 use super::forms::{TextFormat, Redaction};
 use super::setting::{Key, Settings};
 
-/// What may stand under a key.
+/// The type and bounds of a setting's value.
 #[derive(Clone, Copy)]
 pub(crate) enum ValueType {
-    /// A text of this form.
+    /// A string in this format.
     Text(&'static TextFormat),
-    /// One of these words.
+    /// One of these keywords.
     Enum(&'static [&'static str]),
     /// `true` or `false`.
     Boolean,
-    /// A whole number from the first to the second.
+    /// An integer in this inclusive range.
     Integer(u64, u64),
-    /// A size in bytes from the first to the second, with an optional unit.
+    /// A size in bytes in this inclusive range, with an optional unit.
     Bytes(u64, u64),
-    /// A share from the first to the second, both in thousandths.
+    /// A fraction in this inclusive range. The bounds are in thousandths.
     Fraction(u32, u32),
-    /// A duration from the first to the second.
+    /// A duration in this inclusive range.
     Duration(&'static str, &'static str),
-    /// Any of these.
+    /// A value of any of these types.
     AnyOf(&'static [ValueType]),
-    /// A list; one value may stand without.
+    /// A list of this type. A single value counts as a list of one.
     List(&'static ValueType),
-    /// A section of keys.
+    /// A section with these keys.
     Object(&'static Settings),
     /// A list of sections.
     ObjectList(&'static Settings),
-    /// Names that the operator chooses, each with this.
+    /// A map from user-chosen names to values of this type.
     MapOf(&'static ValueType),
-    /// Anything: it is read over.
+    /// Any value, which is ignored.
     Anything,
 }
 
 impl ValueType {
-    /// In words, as Markdown; empty where there is nothing to say.
+    /// Describes the allowed values in Markdown. Empty if there is nothing to describe.
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Text(form) => form.doc.to_owned(),
@@ -47,7 +47,7 @@ impl ValueType {
             }
             Self::Boolean => "`true`, `false`".to_owned(),
             Self::Integer(low, high) if low == high => group_digits(*low),
-            // What only the type of the number bounds.
+            // The only upper bound is that of the integer type.
             Self::Integer(low, high) if *high >= i64::MAX as u64 => format!("{} or more", group_digits(*low)),
             Self::Integer(low, high) => range(group_digits(*low), group_digits(*high)),
             Self::Bytes(low, high) => format!("size, {}", Self::Integer(*low, *high).describe()),
@@ -65,7 +65,7 @@ impl ValueType {
         }
     }
 
-    /// Returns the values of the mapping key `name` below these, and its entry unless the operator chooses the names.
+    /// Returns the type of the child key `name`, and its declaration unless the key is a user-chosen name.
     pub(crate) fn child(&self, name: &str) -> Option<(Self, Option<&'static Key>)> {
         match self {
             Self::Object(section) | Self::ObjectList(section) => {
@@ -79,7 +79,7 @@ impl ValueType {
         }
     }
 
-    /// Returns the form of a text in this place, if it is wholly or partly redacted.
+    /// Returns the string format of the value, if it is wholly or partly redacted.
     pub(crate) fn secret_format(&self) -> Option<&'static TextFormat> {
         match self {
             Self::Text(form) => Some(*form).filter(|form| !matches!(form.redaction, Redaction::Never)),
@@ -89,7 +89,7 @@ impl ValueType {
         }
     }
 
-    /// Whether a scalar or a list of scalars is valid in this place.
+    /// Returns whether this type accepts a scalar or a list of scalars.
     pub(crate) fn is_scalar_or_list(&self) -> bool {
         !matches!(
             self,
@@ -97,7 +97,7 @@ impl ValueType {
         )
     }
 
-    /// The sections that may stand here, each with what its keys have before them in a path.
+    /// Returns the sections that this type can contain, each with the path prefix of its keys, such as `[]`.
     pub(crate) fn sections(&self) -> Vec<(String, &'static Settings)> {
         let below = |prefix: &str, values: &Self| {
             let sections = values.sections().into_iter();
@@ -115,7 +115,7 @@ impl ValueType {
     }
 }
 
-/// The share that so many thousandths are.
+/// Converts thousandths to a fraction.
 pub(crate) fn fraction(permille: u32) -> f64 {
     f64::from(permille) / 1000.0
 }
@@ -124,7 +124,7 @@ fn range(low: impl Display, high: impl Display) -> String {
     format!("{low} to {high}")
 }
 
-/// With commas between thousands.
+/// Formats `number` with commas as thousands separators.
 fn group_digits(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();

@@ -10,15 +10,16 @@ use crate::model::extensions::Extensions;
 use crate::schema::section_reader::{Spanned, Section};
 use crate::text::scalars::valid_name;
 
-/// Most unknown names for which the nearest known one is looked for, as it is held against all: more is not shown at once.
+/// The maximum number of unknown names that get a suggestion. Each is compared with all known names, and more are not shown at
+/// once.
 const SUGGESTIONS_MAX: usize = 100;
 
-/// The names that exist, and those that are referred to.
+/// The names that a configuration defines, and the references to them.
 #[derive(Default)]
 pub(crate) struct NameRegistry {
     pub(crate) extensions: Extensions,
     pub(crate) listeners: HashMap<String, Location>,
-    /// All listeners have `forward_auth`, so no upstream is needed.
+    /// Whether all listeners have `forward_auth`, so that no upstream is needed.
     pub(crate) is_forward_auth_only: bool,
     pub(crate) rules: HashMap<String, Location>,
     pub(super) upstreams: HashMap<String, Location>,
@@ -34,7 +35,7 @@ pub(crate) struct NameRegistry {
 }
 
 impl NameRegistry {
-    /// Notes the consumers and groups among those who are `named`.
+    /// Records the consumers and groups that `selectors` refer to.
     pub(crate) fn add_refs<'w>(&mut self, selectors: impl Iterator<Item = &'w Spanned<Selector>>) {
         for found in selectors {
             let (refs, name) = match &found.value {
@@ -74,7 +75,7 @@ fn report_unknown<V>(kind: &str, existing: &HashMap<String, V>, refs: &[Spanned<
     }
 }
 
-/// Reads `name` and notes it among `names`.
+/// Reads the key `name`, and registers it in `names`.
 pub(crate) fn unique_name(
     section: &mut Section<'_>,
     names: &mut HashMap<String, Location>,
@@ -85,7 +86,7 @@ pub(crate) fn unique_name(
     register_name(found, names, report)
 }
 
-/// Notes a name among `names`, unless somebody has it.
+/// Adds a name to `names`, or reports it as a duplicate and returns `None`.
 pub(crate) fn register_name(
     found: Spanned<String>,
     names: &mut HashMap<String, Location>,
@@ -103,7 +104,8 @@ pub(crate) fn register_name(
     Some(found.value)
 }
 
-/// The place at which each name or credential is used, as messages cite it. This text takes less memory than an [`Location`].
+/// The location at which each name or credential is used, formatted for error messages. The text takes less memory than an
+/// [`Location`].
 pub(crate) type FirstUses<K> = HashMap<K, Box<str>>;
 
 pub(super) fn describe_location(at: &Location) -> Box<str> {

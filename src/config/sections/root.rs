@@ -28,7 +28,7 @@ use crate::schema::forms::{CONSUMER, FILE};
 use crate::schema::setting::{Settings, key, section};
 use crate::schema::values::ValueType::{Object, List, ObjectList, Text};
 
-/// The whole of a file.
+/// The top-level keys of a configuration file.
 pub(crate) static ROOT: Settings = section(
     "weir",
     &[

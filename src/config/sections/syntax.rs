@@ -13,10 +13,10 @@ use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::upstream::Target;
 use crate::text::scalars::{BadValue, integer, invalid, shown, socket_addr, fail};
 
-/// Longest path of a route or target: far above any that a person writes.
+/// The maximum length of a route or target path, far above any handwritten one.
 const PATH_BYTES_MAX: usize = 1024;
 
-/// Longest limit or `by`: no sensible one comes near, and what is wrong is repeated in the message.
+/// The maximum length of a limit or `by` value. Real values are far shorter, and error messages quote invalid ones.
 const RULE_TEXT_BYTES_MAX: usize = 256;
 
 /// Reads a limit over a window, such as `5/minute` or `100/10s`.
@@ -31,12 +31,12 @@ pub(crate) fn window_limit(text: &str) -> Result<WindowLimit, BadValue> {
     Ok(limit)
 }
 
-/// Reads what a rule counts by.
+/// Parses the `by` value of a rule, which selects the rate limit key.
 pub(crate) fn count_by(text: &str) -> Result<CountBy, BadValue> {
     parse_rule(text)
 }
 
-/// The rule's own readers name the nearest valid word themselves.
+/// Parses a part of a rule. Errors have no separate remedy, because the rule parsers already suggest the nearest valid word.
 pub(crate) fn parse_rule<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, BadValue> {
     if text.len() > RULE_TEXT_BYTES_MAX || text.chars().any(char::is_control) {
         return fail(
@@ -47,13 +47,13 @@ pub(crate) fn parse_rule<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, B
     text.parse().or_else(|RuleError(problem)| fail(problem, ""))
 }
 
-/// Reads the hits of a request.
+/// Parses the cost of a request, in hits.
 pub(crate) fn hits(text: &str) -> Result<Hits, BadValue> {
     let hits = integer(1..=Hits::MAX)(text)?;
     Ok(Hits::try_new(hits).expect("the range is that of hits"))
 }
 
-/// Reads a server: `http://HOST[:PORT][/PATH]`, or the same with `https`.
+/// Parses a server URL: `http://HOST[:PORT][/PATH]`, or the same with `https`.
 pub(crate) fn target(text: &str) -> Result<Target, BadValue> {
     const FORM: &str = "use http://HOST:PORT or http://HOST:PORT/PATH";
     let problem = || format!("invalid server URL `{}`", shown(&without_secrets(text)));
@@ -103,7 +103,7 @@ pub(crate) fn target(text: &str) -> Result<Target, BadValue> {
     })
 }
 
-/// How a target that is a service begins.
+/// The prefix of a target that refers to a Kubernetes Service.
 const SERVICE_PREFIX: &str = "service:";
 
 /// The longest path of a Unix socket (`sun_path` in unix(7)).
@@ -140,7 +140,7 @@ fn unix_target(text: &str) -> Result<Target, BadValue> {
 }
 
 fn service_target(text: &str, reference: &str) -> Result<Target, BadValue> {
-    // As Kubernetes names objects (RFC 1123 §2.1).
+    // Kubernetes object names are DNS labels (RFC 1123 §2.1).
     let is_label = |label: &str| {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
         (1..=63).contains(&label.len()) && label.bytes().all(allowed)
@@ -163,7 +163,7 @@ fn service_target(text: &str, reference: &str) -> Result<Target, BadValue> {
     })
 }
 
-/// A URL as messages may repeat it: what stands before an `@`, or in a query, may be a password.
+/// Redacts `url` for error messages, because its userinfo or query may contain a password.
 fn without_secrets(url: &str) -> String {
     let hidden = |shown: &str| format!("{shown}…");
     match (url.contains('@'), url.split_once('?')) {
@@ -178,7 +178,7 @@ fn without_secrets(url: &str) -> String {
     }
 }
 
-/// Reads the path, and query, of a request that Weir makes itself.
+/// Parses the path and optional query of a request that Weir originates, such as a health check.
 pub(crate) fn request_path(text: &str) -> Result<String, BadValue> {
     let (bare, query) = text.split_once('?').unwrap_or((text, ""));
     let plain = plain_path(bare).is_ok() && query.bytes().all(|b| b.is_ascii_graphic() && b != b'#');
@@ -211,7 +211,7 @@ pub(crate) fn sync_mode(text: &str) -> Result<SyncMode, BadValue> {
     })
 }
 
-/// Reads what becomes of requests that find no room to count in.
+/// Parses the policy for requests that cannot be counted because the counter table is full.
 pub(crate) fn overflow(text: &str) -> Result<OverflowPolicy, BadValue> {
     text.parse::<OverflowPolicy>()
         .or_else(|error| fail(error.to_string(), did_you_mean(text, ["deny", "allow"])))
@@ -229,7 +229,7 @@ pub(crate) fn cluster_id(text: &str) -> Result<String, BadValue> {
     }
 }
 
-/// Reads an address that a peer can send to.
+/// Parses a socket address that peers can reach: a specific IP address and a nonzero port.
 pub(crate) fn peer_addr(text: &str) -> Result<SocketAddr, BadValue> {
     let address = socket_addr(text)?;
     if address.ip().is_unspecified() || address.port() == 0 {
@@ -241,7 +241,7 @@ pub(crate) fn peer_addr(text: &str) -> Result<SocketAddr, BadValue> {
     Ok(address)
 }
 
-/// Reads the `HOST:PORT` of a node to join through.
+/// Parses the `HOST:PORT` of a seed node.
 pub(crate) fn seed(text: &str) -> Result<String, BadValue> {
     let remedy = "use HOST:PORT, such as `10.0.0.2:7946` or `weir-0.weir:7946`";
     let problem = || format!("invalid seed address `{}`", shown(text));
@@ -256,7 +256,7 @@ pub(crate) fn seed(text: &str) -> Result<String, BadValue> {
     }
 }
 
-/// Reads the `NAME:PORT` behind which DNS lists nodes.
+/// Parses the `NAME:PORT` for DNS peer discovery. IP addresses are rejected.
 pub(crate) fn discovery_name(text: &str) -> Result<String, BadValue> {
     let remedy = "use NAME:PORT, such as `weir-peers:7946`";
     if text.parse::<SocketAddr>().is_ok() {
@@ -266,7 +266,7 @@ pub(crate) fn discovery_name(text: &str) -> Result<String, BadValue> {
     seed(text).or_else(|_| invalid("DNS name and port", text, remedy))
 }
 
-/// Reads the name of a file.
+/// Parses a file path.
 pub(crate) fn path(text: &str) -> Result<PathBuf, BadValue> {
     if text.is_empty() || text.contains('\0') {
         return fail("invalid file path", "");
@@ -282,7 +282,7 @@ pub(crate) fn multiline_secret(text: &str) -> Result<String, BadValue> {
     Ok(text.to_owned())
 }
 
-/// Reads a network, or one address as the network of itself.
+/// Parses a CIDR range. A bare IP address is a range of one address.
 pub(crate) fn network(text: &str) -> Result<ipnet::IpNet, BadValue> {
     let address = text.parse::<IpAddr>().map(ipnet::IpNet::from);
     let network = address.or_else(|_| text.parse());
@@ -291,7 +291,7 @@ pub(crate) fn network(text: &str) -> Result<ipnet::IpNet, BadValue> {
         .or_else(|_| invalid("CIDR range", text, "use ADDRESS/BITS, such as `10.0.0.0/8`"))
 }
 
-/// An IPv4-mapped IPv6 network is the IPv4 one (RFC 4291 section 2.5.5.2).
+/// Converts an IPv4-mapped IPv6 network to IPv4 (RFC 4291 section 2.5.5.2).
 fn canonical(network: ipnet::IpNet) -> ipnet::IpNet {
     match (
         network.addr().to_canonical(),
@@ -304,8 +304,8 @@ fn canonical(network: ipnet::IpNet) -> ipnet::IpNet {
     }
 }
 
-/// Reads a `tracing` filter. The crate takes a misspelt level for the name of a target, so a lone word
-/// near a level is refused.
+/// Parses a `tracing` filter. A word that resembles a log level is rejected, because the crate would treat a misspelled level
+/// as a target name.
 pub(crate) fn log_filter(text: &str) -> Result<String, BadValue> {
     const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
     // As a target name, any of these would turn all logging off.
@@ -345,7 +345,8 @@ pub(crate) fn log_filter(text: &str) -> Result<String, BadValue> {
     Ok(text.to_owned())
 }
 
-/// Building an `EnvFilter` instead would print advice about Cargo features for `trace`, which release builds compile out.
+/// Returns whether `text` is a valid filter directive. Building an `EnvFilter` instead would print advice about Cargo features
+/// for `trace`, which release builds compile out.
 #[cfg(feature = "gateway")]
 fn is_log_directive(text: &str) -> bool {
     // The parser slices the untrimmed text by positions in the trimmed one, and can panic inside a character.
@@ -353,8 +354,8 @@ fn is_log_directive(text: &str) -> bool {
     !could_panic && text.parse::<tracing_subscriber::filter::Directive>().is_ok()
 }
 
-/// Whether `text` is an IPv4 address or a host name: letters, digits, `-`, `_` and dots in between
-/// (RFC 1123 section 2.1; `_` because Docker's and Kubernetes' names have it).
+/// Returns whether `text` is an IPv4 address or a hostname: dot-separated labels of letters, digits, `-` and `_` (RFC 1123
+/// section 2.1; Docker and Kubernetes names can contain `_`).
 pub(crate) fn is_host_name(text: &str) -> bool {
     let label = |label: &str| {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
@@ -362,12 +363,12 @@ pub(crate) fn is_host_name(text: &str) -> bool {
     };
     let name = text.strip_suffix('.').unwrap_or(text);
     let digits_and_dots = name.bytes().all(|b| b.is_ascii_digit() || b == b'.');
-    // What looks like an IPv4 address has to be one, or a slip such as 10.0.0.300 would be looked up.
+    // A name of only digits and dots must be a valid IPv4 address, or a typo such as 10.0.0.300 would be resolved by DNS.
     let plausible = !digits_and_dots || name.parse::<IpAddr>().is_ok();
     name.len() <= 253 && name.split('.').all(label) && plausible
 }
 
-/// `text` as a path without a trailing slash; `/` becomes empty.
+/// Validates an absolute URL path and removes its trailing slash, so `/` becomes empty.
 pub(crate) fn plain_path(text: &str) -> Result<String, String> {
     let allowed = |b: u8| b.is_ascii_graphic() && !b"?#\\\"<>^`{|}".contains(&b);
     let path = text.strip_suffix('/').unwrap_or(text);
@@ -379,10 +380,10 @@ pub(crate) fn plain_path(text: &str) -> Result<String, String> {
     Ok(path.to_owned())
 }
 
-/// Longest inline PEM: as much as is read of a file.
+/// The maximum size of inline PEM, the same as for a PEM file.
 const PEM_BYTES_MAX: usize = 1 << 20;
 
-/// Reads the name of a file, or PEM, which no message repeats.
+/// Parses a file path or inline PEM. Error messages never quote PEM.
 pub(crate) fn pem(text: &str) -> Result<PathBuf, BadValue> {
     if is_pem(text) {
         if text.len() > PEM_BYTES_MAX {
@@ -396,7 +397,7 @@ pub(crate) fn pem(text: &str) -> Result<PathBuf, BadValue> {
         }
         return Ok(text.into());
     }
-    // No file has such a name, and a slip in a key is no reason to show it.
+    // This is malformed PEM rather than a path. It may be a private key, so the error must not quote it.
     if text.contains(['\n', '\r']) || text.contains("--BEGIN") || text.contains("KEY--") {
         return fail(
             "expected a file path or inline PEM",

@@ -26,7 +26,7 @@ use crate::model::surroundings::HostInfo;
 use crate::model::upstreams::upstream::UpstreamConfig;
 use crate::schema::section_reader::{Spanned, Section};
 
-/// What requests meet on their way.
+/// The configuration sections that determine how requests are authenticated, limited and routed.
 pub(crate) struct TrafficConfig {
     pub(crate) consumer_groups: Vec<String>,
     pub(crate) consumers: Vec<Consumer>,
@@ -40,8 +40,9 @@ pub(crate) struct TrafficConfig {
     pub(crate) extensions: Extensions,
 }
 
-/// Reads all of them, then checks that each name referred to exists, and that no rule is in vain. Rules are decided by
-/// the mode unless they say otherwise. `names` has those of the listeners. Nothing need be forwarded if the node has other work.
+/// Reads the traffic sections, then checks that all referenced names exist and that every rule can apply. `modes` has the
+/// default sync mode of rules, and `names` already has the listener names. `allows_no_routes` allows a node with other work to
+/// have no routes or upstreams.
 pub(crate) fn read(
     root: &mut Section<'_>,
     mut names: NameRegistry,
@@ -65,7 +66,7 @@ pub(crate) fn read(
     let mut routes = Vec::with_capacity(route_count);
     for section in route_sections {
         let route = route(section, &mut names, (routing, &all_routes), report);
-        // The lists of a clone have no spare capacity.
+        // Cloning drops the spare capacity of the route's vectors.
         routes.extend(route.iter().cloned());
     }
     let at = root.locate("routes");
@@ -198,7 +199,7 @@ pub(super) fn route(
     Some(route)
 }
 
-/// The listeners that a route is for, each once; none for a route of every listener.
+/// Reads the deduplicated listener names of a route. An empty list means all listeners.
 fn route_listeners(section: &mut Section<'_>, names: &mut NameRegistry) -> Vec<String> {
     section.reject_empty_list("listeners", "add at least one listener name, or remove the key");
     let found = section.values("listeners", listeners::listener_name);

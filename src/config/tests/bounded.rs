@@ -1,4 +1,4 @@
-//! The bounded mode: what it is by default, and what it is refused.
+//! Tests the defaults of bounded mode, and the settings that it rejects.
 
 use std::time::Duration;
 

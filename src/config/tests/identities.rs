@@ -1,4 +1,4 @@
-//! Rules by whom they concern, consumers, and what of them makes no sense.
+//! Tests client selectors in rules, consumers, and their validation errors.
 
 use std::path::PathBuf;
 

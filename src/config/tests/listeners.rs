@@ -1,4 +1,4 @@
-//! Listeners, and who their clients are: what is read, and what is said of what is wrong.
+//! Tests the parsing and the error messages of listeners and client IP settings.
 
 use super::{errors, with_base};
 use crate::diagnostics::error::Origin;

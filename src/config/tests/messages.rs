@@ -1,4 +1,4 @@
-//! What is said of a broken configuration, to the letter.
+//! Tests the exact error messages for invalid configurations.
 
 use super::{errors, with_base};
 use crate::Config;

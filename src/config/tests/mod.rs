@@ -34,7 +34,7 @@ const THREE_NODES: &str = include_str!("../../../docs/examples/three-nodes.yaml"
 const UPSTREAMS: &str = include_str!("../../../docs/examples/upstreams.yaml");
 const ROUTES: &str = include_str!("../../../docs/examples/routes.yaml");
 
-/// What every test file needs and no test is about.
+/// The required settings that all test configurations share.
 const BASE: &str = "node_id: a\nupstreams: [{name: app, targets: [http://h:1]}]\n";
 
 /// The configurations of `docs/examples`, with the names of their files.

@@ -1,4 +1,4 @@
-//! What rules do in their own way: that it reads back, and what is refused.
+//! Tests that rule options survive a JSON round trip, and that invalid ones are rejected.
 
 use http::{HeaderMap, Method, StatusCode};
 use weir_rules::{Algorithm, HeaderStyle, OverflowPolicy, SyncMode, NoSharePolicy};

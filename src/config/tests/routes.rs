@@ -1,10 +1,10 @@
-//! What is said of routes that cannot be.
+//! Tests the error messages for invalid routes.
 
 use super::{errors, with_base};
 use crate::Config;
 use crate::request::path::EscapedSlashes;
 
-/// What is said of `settings` of a route that leads to the upstream.
+/// Returns the errors for a forwarding route with `settings`.
 fn route_errors(settings: &str) -> Vec<String> {
     errors(&with_base(&format!(
         "routes: [{{name: r, upstream: app, {settings}}}]"

@@ -1,4 +1,4 @@
-//! Upstreams: what a file says of them, and what is said of a broken one, to the letter.
+//! Tests the parsing of upstreams, and the exact error messages for invalid ones.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::model::surroundings::HostInfo;
 use crate::model::upstreams::load_balancing::{Balance, HashBy};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
 
-/// An upstream with `more` keys.
+/// Returns a configuration whose only upstream has the extra keys `more`.
 fn upstream(more: &str) -> String {
     format!("node_id: a\nupstreams: [{{name: u, targets: 'http://h', {more}}}]\n")
 }

@@ -7,7 +7,7 @@ use humantime::format_duration;
 use serde_json::Value;
 use weir_rules::Period;
 
-/// Stands for an optional secret where it would be printed.
+/// Prints `(redacted)` in place of a secret in debug output, or `None` if the secret is not set.
 pub(crate) struct Redacted(pub(crate) bool);
 
 impl fmt::Debug for Redacted {
@@ -28,7 +28,7 @@ pub(crate) fn without_nulls(value: Value) -> Value {
     }
 }
 
-/// The period as the file writes it.
+/// Formats `period` in the syntax of the configuration file.
 pub(crate) fn period_text(period: Period) -> String {
     match period {
         Period::Second => "second".to_owned(),
@@ -47,7 +47,7 @@ pub(crate) fn text(duration: Duration) -> String {
     format_duration(duration).to_string()
 }
 
-/// The same, or `word` for none.
+/// Formats `duration` as a JSON string, or returns `word` if it is `None`.
 pub(crate) fn text_or(duration: Option<Duration>, word: &str) -> Value {
     duration.map_or_else(|| word.to_owned(), text).into()
 }

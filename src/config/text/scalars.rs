@@ -9,7 +9,7 @@ use std::time::Duration;
 use regex::Regex;
 use weir_rules::text::is_safe_char;
 
-/// Why a text is no value of the type, and what to do.
+/// The error from parsing one value: the problem, and a suggested fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BadValue {
     pub(crate) problem: String,
@@ -28,10 +28,10 @@ pub(crate) fn invalid<T>(kind: &str, text: &str, remedy: impl Into<String>) -> R
     fail(format!("invalid {kind} `{}`", shown(text)), remedy)
 }
 
-/// `text` fit for a message: short, and without what would garble a terminal.
+/// Returns `text` for quoting in a message: truncated to 80 characters, with unprintable ones replaced.
 pub fn shown(text: &str) -> String {
     const CHARS_MAX: usize = 80;
-    // Every key of every route comes by here.
+    // Fast path: this runs for every key of every route.
     if text.len() <= CHARS_MAX && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
         return text.to_owned();
     }
@@ -125,7 +125,7 @@ pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, B
 
 const SIZE_REMEDY: &str = "use a number of bytes, or a size such as `10MB` or `512Mi`";
 
-/// Reads a share such as `0.2` in thousandths, within `permille`.
+/// Returns a parser that converts a fraction such as `0.2` to thousandths, within the range `permille`.
 pub(crate) fn fraction(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, BadValue> {
     move |text| {
         let Ok(value) = text.parse::<f64>() else {
@@ -163,7 +163,7 @@ pub(crate) fn boolean(text: &str) -> Result<bool, BadValue> {
     }
 }
 
-/// `text` where a word is wanted: tools that write YAML 1.1, such as Helm, make `true` of `on`, and `false` of `off`.
+/// Maps `true` back to `on` and `false` to `off`, because YAML 1.1 tools such as Helm turn those words into booleans.
 pub(crate) fn on_off(text: &str) -> &str {
     match text {
         "true" | "True" | "TRUE" => "on",
@@ -184,8 +184,8 @@ pub(crate) fn socket_addr(text: &str) -> Result<SocketAddr, BadValue> {
     text.parse().or_else(|_| invalid("socket address", text, remedy))
 }
 
-/// Longest name of a rule, a route or an upstream: that of an object of Kubernetes (253), its namespace (63), and what tells
-/// its parts apart.
+/// The maximum length of a rule, route or upstream name. It fits a Kubernetes object name (253), its namespace (63), and a
+/// suffix for the part of the object.
 const NAME_BYTES_MAX: usize = 512;
 
 /// Reads a name: ASCII letters, digits, `-`, `_` and `.`.
@@ -202,7 +202,7 @@ pub(crate) fn valid_name(text: &str) -> Result<String, BadValue> {
     }
 }
 
-/// Reads a secret, which no message repeats.
+/// Parses a secret of visible ASCII. Error messages never quote it.
 pub(crate) fn secret(text: &str) -> Result<String, BadValue> {
     reject_placeholder(text)?;
     if !text.is_empty() && text.len() <= 4096 && text.bytes().all(|b| b.is_ascii_graphic()) {
@@ -222,7 +222,7 @@ fn out_of_range<T>(text: &str, low: impl Display, high: impl Display) -> Result<
     )
 }
 
-/// A whole value in the syntax of shells, decK, Helm, Kubernetes, Caddy or Kong.
+/// Matches a value that is only a variable placeholder, in the syntax of shells, decK, Helm, Kubernetes, Caddy or Kong.
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r"^(?:\$\{[^{}]*\}|\$?\{\{.*\}\}|\$\([A-Z0-9_]+\)|\{(?:\$|env\.|file\.|vault://)[^{}]+\})$";
     Regex::new(pattern).expect("a valid pattern")

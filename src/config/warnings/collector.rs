@@ -3,7 +3,7 @@
 use crate::diagnostics::error::ConfigError;
 use crate::load::layer::Layer;
 
-/// More warnings than this would bury the log at every reload.
+/// The maximum number of warnings. More would flood the log at every reload.
 pub(super) const WARNINGS_MAX: usize = 100;
 
 pub(super) struct Warnings<'l> {

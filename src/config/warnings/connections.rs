@@ -1,4 +1,4 @@
-//! TLS passthrough and session cookies that other settings defeat, or that defeat other settings.
+//! Warns about TLS passthrough and session cookies that conflict with other settings.
 
 use super::Warnings;
 use super::rules::applies_to;

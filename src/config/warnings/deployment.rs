@@ -1,4 +1,4 @@
-//! Node settings that defeat clustering, client identification or long quotas.
+//! Warns about node settings that break clustering, client identification or long quotas.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -45,7 +45,8 @@ fn visit(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>
     }
 }
 
-/// These are valid because `/v1/config` and `weir check --json` print them, or because they lift no restriction.
+/// Describes the effect of an empty list at `path`, if it deserves a warning. Such lists are not errors, because `/v1/config`
+/// and `weir check --json` print them, or because they lift no restriction.
 fn effect_of_empty(path: &str, section: &Node) -> Option<&'static str> {
     let (parent, key) = path.rsplit_once('.')?;
     let is_match = parent.starts_with("routes[") && parent.ends_with(']');

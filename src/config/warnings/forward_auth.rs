@@ -68,7 +68,8 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
-/// Weir's own authentication sends these statuses, so it can count them.
+/// Returns whether `rule` counts only 401 and 403 responses. Weir's own authentication sends those, so forward auth can count
+/// them.
 fn counts_only_rejections(rule: &RuleDefinition) -> bool {
     let others = (200..600).filter(|status| ![401, 403].contains(status));
     let mut others = others.filter_map(|status| StatusCode::from_u16(status).ok());

@@ -77,7 +77,7 @@ pub(super) fn check_routing(config: &Config, warnings: &mut Warnings<'_>) {
 const SELECTOR_REMEDY: &str =
     "use `route`, `consumer`, `group` or `claim` in the rule, unless it is meant to use the client's value";
 
-/// Where the values of request headers come from.
+/// An index of the request headers that Weir sets itself, for finding rules that read the client's value instead.
 struct HeaderSources<'c> {
     config: &'c Config,
     /// Whether Weir sets the consumer headers.

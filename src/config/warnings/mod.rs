@@ -105,7 +105,8 @@ impl Config {
         self.first_warning(&[forward_auth::check])
     }
 
-    /// Returns the keys of the lists for all rules that are set beside descriptors, to which they do not apply.
+    /// Returns which of `limits.deny` and `limits.exempt` are set while the rate limit service has descriptors, to which they
+    /// do not apply.
     #[doc(hidden)]
     pub fn lists_ignored_by_descriptors(&self) -> impl Iterator<Item = &'static str> + use<> {
         let has_descriptors = self.ratelimit.listen.is_some() && !self.ratelimit.domains.is_empty();

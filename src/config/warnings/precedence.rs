@@ -48,7 +48,7 @@ fn is_unconditional(one: &RouteMatch) -> bool {
     one.methods.is_empty() && one.headers.is_empty() && one.query.is_empty() && one.scheme.is_none()
 }
 
-/// An empty list stands for all.
+/// Returns whether `outer` contains all of `inner`. An empty list means all values.
 fn includes<T: PartialEq>(outer: &[T], inner: &[T]) -> bool {
     outer.is_empty() || (!inner.is_empty() && inner.iter().all(|one| outer.contains(one)))
 }

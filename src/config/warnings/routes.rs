@@ -1,4 +1,4 @@
-//! Routes that match or serve less than they appear to.
+//! Warns about routes that match or serve fewer requests than they appear to.
 
 use http::StatusCode;
 use ipnet::IpNet;

@@ -80,7 +80,7 @@ pub(super) fn applies_to(scope: &RuleScope, route: &RouteConfig) -> bool {
     }
 }
 
-/// Buckets and concurrency limits are cluster-wide only through leases.
+/// Warns about settings that disable leases, without which buckets and concurrency limits are not enforced cluster-wide.
 fn check_leases(config: &Config, warnings: &mut Warnings<'_>) {
     let mut rules = config.limits.rules.iter();
     let Some(rule) = rules.find(|rule| rule.needs_leases(config.sync.mode)) else {
@@ -100,7 +100,7 @@ fn check_leases(config: &Config, warnings: &mut Warnings<'_>) {
     warnings.add(key, problem, "remove this key");
 }
 
-/// Reports the rules that count callers, and that no quota route can list.
+/// Warns about rules that count callers, but that no quota route can list.
 fn check_quota(config: &Config, warnings: &mut Warnings<'_>) {
     let mut omissions = HashMap::new();
     for quota in config
@@ -126,7 +126,7 @@ fn check_quota(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
-/// Reports the routes that do not read their requests, although a rule depends on them. `llm: off` states that this is intended.
+/// Warns about routes that do not parse LLM request bodies, although a rule depends on them. `llm: off` suppresses the warning.
 fn check_llm(config: &Config, warnings: &mut Warnings<'_>) {
     let rules = config.limits.rules.iter();
     let rules: Vec<_> = rules

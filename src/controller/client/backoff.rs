@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use rand::Rng;
 
-/// Twice as long after each failure, up to a bound. A half of it is random, so that nodes that failed together do not come back
-/// together.
+/// An exponential backoff that doubles after each failure, up to a maximum. Half of each delay is random, so that nodes that
+/// fail together do not retry together.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backoff {
     min: Duration,
@@ -22,20 +22,20 @@ impl Backoff {
         }
     }
 
-    /// The wait after one more failure.
+    /// Records a failure, and returns the delay before the next attempt.
     pub(crate) fn next(&mut self, rng: &mut impl Rng) -> Duration {
         let wait = self.min.saturating_mul(1 << self.failures.min(16)).min(self.max);
         self.failures += 1;
         jitter(wait, rng)
     }
 
-    /// It worked.
+    /// Resets the delay to the minimum after a success.
     pub(crate) fn reset(&mut self) {
         self.failures = 0;
     }
 }
 
-/// Between a half of `wait` and all of it.
+/// Returns a random duration between half of `wait` and `wait`.
 pub(crate) fn jitter(wait: Duration, rng: &mut impl Rng) -> Duration {
     wait.mul_f64(rng.random_range(0.5..=1.0))
 }

@@ -13,46 +13,47 @@ use kube::config::{Config, InferConfigError, KubeConfigOptions, Kubeconfig, Kube
 use thiserror::Error;
 use tower::{BoxError, ServiceBuilder};
 
-/// Longest time to connect. A node without a way to the API server tries again sooner than the system gives up.
+/// The connect timeout. It is shorter than the operating system's, so that a node retries sooner.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A connection on which nothing comes is asked for a sign of life after this time, and given up after thrice as long: a watch
-/// is silent for a minute, and a server that lost its power never says that it is gone.
+/// The idle time before a TCP keepalive probe; the connection is closed after three times as long. A watch is normally idle for
+/// a minute, and a server that loses power never closes its connections.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 
-/// An API server, and what it knows this node by. Tokens and authorities that are renewed in their files are read again.
+/// The address of an API server and this node's credentials. Token and CA files are reloaded when they are rotated.
 #[derive(Clone, Debug)]
 pub struct ClientConfig(Config);
 
-/// Why there is no way to an API server.
+/// The error from configuring the API server client.
 #[derive(Debug, Error)]
 pub enum ClientError {
-    /// Nothing says where it is.
+    /// Neither a kubeconfig nor an in-cluster service account was found.
     #[error("no API server is configured: found neither an in-cluster service account nor a kubeconfig: {}", first_line(.0))]
     NotConfigured(Box<InferConfigError>),
-    /// A file was to say where it is.
+    /// The given kubeconfig cannot be loaded.
     #[error("{path}: {}", first_line(.error))]
     Kubeconfig {
-        /// The file.
+        /// The path of the kubeconfig.
         path: String,
-        /// What is wrong with it.
+        /// The cause.
         error: Box<KubeconfigError>,
     },
-    /// What it says cannot be used, as a certificate that is none.
+    /// The configuration has an unusable value, such as a malformed certificate.
     #[error("invalid API server client configuration: {0}")]
     Invalid(#[source] Box<kube::Error>),
 }
 
-/// The further lines of a YAML error quote the kubeconfig, which has credentials. For that reason these errors have no `source`.
+/// Returns the first line of `error`. Later lines of a YAML error quote the kubeconfig, which has credentials. For the same
+/// reason these errors have no `source`.
 fn first_line(error: &impl std::fmt::Display) -> String {
     error.to_string().lines().next().unwrap_or_default().to_owned()
 }
 
 impl ClientConfig {
-    /// As `kubectl` finds it: by `KUBECONFIG` or `~/.kube/config`; else that of the pod.
+    /// Loads the configuration like `kubectl`: from `KUBECONFIG` or `~/.kube/config`, or else from the pod's service account.
     ///
     /// # Errors
-    /// There is neither, or it is malformed.
+    /// None of them exists, or the configuration is malformed.
     pub async fn infer() -> Result<Self, ClientError> {
         let config = Config::infer().await;
         config
@@ -60,10 +61,10 @@ impl ClientConfig {
             .map_err(|error| ClientError::NotConfigured(error.into()))
     }
 
-    /// As the file at `path` says, in its current context.
+    /// Loads the current context of the kubeconfig at `path`.
     ///
     /// # Errors
-    /// It cannot be read, or is malformed.
+    /// The file cannot be read, or is malformed.
     pub async fn from_kubeconfig(path: &Path) -> Result<Self, ClientError> {
         let to_error = |source: KubeconfigError| ClientError::Kubeconfig {
             path: path.display().to_string(),
@@ -74,20 +75,20 @@ impl ClientConfig {
         config.map(Self).map_err(to_error)
     }
 
-    /// The namespace that this node is in.
+    /// Returns the namespace of this node.
     #[must_use]
     pub fn namespace(&self) -> &str {
         &self.0.default_namespace
     }
 
-    /// Needs a runtime around it, for tasks of its own.
+    /// Builds the client. Must be called within a Tokio runtime, because the client spawns tasks.
     pub(crate) fn client(&self) -> Result<Client, ClientError> {
         self.try_client()
             .map_err(|error| ClientError::Invalid(error.into()))
     }
 
-    /// The layers of `kube` over a client whose connections are looked after. Its own stack would also try again by itself,
-    /// for which each caller here has rules, and log each failure as an error.
+    /// Builds the `kube` layers over an HTTP client with timeouts and TCP keepalive. The default stack would also retry, which
+    /// each caller here does itself, and would log each failure as an error.
     fn try_client(&self) -> Result<Client, kube::Error> {
         let mut config = self.0.clone();
         let agent = HeaderValue::from_static(concat!("weir/", env!("CARGO_PKG_VERSION")));

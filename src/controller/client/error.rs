@@ -10,14 +10,14 @@ use weir_rules::text::sanitize;
 
 const MESSAGE_CHARS_MAX: usize = 300;
 
-/// Why a request did not lead to what was asked for.
+/// The error from a request to the API server.
 #[derive(Debug, Error)]
 pub(crate) enum RequestError {
     #[error("API server returned {code}: {message}")]
     Rejected {
         code: u16,
         message: String,
-        /// When to come back, where it says so.
+        /// The delay before a retry, if the API server gave one.
         retry_after: Option<Duration>,
     },
     #[error("API server timed out after {0:?}")]
@@ -31,7 +31,7 @@ pub(crate) enum RequestError {
 }
 
 impl RequestError {
-    /// The API server rejected a request. Its `Retry-After` header, if any, takes precedence over the delay in `complaint`.
+    /// Creates the error for a rejected request. The `Retry-After` header, if any, takes precedence over the delay in `status`.
     pub(crate) fn rejected(status: ApiStatus, retry_after: Option<Duration>) -> Self {
         let ApiStatus {
             code,
@@ -46,7 +46,7 @@ impl RequestError {
         }
     }
 
-    /// How long the API server asks to wait before a retry; zero if it does not say.
+    /// Returns the retry delay that the API server requested, or zero if it gave none.
     pub(crate) fn retry_after(&self) -> Duration {
         match self {
             Self::Rejected { retry_after, .. } => retry_after.unwrap_or_default(),
@@ -71,7 +71,7 @@ impl RequestError {
         }
     }
 
-    /// Tells where, and not what stands there.
+    /// Creates an error with only the position of a JSON error, because the content may be secret.
     pub(crate) fn malformed(error: &serde_json::Error) -> Self {
         let (category, line, column) = (error.classify(), error.line(), error.column());
         Self::Malformed(format!("{category:?} error in line {line}, column {column}"))
@@ -82,7 +82,7 @@ impl RequestError {
         let mut texts: Vec<_> = causes
             .map(|cause| sanitize(&cause.to_string()).into_owned())
             .collect();
-        // What says no more than its cause does.
+        // Drops each cause whose text the preceding error already contains.
         texts.dedup_by(|cause, error| error.contains(cause.as_str()));
         Self::Unreachable(texts.join(": "))
     }
@@ -94,7 +94,7 @@ impl From<kube::core::request::Error> for RequestError {
     }
 }
 
-/// What the API server says of a failure: a `Status`.
+/// The Kubernetes `Status` object that describes a failed request.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct ApiStatus {
@@ -109,7 +109,7 @@ pub(super) struct StatusDetails {
     retry_after_seconds: u64,
 }
 
-/// How a request to the API server failed.
+/// The class of a failed API server request, for retry decisions and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ErrorKind {
     Unauthorized,
@@ -126,7 +126,7 @@ pub(crate) enum ErrorKind {
 }
 
 impl ErrorKind {
-    /// Whether the same request may well succeed later.
+    /// Returns whether a retry of the same request is likely to succeed.
     pub(crate) fn is_transient(self) -> bool {
         matches!(
             self,

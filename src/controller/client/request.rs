@@ -15,26 +15,27 @@ use weir_kubernetes::Kind;
 
 use super::error::{ApiStatus, RequestError};
 
-/// Longest time for a whole answer: the API server gives up on a request after a minute by itself.
+/// The timeout for a complete response. The API server's own request timeout is one minute.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(65);
 
-/// Largest answer. An object has at most 1.5 MiB in etcd, some more as JSON, and a page has [`PAGE_SIZE`].
+/// The maximum response size. An object has at most 1.5 MiB in etcd, somewhat more as JSON, and a page has [`PAGE_SIZE`]
+/// objects.
 const RESPONSE_BYTES_MAX: usize = 512 << 20;
 
-/// Objects that are asked for at once.
+/// The number of objects per page of a list.
 pub(crate) const PAGE_SIZE: u32 = 250;
 
-/// Longest line of a watch, which is one object.
+/// The maximum length of a line of a watch, which holds one object.
 const LINE_BYTES_MAX: usize = 8 << 20;
 
-/// Longest answer that is looked at for what went wrong, and how much of that is told.
+/// The maximum size of an error response body that is read.
 const ERROR_BYTES_MAX: usize = 64 << 10;
 
-/// Speaks to the API server. Copies share its connections.
+/// A client of the API server. Clones share its connections.
 #[derive(Clone)]
 pub(crate) struct Api(pub(crate) Client);
 
-/// The requests about the objects of `kind` in `namespace`, or in all.
+/// Returns the request builder for objects of `kind` in `namespace`, or in all namespaces if it is `None`.
 pub(crate) fn requests(kind: Kind, namespace: Option<&str>) -> Requests {
     let resource = kind.resource();
 
@@ -48,7 +49,7 @@ pub(crate) fn requests(kind: Kind, namespace: Option<&str>) -> Requests {
     Requests::new(DynamicObject::url_path(&resource, namespace))
 }
 
-/// What manifests of `kind` have as their `apiVersion`.
+/// Returns the `apiVersion` of `kind`.
 pub(crate) fn api_version(kind: Kind) -> String {
     let resource = kind.resource();
     if resource.group.is_empty() {
@@ -58,7 +59,7 @@ pub(crate) fn api_version(kind: Kind) -> String {
 }
 
 impl Api {
-    /// The answer to `request`. Nothing of it is ever logged: it may be a Secret.
+    /// Sends `request` and parses the JSON response. The response is never logged, because it may be a Secret.
     pub(crate) async fn call<T: DeserializeOwned>(&self, request: Request<Vec<u8>>) -> Result<T, RequestError> {
         let response = async { read_body(self.send(request).await?.into_body(), RESPONSE_BYTES_MAX).await };
         let timed_out = |_| RequestError::Timeout(REQUEST_TIMEOUT);
@@ -66,7 +67,7 @@ impl Api {
         serde_json::from_slice(&bytes).map_err(|error| RequestError::malformed(&error))
     }
 
-    /// The answer to `request`, line by line as it comes; a `idle_timeout` ends it.
+    /// Sends `request` and streams the response line by line. The stream fails if no data arrives for `idle_timeout`.
     pub(crate) async fn watch(
         &self,
         request: Request<Vec<u8>>,
@@ -92,7 +93,7 @@ impl Api {
         let text = read_body(response.into_body(), ERROR_BYTES_MAX)
             .await
             .unwrap_or_default();
-        // Proxies, and the API server where it has too much to do, answer with plain text.
+        // Proxies and an overloaded API server respond with plain text.
         let status = serde_json::from_slice(&text).unwrap_or_else(|_| ApiStatus {
             message: String::from_utf8_lossy(&text).into_owned(),
             ..ApiStatus::default()
@@ -115,17 +116,17 @@ async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, RequestError> 
     Ok(body?.to_bytes())
 }
 
-/// An answer that goes on, in lines.
+/// The streaming response of a watch, read line by line.
 pub(crate) struct WatchLines {
     body: Body,
     idle_timeout: Duration,
     buffer: BytesMut,
-    /// So much of the buffer has no end of a line.
+    /// The length of the buffer prefix that is known to contain no newline.
     scanned_bytes: usize,
 }
 
 impl WatchLines {
-    /// The next line, or nothing at the end. What comes without the end of its line was cut, and is left out.
+    /// Returns the next line, or `None` at the end of the stream. A last line without a newline is truncated, and is discarded.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, RequestError> {
         loop {
             if let Some(end) = memchr::memchr(b'\n', &self.buffer[self.scanned_bytes..]) {

@@ -19,10 +19,10 @@ use crate::options::Timing;
 
 const LEASE_API_PATH: &str = "/apis/coordination.k8s.io/v1/namespaces";
 
-/// Until when this node may write.
+/// The time until which this node may write as the leader, or `None` if it is not the leader.
 pub(crate) type LeaderUntil = Option<Instant>;
 
-/// Contends for a Lease.
+/// The leader election client, which competes for one Lease.
 pub(crate) struct Elector {
     api: Api,
     requests: Requests,
@@ -36,7 +36,8 @@ pub(crate) struct Elector {
 }
 
 impl Elector {
-    /// `me` contends for the lease `name` in `namespace`, and says by `lease_until` whether it has it.
+    /// Creates an elector that competes as `identity` for the Lease `name` in `namespace`, and publishes its leadership on
+    /// `lease_until`.
     pub(crate) fn new(
         api: Api,
         (namespace, name): (&str, &str),
@@ -58,17 +59,17 @@ impl Elector {
         }
     }
 
-    /// Contends for ever: who loses the lease may get it again.
+    /// Acquires and renews the Lease forever. A node that loses it keeps trying.
     pub(crate) async fn campaign(&mut self) {
         let mut rng = StdRng::from_os_rng();
         loop {
-            // Before the request: others count from when it arrives.
+            // Taken before the request, because other nodes measure the Lease duration from its arrival.
             let began = now();
             let result = timeout(self.timing.renew_interval, self.try_acquire(began)).await;
             let pause = match result.unwrap_or(Err(RequestError::Timeout(self.timing.renew_interval))) {
                 Ok(is_leader) => {
                     self.last_error = None;
-                    // Two thirds of it: what was begun by then ends before others may write.
+                    // Two thirds of the duration, so that writes started by then finish before another node can take over.
                     self.set_leader(is_leader.then(|| began + self.timing.lease * 2 / 3));
                     if is_leader {
                         self.timing.renew_interval
@@ -88,7 +89,7 @@ impl Elector {
         }
     }
 
-    /// Takes or renews the lease; `false` where another node has it.
+    /// Acquires or renews the Lease. Returns `false` if another node holds it.
     async fn try_acquire(&mut self, now: Instant) -> Result<bool, RequestError> {
         let lease = match self.read().await {
             Err(failure) if failure.kind() == ErrorKind::NotFound => None,
@@ -120,7 +121,7 @@ impl Elector {
         }
     }
 
-    /// Lets the next node have the lease at once, if this one has it.
+    /// Releases the Lease if this node holds it, so that another node can acquire it at once.
     pub(crate) async fn release(&mut self) {
         if self.lease_until.borrow().is_none() {
             return;
@@ -145,7 +146,7 @@ impl Elector {
             .await
     }
 
-    /// Fails where the lease has changed since it was read.
+    /// Builds an update request, which fails with a conflict if the Lease has changed since it was read.
     fn replace(&self, lease: &Value) -> Result<Request<Vec<u8>>, RequestError> {
         let params = PostParams::default();
         Ok(self.requests.replace(&self.name, &params, json_bytes(lease))?)

@@ -8,20 +8,20 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// Longest lease of others that is respected, so that a slip of a hand does not end all writing.
+/// The maximum duration honored for another node's Lease, so that a mistyped value cannot stop all writes.
 const DURATION_MAX: Duration = Duration::from_secs(300);
 
-/// What a node knows of the lease.
+/// One node's view of the leader election Lease.
 #[derive(Debug)]
 pub(crate) struct Election {
     identity: String,
     duration: Duration,
-    /// What the lease said when it changed last, and since when.
+    /// The last observed `spec` of the Lease, and when this node first saw it.
     observed: Option<(Value, Instant)>,
 }
 
 impl Election {
-    /// `identity` is a name that no other process has.
+    /// Creates the view of the node `identity`, whose name must be unique among all processes.
     pub(crate) fn new(identity: String, duration: Duration) -> Self {
         Self {
             identity,
@@ -30,7 +30,7 @@ impl Election {
         }
     }
 
-    /// Whether this node may write itself into `lease`, as it is `now`.
+    /// Returns whether this node may acquire or renew `lease` at `now`.
     pub(crate) fn can_acquire(&mut self, lease: &Value, now: Instant) -> bool {
         let spec = &lease["spec"];
         let since = match &self.observed {
@@ -43,12 +43,12 @@ impl Election {
         self.is_mine(lease) || holder(lease).is_none() || now.duration_since(since) >= duration
     }
 
-    /// Whether `lease` names this node.
+    /// Returns whether this node is the holder of `lease`.
     pub(crate) fn is_mine(&self, lease: &Value) -> bool {
         holder(lease) == Some(&self.identity)
     }
 
-    /// `lease` with this node as its holder, renewed at `time`.
+    /// Returns `lease` with this node as its holder, renewed at `time`.
     pub(crate) fn acquire(&self, mut lease: Value, time: &str) -> Value {
         let spec = &lease["spec"];
         let transitions = spec["leaseTransitions"].as_u64().unwrap_or_default();
@@ -66,7 +66,7 @@ impl Election {
         lease
     }
 
-    /// `lease` without a holder, so that the next one need not wait.
+    /// Returns `lease` without a holder, so that the next node need not wait for it to expire.
     pub(crate) fn release(mut lease: Value, time: &str) -> Value {
         lease["spec"] = json!({
             "leaseDurationSeconds": 1,
@@ -78,7 +78,7 @@ impl Election {
     }
 }
 
-/// Who holds `lease`.
+/// Returns the holder identity of `lease`, if it has one.
 fn holder(lease: &Value) -> Option<&str> {
     lease["spec"]["holderIdentity"]
         .as_str()

@@ -20,10 +20,10 @@ use crate::client::{Api, RequestError, requests};
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
 
-/// The most concurrent requests.
+/// The maximum number of concurrent requests.
 const REQUESTS_MAX: usize = 16;
 
-/// The most fetches in progress, including those that wait to retry.
+/// The maximum number of fetches in progress, including those that wait to retry.
 const FETCHES_MAX: usize = 1024;
 
 pub(crate) struct Fetcher {

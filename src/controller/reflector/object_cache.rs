@@ -17,17 +17,17 @@ use weir_kubernetes::{Kind, Manifest, Objects};
 
 use super::source::normalize;
 
-/// Begins the first line, which ends with the checksum of all others. Another form gets another number.
+/// The start of the first line, which ends with the checksum of the rest of the file. The number is the format version.
 const HEADER_PREFIX: &str = "weir kubernetes objects 1 ";
 
-/// Largest file. More objects than this take longer to read than an API server is away.
+/// The maximum file size. Reading a larger file would take longer than an API server outage lasts.
 const BYTES_MAX: u64 = 1 << 30;
 
-/// Where the copy is.
+/// The on-disk cache of the objects, identified by its path.
 #[derive(Clone, Debug)]
 pub(crate) struct ObjectCache(pub(crate) PathBuf);
 
-/// Why a copy was not written, or not read.
+/// The error from reading or writing the object cache.
 #[derive(Debug, Error)]
 pub(crate) enum CacheError {
     #[error("{0}")]
@@ -43,7 +43,7 @@ pub(crate) enum CacheError {
 }
 
 impl ObjectCache {
-    /// What was written last; `None` where nothing was.
+    /// Reads the cached objects. Returns `None` if the file does not exist.
     pub(crate) fn read(&self) -> Result<Option<Objects>, CacheError> {
         let metadata = match fs::metadata(&self.0) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -70,7 +70,7 @@ impl ObjectCache {
         Ok(Some(objects))
     }
 
-    /// Puts `objects` in the place of what was written before, once they are on the disk.
+    /// Atomically replaces the cache with `objects`, after syncing them to disk.
     pub(crate) fn write(&self, objects: &Objects) -> Result<(), CacheError> {
         let by_kind = Kind::ALL.into_iter().map(|kind| {
             let objects: Vec<_> = objects.iter(kind).map(|(_, object)| object).collect();
@@ -87,7 +87,7 @@ impl ObjectCache {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
             _ => {}
         }
-        // A new file, so that no link leads elsewhere.
+        // Creating a new file ensures that no symbolic link is followed.
         let mut file = OpenOptions::new()
             .write(true)
             .create_new(true)
@@ -97,14 +97,14 @@ impl ObjectCache {
         file.write_all(&body)?;
         file.sync_all()?;
         fs::rename(&temp, &self.0)?;
-        // The new name has to be on the disk as well.
+        // Syncing the directory makes the rename durable.
         let folder = self.0.parent().filter(|folder| !folder.as_os_str().is_empty());
         File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
         Ok(())
     }
 }
 
-/// The SHA-256 of `bytes`, as text.
+/// Returns the SHA-256 of `bytes` in URL-safe Base64.
 pub(crate) fn checksum_of(bytes: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(Sha256::digest(bytes))
 }

@@ -19,23 +19,23 @@ use crate::clock::now;
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
 
-/// News that wait to be put together. Who has more waits as well.
+/// The capacity of the event queue. Senders wait when it is full.
 pub(crate) const EVENTS_MAX: usize = 256;
 
 /// The longest time that an update waits for the Secrets and `ConfigMap`s that it newly refers to. Applied without them, it would
 /// briefly close routes or listeners.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Loads the objects that are referenced.
+/// Finds the Secrets and `ConfigMap`s that the objects refer to, and queues their fetches.
 pub(crate) struct ReferenceLoader {
     pub(crate) references: ReferencesFn,
     pub(crate) fetches: mpsc::UnboundedSender<Fetch>,
 }
 
-/// Returns the Secrets and `ConfigMap`s that the objects refer to.
+/// The callback that returns the Secrets and `ConfigMap`s that the objects refer to.
 pub(crate) type ReferencesFn = Box<dyn Fn(&Objects) -> BTreeSet<Key> + Send>;
 
-/// Takes in `news`, and publishes what is `known` by them.
+/// Applies batches of `events` to the store, and publishes the resulting snapshots on `snapshots`.
 pub(crate) async fn publish(
     (mut store, loader): (Store, ReferenceLoader),
     mut events: mpsc::Receiver<(WatchSource, SourceEvent)>,
@@ -47,7 +47,7 @@ pub(crate) async fn publish(
     let mut held_until = None;
     let mut sync_timeout = pin!(sleep(timing.sync_timeout));
     let mut batch = Vec::new();
-    // Where only statuses have changed, thousands of which are written one after the other, there is time.
+    // Changes of only statuses are published with a delay, because thousands are written in a row.
     let (mut generation, mut status_deadline) = (None, None);
     loop {
         tokio::select! {
@@ -88,12 +88,12 @@ pub(crate) async fn publish(
             }
             status_deadline = (!is_changed).then(|| status_deadline.unwrap_or_else(|| now() + timing.status_delay));
         }
-        // What changes together is handed over together.
+        // Lets related changes accumulate into one batch.
         sleep(timing.batch_delay).await;
     }
 }
 
-/// The API server was waited for long enough.
+/// Stops waiting for the initial lists: falls back to the object cache, and logs the resources that are missing.
 async fn end_initial_sync(store: &mut Store, cache: Option<ObjectCache>, references: References<'_>) {
     let missing: Vec<_> = store.unlisted().map(|one| one.kind.resource().plural).collect();
     let missing = if missing.is_empty() {
@@ -136,7 +136,7 @@ async fn end_initial_sync(store: &mut Store, cache: Option<ObjectCache>, referen
     }
 }
 
-/// Keeps what the API server told on disk.
+/// Writes each synced snapshot to the object cache, at a limited rate.
 pub(crate) async fn update_cache(mut snapshots: watch::Receiver<Arc<Snapshot>>, cache: Option<ObjectCache>, timing: Timing) {
     let Some(cache) = cache else {
         return std::future::pending().await;

@@ -39,14 +39,14 @@ impl ReferenceTracker {
         previous.into_keys().collect()
     }
 
-    /// Notes that an object has changed. Unreferenced objects are ignored.
+    /// Records that an object has changed. Unreferenced objects are ignored.
     pub(crate) fn invalidate(&mut self, key: &Key) {
         if let Some(state) = self.states.get_mut(key) {
             state.is_fresh = false;
         }
     }
 
-    /// Notes that changes to the `affected` objects may have been missed.
+    /// Records that changes to the `affected` objects may have been missed.
     pub(crate) fn invalidate_all(&mut self, affected: impl Fn(&Key) -> bool) {
         for (key, state) in &mut self.states {
             state.is_fresh &= !affected(key);
@@ -66,7 +66,7 @@ impl ReferenceTracker {
         pending
     }
 
-    /// Notes a successful fetch. Returns whether the object is still referenced.
+    /// Records a successful fetch. Returns whether the object is still referenced.
     pub(crate) fn record_success(&mut self, key: &Key) -> bool {
         self.in_flight.remove(key);
         let Some(state) = self.states.get_mut(key) else {
@@ -76,7 +76,7 @@ impl ReferenceTracker {
         true
     }
 
-    /// Notes a failed fetch, which is then due again.
+    /// Records a failed fetch, so that it is retried.
     pub(crate) fn record_failure(&mut self, key: &Key) {
         self.in_flight.remove(key);
         if let Some(state) = self.states.get_mut(key) {

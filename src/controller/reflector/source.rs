@@ -7,7 +7,7 @@ use weir_kubernetes::{Kind, Manifest, Name};
 
 use crate::client::api_version;
 
-/// What one list and its watch tell of: a kind, everywhere or in one namespace.
+/// The scope of one list and watch: a resource type, in one namespace or in all.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct WatchSource {
     pub(crate) kind: Kind,
@@ -15,7 +15,8 @@ pub(crate) struct WatchSource {
 }
 
 impl WatchSource {
-    /// All that is to be heard: `namespaces` only, where there are any, and for Services `own`, where Weir's are.
+    /// Returns the sources to watch. If `namespaces` is not empty, only those are watched, plus the Services in Weir's
+    /// namespace `local`.
     pub(crate) fn all(namespaces: &[String], local: &str) -> BTreeSet<Self> {
         let mut sources = BTreeSet::new();
         for kind in Kind::ALL {
@@ -53,12 +54,13 @@ impl WatchSource {
     }
 }
 
-/// News from a [`WatchSource`].
+/// An event from a [`WatchSource`].
 #[derive(Debug)]
 pub(crate) enum SourceEvent {
-    /// All that there is. For a kind that is loaded by reference it is empty, and means that changes may have been missed.
+    /// The complete list of objects. For a kind that is loaded by reference it is empty, and means that changes may have been
+    /// missed.
     Listed(Vec<(Name, Manifest)>),
-    /// There is an object, new or changed.
+    /// An object was created or changed.
     Applied(Name, Manifest),
     /// An object of a kind that is loaded by reference was created or changed.
     Modified(Name),
@@ -66,26 +68,27 @@ pub(crate) enum SourceEvent {
     Fetched(Name, Option<Manifest>),
     /// A referenced object could not be fetched.
     FetchFailed(Name),
-    /// An object is gone.
+    /// An object was deleted.
     Deleted(Name),
-    /// The API server does not know the kind.
+    /// The resource type is not installed in the cluster.
     NotInstalled,
-    /// Changes are heard from here on.
+    /// The watch is established.
     Watching,
-    /// Changes are not heard for now, and why.
+    /// The list or watch failed, for the given reason.
     Disconnected(String),
-    /// This node has no right to hear of it.
+    /// This node is not authorized to list or watch the source.
     Forbidden,
 }
 
-/// What an object is called; `None` for what is no object.
+/// Returns the namespace and name of `object`, or `None` if it has no name.
 pub(crate) fn name(object: &Value) -> Option<Name> {
     let metadata = &object["metadata"];
     let namespace = metadata["namespace"].as_str().unwrap_or_default();
     Some(Name::new(namespace, metadata["name"].as_str()?))
 }
 
-/// An object of `kind` as it is kept: a list leaves out what kind it is, and who wrote which field is half of many objects.
+/// Prepares an object of `kind` for the store. Adds `apiVersion` and `kind`, which list items omit, and removes `managedFields`
+/// and the last applied configuration, which are half of many objects.
 pub(crate) fn normalize(kind: Kind, mut object: Value) -> Option<(Name, Manifest)> {
     let name = name(&object)?;
     object["apiVersion"] = json!(api_version(kind));

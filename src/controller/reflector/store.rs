@@ -10,19 +10,19 @@ use weir_kubernetes::{Kind, Manifest, Name, Objects};
 use super::reference_tracker::{Key, ReferenceTracker};
 use super::source::{SourceEvent, Fetch, WatchSource};
 
-/// Returns the Secrets and `ConfigMap`s that the objects refer to.
+/// A callback that returns the Secrets and `ConfigMap`s that the objects refer to.
 pub(crate) type References<'r> = &'r dyn Fn(&Objects) -> BTreeSet<Key>;
 
-/// How well a source is known.
+/// The list and watch state of one source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SourceState {
-    /// It has told nothing.
+    /// The source has not been listed yet.
     Unlisted,
-    /// It has told nothing, since this node has no right to it.
+    /// The source has not been listed, because access is forbidden.
     Forbidden,
-    /// It is known as it was some time ago.
+    /// The source was listed, but its watch has failed, so its objects may be outdated.
     Stale,
-    /// It is known as it is.
+    /// The source is being watched, so its objects are up to date.
     Watching,
 }
 
@@ -33,51 +33,51 @@ impl SourceState {
     }
 }
 
-/// What the objects that are in use rest on.
+/// Whether the objects in use come from the API server or from the object cache.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SyncState {
-    /// None are in use: the API server has not told of all of them.
+    /// No objects are in use, because the initial lists are not complete.
     #[default]
     Waiting,
-    /// The copy on disk, in whole or in part.
+    /// Some or all objects come from the object cache.
     Cached,
-    /// What the API server told.
+    /// All objects come from the API server.
     Synced,
 }
 
-/// All objects at one time.
+/// A snapshot of all objects.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Snapshot {
     pub(crate) objects: Objects,
     pub(crate) meta: SnapshotMeta,
 }
 
-/// Which objects these are, and how well they are known.
+/// The revision and sync state of a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SnapshotMeta {
-    /// Another one for other objects.
+    /// Increases whenever an object changes.
     pub(crate) revision: u64,
     pub(crate) sync_state: SyncState,
-    /// Whether what Gateways and Ingresses there are, and what Services, is known as it is: then what is missing is gone.
+    /// Whether Gateways, Ingresses and Services are up to date, so that a missing one is known to be deleted.
     pub(crate) is_current: bool,
 }
 
-/// Puts the objects together.
+/// The in-memory store of all watched objects.
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     objects: Objects,
     revision: u64,
-    /// Another one where more than a status has changed.
+    /// Increases whenever more than the status of an object changes.
     generation: u64,
     sources: BTreeMap<WatchSource, SourceState>,
-    /// A first list was waited for long enough.
+    /// Whether the wait for the initial lists has timed out.
     is_wait_over: bool,
     has_cache: bool,
     /// Required sources whose last request was denied.
     forbidden: BTreeSet<WatchSource>,
     tracker: ReferenceTracker,
     references_are_stale: bool,
-    /// Once true, a new reference no longer affects the standing.
+    /// Whether the store was ever synced. After that, a new reference no longer affects the sync state.
     was_synced: bool,
 }
 
@@ -90,7 +90,7 @@ impl Store {
         }
     }
 
-    /// Takes in what `source` tells.
+    /// Applies an event from `source`.
     pub(crate) fn apply(&mut self, source: &WatchSource, change: SourceEvent) {
         let Some(&state) = self.sources.get(source) else {
             return;
@@ -150,8 +150,8 @@ impl Store {
         self.sources.insert(source.clone(), state);
     }
 
-    /// A first list was waited for long enough: `copy` stands in for what was not heard, and forbidden kinds
-    /// that are not required are done without.
+    /// Stops waiting for the initial lists. Unlisted sources are filled from `cache`, and forbidden kinds that are not required
+    /// are skipped.
     pub(crate) fn end_initial_sync(&mut self, cache: Option<&Objects>, references: References<'_>) {
         self.is_wait_over = true;
         let Some(cache) = cache else { return };
@@ -201,22 +201,22 @@ impl Store {
         }
     }
 
-    /// Whether the objects refer to one that is about to be loaded.
+    /// Returns whether a newly referenced object is still being fetched.
     pub(crate) fn is_loading(&self) -> bool {
         self.tracker.is_loading()
     }
 
-    /// Whether nothing is waited for any more.
+    /// Returns whether the initial sync has completed or timed out.
     pub(crate) fn is_wait_over(&self) -> bool {
         self.is_wait_over || self.sync_state() == SyncState::Synced
     }
 
-    /// Another number for objects that ask for something else than before.
+    /// Returns a counter that increases whenever more than the status of an object changes.
     pub(crate) fn generation(&self) -> u64 {
         self.generation
     }
 
-    /// What was not heard yet.
+    /// Returns the sources that have not been listed yet.
     pub(crate) fn unlisted(&self) -> impl Iterator<Item = &WatchSource> {
         let unlisted = self.sources.iter().filter(|(_, state)| !state.is_listed());
         unlisted.map(|(source, _)| source)
@@ -227,7 +227,7 @@ impl Store {
         self.forbidden.iter().map(|source| source.kind).collect()
     }
 
-    /// Whether changes of all that was heard are heard.
+    /// Returns whether no listed source has lost its watch.
     pub(crate) fn is_watching(&self) -> bool {
         !self.sources.values().any(|state| *state == SourceState::Stale)
     }
@@ -250,7 +250,7 @@ impl Store {
         }
     }
 
-    /// All objects as they are known now.
+    /// Returns a snapshot of all objects.
     pub(crate) fn snapshot(&self) -> Snapshot {
         Snapshot {
             objects: self.objects.clone(),
@@ -261,7 +261,7 @@ impl Store {
     pub(crate) fn meta(&self) -> SnapshotMeta {
         let is_known = |(source, state): (&WatchSource, &SourceState)| match source.kind {
             Kind::GatewayClass | Kind::Gateway | Kind::Service => *state == SourceState::Watching,
-            // A node without a right to them serves Gateways alone.
+            // A node that may not list Ingresses serves only Gateways.
             Kind::IngressClass | Kind::Ingress => matches!(state, SourceState::Watching | SourceState::Forbidden),
             _ => true,
         };
@@ -285,12 +285,12 @@ impl Store {
         }
     }
 
-    /// What is told again changes nothing.
+    /// Inserts or updates an object, unless the same resource version is already stored.
     fn put(&mut self, kind: Kind, name: Name, object: Manifest) {
         let known = self.objects.get(kind, &name);
         let known_version = known.and_then(Manifest::version);
         if known_version.is_none() || known_version != object.version() {
-            // Addresses of Services are news, too.
+            // The status of a Service matters too, because it has the addresses.
             let is_changed = kind == Kind::Service || known.is_none_or(|known| !known.has_same_content(&object));
             self.generation += u64::from(is_changed);
             self.references_are_stale |= is_changed && kind.affects_references();

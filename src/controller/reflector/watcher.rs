@@ -23,13 +23,14 @@ use crate::client::{
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
 
-/// How long a watch goes on, in seconds: as long as those of others, and not all end at once.
+/// The range of watch timeouts, in seconds: similar to those of other clients, and random so that watches do not all end at
+/// once.
 const WATCH_SECONDS: std::ops::Range<u32> = 240..300;
 
-/// Longest wait that is heeded where the API server says when to come back.
+/// The maximum `Retry-After` delay that is honored.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 
-/// Keeps telling of one source.
+/// Lists and watches one source, and sends its events to the store.
 pub(crate) struct Watcher {
     source: WatchSource,
     api: Api,
@@ -39,9 +40,9 @@ pub(crate) struct Watcher {
     events: mpsc::Sender<(WatchSource, SourceEvent)>,
     rng: StdRng,
     backoff: Backoff,
-    /// All changes up to this version of the source were told.
+    /// The resource version up to which all changes have been sent; `None` if a new list is needed.
     version: Option<String>,
-    /// What went wrong last and was logged.
+    /// The kind of the last logged error, to avoid repeating it.
     last_error: Option<ErrorKind>,
 }
 
@@ -59,7 +60,7 @@ struct PageMetadata {
     r#continue: String,
 }
 
-/// A line of a watch.
+/// One event in the response of a watch.
 #[derive(Deserialize)]
 struct WatchLine {
     r#type: String,
@@ -88,7 +89,7 @@ impl Watcher {
         }
     }
 
-    /// Ends when nobody wants news any more.
+    /// Lists and watches until the event receiver is dropped.
     pub(crate) async fn run(mut self) {
         while !self.events.is_closed() {
             let outcome = match self.version.clone() {
@@ -104,7 +105,7 @@ impl Watcher {
         }
     }
 
-    /// Tells of all objects, and returns how long to wait before the watch.
+    /// Lists and sends all objects. Returns the delay before the next request.
     async fn list(&mut self) -> Result<Duration, RequestError> {
         let mut params = ListParams {
             field_selector: field_selector(self.source.kind),
@@ -115,7 +116,7 @@ impl Watcher {
         let version = loop {
             let page = self.api.call::<ListPage>(self.requests.list(&params)?).await;
             let page = match page {
-                // What the first pages were of is no longer known. So the next list comes at once, or it would never end.
+                // The continue token has expired. List again without pagination, which might otherwise never finish.
                 Err(failure) if failure.kind() == ErrorKind::Gone && params.limit.is_some() => {
                     objects.clear();
                     (params.limit, params.continue_token) = (None, None);
@@ -162,7 +163,7 @@ impl Watcher {
         Ok(Duration::ZERO)
     }
 
-    /// Tells of changes after `version`, and returns how long to wait before the next watch or list.
+    /// Watches and sends the changes after `version`. Returns the delay before the next watch or list.
     async fn watch(&mut self, version: &str) -> Result<Duration, RequestError> {
         let params = WatchParams {
             field_selector: field_selector(self.source.kind),
@@ -182,11 +183,12 @@ impl Watcher {
         };
         self.metrics.record_restart(self.source.kind);
         match outcome {
-            // It goes on from the last version. Where nothing was said it may end like this every time.
+            // Resume from the last version. A watch without events may end like this every time, so it is retried after a
+            // delay.
             Ok(()) | Err(RequestError::Unreachable(_)) if has_events => Ok(Duration::ZERO),
             Ok(()) | Err(RequestError::Unreachable(_)) => Ok(jitter(self.timing.retry_min, &mut self.rng)),
-            // The API server says something every minute. One that does not may have been restored from a backup, and wait until it
-            // is past this version again.
+            // The API server sends an event every minute. A silent one may have been restored from a backup, and be waiting to
+            // reach this version again.
             Err(RequestError::Timeout(_)) => {
                 self.version = None;
                 Ok(Duration::ZERO)
@@ -245,7 +247,7 @@ impl Watcher {
         }
     }
 
-    /// Whether the API server says itself that it does not know the kind: a 404 alone may come from whoever stands before it.
+    /// Returns whether API discovery confirms that the resource type does not exist. A 404 alone may come from a proxy.
     async fn is_undiscoverable(&self) -> Result<bool, RequestError> {
         let resource = self.source.kind.resource();
         if resource.group.is_empty() {
@@ -261,7 +263,7 @@ impl Watcher {
         Ok(list.resources.iter().all(|list| list.name != resource.plural))
     }
 
-    /// Says what went wrong, and returns how long to wait.
+    /// Counts, logs and sends `failure`. Returns the delay before the retry.
     async fn handle_error(&mut self, failure: &RequestError) -> Duration {
         let kind = failure.kind();
         self.metrics.record_error(self.source.kind.resource().plural, kind);
@@ -273,7 +275,7 @@ impl Watcher {
             _ => SourceEvent::Disconnected(failure.to_string()),
         })
         .await;
-        // All that does not pass by itself is for another list.
+        // An error that is not transient requires a new list.
         if !kind.is_transient() {
             self.version = None;
         }
@@ -281,7 +283,7 @@ impl Watcher {
         requested + self.backoff.next(&mut self.rng)
     }
 
-    /// What is wrong with these objects alone. Whoever hears the news says when the API server is away.
+    /// Logs errors that are specific to this source. The publisher logs API server outages.
     fn log(&self, kind: ErrorKind, failure: &RequestError) {
         let objects = self.source.kind.resource().plural;
         let namespace = self.source.namespace.as_deref();
@@ -315,7 +317,7 @@ fn get(path: &str) -> http::Request<Vec<u8>> {
     request
 }
 
-/// What the API server knows: its groups.
+/// The discovery response of `/apis`: the API groups.
 #[derive(Deserialize)]
 struct ApiGroupList {
     groups: Vec<ApiGroup>,
@@ -332,7 +334,7 @@ struct GroupVersion {
     group_version: String,
 }
 
-/// What it knows of one version of a group.
+/// The discovery response with the resource types of one group version.
 #[derive(Deserialize)]
 struct ApiResourceList {
     resources: Vec<ApiResourceName>,

@@ -7,32 +7,33 @@ use weir_kubernetes::{Translation, Event, Kind, Manifest, Name, Objects, Status}
 
 use crate::reflector::{checksum_of, name};
 
-/// Says what a Service was made of. By it a node sees that something is no longer asked for, which the API server keeps.
+/// The annotation with the checksum of a Service's desired state. It reveals that a field is no longer desired, although the
+/// API server still has it.
 const CHECKSUM_KEY: &str = "weir-gateway.github.io/made-of";
 
-/// One write.
+/// A pending write to the API server.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Write {
-    /// The status of an object.
+    /// Updates the status of an object.
     Status(Status),
-    /// A Service as it is to be, and the version of the one that is there.
+    /// Creates or updates a Service. Has the resource version of the existing one, if any.
     Service {
         name: Name,
         service: Value,
         base_version: Option<String>,
     },
-    /// A Service that is to go, as it is known.
+    /// Deletes a Service, if its UID and resource version still match.
     Delete {
         name: Name,
         uid: Option<String>,
         base_version: Option<String>,
     },
-    /// Something that is to be told of an object.
+    /// Creates an Event about an object.
     Event(Event),
 }
 
 impl Write {
-    /// What it is about.
+    /// Returns the kind and name of the object that the write is about.
     pub(crate) fn target(&self) -> (Kind, &Name) {
         match self {
             Self::Status(status) => (status.kind, &status.name),
@@ -41,7 +42,7 @@ impl Write {
         }
     }
 
-    /// The version of its object that it follows from; none where there is no object.
+    /// Returns the resource version that the write is based on; `None` for a new Service or an Event.
     pub(crate) fn base_version(&self) -> Option<&str> {
         match self {
             Self::Status(status) => Some(&status.resource_version),
@@ -51,7 +52,7 @@ impl Write {
     }
 }
 
-/// The labels by which Weir's Services are told from others in its namespace.
+/// The namespace, labels and owner that identify the Services that Weir manages.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ownership {
     pub(crate) namespace: String,
@@ -79,8 +80,8 @@ impl Ownership {
     }
 }
 
-/// The statuses that are not yet as `desired` has them. One that follows from another version of its object is being worked out
-/// anew.
+/// Returns the writes for statuses that differ from `desired`. A status computed from another resource version is skipped,
+/// because it is being recomputed.
 pub(crate) fn statuses<'a>(desired: &'a Translation, objects: &'a Objects) -> impl Iterator<Item = Write> + 'a {
     let differs = |status: &&Status| {
         objects.get(status.kind, &status.name).is_some_and(|object| {
@@ -90,7 +91,8 @@ pub(crate) fn statuses<'a>(desired: &'a Translation, objects: &'a Objects) -> im
     desired.statuses.iter().filter(differs).cloned().map(Write::Status)
 }
 
-/// The Services that are not there as `desired` has them. One of that name that is not Weir's is left alone, and told to `taken`.
+/// Returns the writes for Services that are missing or differ from `desired`. A Service of the same name that Weir does not
+/// manage is left alone, and passed to `on_conflict`.
 pub(crate) fn services(
     desired: &Translation,
     objects: &Objects,
@@ -128,7 +130,7 @@ pub(crate) fn services(
     writes
 }
 
-/// Weir's Services that `desired` does not have.
+/// Returns the deletions of Weir's Services that are not in `desired`.
 pub(crate) fn unused(desired: &Translation, objects: &Objects, ownership: &Ownership) -> Vec<Write> {
     let wanted: BTreeSet<Name> = desired.services.iter().filter_map(name).collect();
     let services = objects.iter(Kind::Service);
@@ -143,8 +145,8 @@ pub(crate) fn unused(desired: &Translation, objects: &Objects, ownership: &Owner
         .collect()
 }
 
-/// Whether `known` has all that `wanted` says. The API server adds defaults, leaves out what is empty, and keeps some lists in
-/// an order of its own.
+/// Returns whether `current` contains everything in `wanted`. The API server adds defaults, omits empty values, and reorders
+/// some lists.
 fn includes(current: &Value, wanted: &Value) -> bool {
     match (current, wanted) {
         (Value::Object(current), Value::Object(wanted)) => wanted
@@ -196,7 +198,7 @@ mod tests {
         objects
     }
 
-    /// What `desired` asks for, as the API server has it afterwards.
+    /// Returns the Service in `desired` as the API server would store it.
     fn stored(desired: &Translation) -> Value {
         let writes = services(desired, &Objects::default(), &ownership(), |_| {});
         let [Write::Service { service, .. }] = &writes[..] else {

@@ -27,23 +27,23 @@ use crate::options::Timing;
 use crate::reconciler::Reconciled;
 use crate::reflector::{Snapshot, SyncState, checksum_of};
 
-/// Writes at the same time: thousands of statuses take seconds, and the API server hardly notices.
+/// The number of concurrent writes. Thousands of statuses then take seconds, with little load on the API server.
 const CONCURRENCY: usize = 4;
 
-/// Longest text of an event, and longest name of who tells it (`events.k8s.io/v1`).
+/// The maximum lengths of an Event's message and reporting instance (`events.k8s.io/v1`).
 const NOTE_CHARS_MAX: usize = 1_000;
 const REPORTER_CHARS_MAX: usize = 128;
 
-/// Most writes of one object between two comparisons of everything. Only another who writes the same makes them so many.
+/// The maximum number of writes to one object between two resyncs. Only a conflict with another controller causes this many.
 const WRITES_MAX: u32 = 30;
 
-/// How long an event is not repeated: the API server forgets one after an hour.
+/// The time for which an Event is not repeated. The API server deletes Events after an hour.
 const EVENT_TTL: Duration = Duration::from_secs(55 * 60);
 
-/// Who writes, in the API server's account of each field.
+/// The field manager name for server-side apply.
 const FIELD_MANAGER: &str = "weir";
 
-/// Writes what the answers ask for.
+/// Writes the desired statuses, Events and Services to the API server.
 pub(crate) struct StatusWriter {
     pub(crate) api: Api,
     pub(crate) ownership: Ownership,
@@ -53,27 +53,28 @@ pub(crate) struct StatusWriter {
     pub(crate) results: watch::Receiver<Reconciled>,
     pub(crate) lease_until: watch::Receiver<LeaderUntil>,
     pub(crate) history: WriteHistory,
-    /// This node, as events name it.
+    /// The name of this node in the `reportingInstance` of Events.
     pub(crate) reporter: String,
 }
 
-/// What this node remembers of what it wrote.
+/// This node's recent writes and errors, kept to avoid repeating them.
 #[derive(Default)]
 pub(crate) struct WriteHistory {
-    /// Since the last comparison: how often, and from which version. What follows from that is on its way back.
+    /// The number of writes to each object since the last resync, and the resource version that the last one was based on.
+    /// While the store has that version, the watch has not delivered the result yet.
     written: BTreeMap<(Kind, Name), (u32, Option<String>)>,
-    /// Since when nothing asks for a Service.
+    /// The time since which each Service has been unused.
     unused_since: BTreeMap<Name, Instant>,
     /// Whether the owner of the Services has existed.
     had_owner: bool,
-    /// The events that were told, and when.
+    /// The time at which each Event was sent, by Event name.
     sent_events: BTreeMap<String, Instant>,
-    /// What was logged and did not pass since.
+    /// The errors that were logged and have not cleared since.
     logged_errors: BTreeSet<(Kind, ErrorKind)>,
 }
 
 impl StatusWriter {
-    /// Ends when there are no answers any more.
+    /// Runs until the reconciler stops sending results.
     pub(crate) async fn run(mut self) {
         let mut rng = StdRng::from_os_rng();
         let mut backoff = Backoff::new(self.timing.retry_min, self.timing.retry_max);
@@ -102,7 +103,7 @@ impl StatusWriter {
         self.lease_until.borrow().is_some_and(|until| now() < until)
     }
 
-    /// Writes all that is due. `false`: some of it may succeed soon.
+    /// Sends all pending writes. Returns `false` if any failed with a transient error.
     async fn write_all(&mut self) -> bool {
         let snapshot = Arc::clone(&self.snapshots.borrow_and_update());
         let result = self.results.borrow_and_update().clone();
@@ -126,7 +127,7 @@ impl StatusWriter {
     fn pending_writes(&mut self, snapshot: &Snapshot, result: &Reconciled, now: Instant) -> Vec<Write> {
         let (desired, objects) = (&*result.desired, &snapshot.objects);
         let mut writes = Vec::new();
-        // What a copy says may have been changed long ago.
+        // Objects from the cache may be long outdated.
         if snapshot.meta.sync_state == SyncState::Synced {
             writes.extend(diff::statuses(desired, objects));
         }
@@ -162,7 +163,7 @@ impl StatusWriter {
         writes
     }
 
-    /// `None` where it is not for this node to write any more, or would be in vain.
+    /// Sends one write. Returns `None` if it is outdated, or if this node is no longer the leader.
     async fn write(&self, write: &Write) -> Option<Result<(), RequestError>> {
         let (kind, name) = write.target();
         let base_version = write.base_version();
@@ -174,7 +175,7 @@ impl StatusWriter {
             return None;
         }
         let response = async { self.api.call::<Value>(request(write, &self.reporter)?).await };
-        // Ends before others may write.
+        // The write must finish before another node can become leader.
         let limit = self.timing.lease / 4;
         let response = timeout(limit, response).await;
         Some(response.unwrap_or(Err(RequestError::Timeout(limit))).map(drop))
@@ -186,7 +187,7 @@ impl StatusWriter {
             if error.is_transient() {
                 return false;
             }
-            // Another node has told it, or told of an object that is gone.
+            // Another node has created the Event, or its object is gone.
             let is_settled = matches!(error, ErrorKind::Conflict | ErrorKind::NotFound);
             if !is_settled && self.history.logged_errors.insert((event.kind, error)) {
                 warn!(
@@ -200,7 +201,7 @@ impl StatusWriter {
         true
     }
 
-    /// Takes in what became of a write. `false`: it may succeed soon.
+    /// Records the result of a write. Returns `false` if it failed with a transient error.
     fn handle_result(&mut self, write: &Write, outcome: Option<Result<(), RequestError>>) -> bool {
         let (kind, name) = write.target();
         let Some(outcome) = outcome else { return true };
@@ -223,7 +224,7 @@ impl StatusWriter {
         };
         let error = failure.kind();
         self.metrics.record_error(kind.resource().plural, error);
-        // The object has changed, or is gone. Either is told, and worked out anew.
+        // The object was changed or deleted. The watch reports either, which triggers a new translation.
         if matches!(error, ErrorKind::Conflict | ErrorKind::NotFound) {
             self.history.record(write);
             return true;
@@ -249,7 +250,7 @@ impl StatusWriter {
     }
 }
 
-/// What an event is called: the same thing is told once, whichever node tells it.
+/// Returns a name derived from the Event's content, so that it is created only once, whichever node sends it.
 fn event_name(event: &Event) -> String {
     let content = format!(
         "{} {} {} {}",
@@ -275,7 +276,8 @@ impl WriteHistory {
         *version = write.base_version().map(str::to_owned);
     }
 
-    /// Not where what was written is on its way back, nor where another changes it again and again.
+    /// Returns whether `write` may be sent. It may not while the watch has not delivered the previous write, or while another
+    /// controller keeps overwriting the object.
     fn allows(&mut self, write: &Write, snapshot: &Snapshot) -> bool {
         let (kind, name) = write.target();
         let Some((count, version)) = self.written.get_mut(&(kind, name.clone())) else {
@@ -294,7 +296,7 @@ impl WriteHistory {
 }
 
 fn event_request(event: &Event, reporter: &str) -> Request<Vec<u8>> {
-    // What is in no namespace is told of in this one.
+    // Events about cluster-scoped objects go to the default namespace.
     let namespace = match &*event.name.namespace {
         "" => "default",
         namespace => namespace,
@@ -332,7 +334,7 @@ fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, RequestErr
     Ok(match write {
         Write::Event(event) => event_request(event, reporter),
         Write::Status(status) => {
-            // With a version, the API server refuses what follows from another one.
+            // The resource version makes the API server reject a status that was computed from another version.
             let patch = json!([
                 {"op": "add", "path": "/metadata/resourceVersion", "value": status.resource_version},
                 {"op": "add", "path": "/status", "value": status.status.to_value()},
@@ -340,7 +342,7 @@ fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, RequestErr
             let patch = serde_json::from_value(patch).expect("it is a patch");
             requests.patch_subresource("status", &name.name, &params, &Patch::Json::<()>(patch))?
         }
-        // Makes it where there is none, and takes out what this node asked for earlier.
+        // Server-side apply creates a missing Service, and removes fields that are no longer desired.
         Write::Service { service, .. } => {
             requests.patch(&name.name, &params.force(), &Patch::Apply(service))?
         }
@@ -354,7 +356,7 @@ fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, RequestErr
     })
 }
 
-/// Waits until this node has the lease.
+/// Waits until this node holds the Lease.
 async fn wait_for_lease(lease_until: &mut watch::Receiver<LeaderUntil>) {
     if lease_until.wait_for(Option::is_some).await.is_err() {
         std::future::pending::<()>().await;

@@ -19,10 +19,10 @@ use crate::controller::{Handle, start_controller};
 use crate::options::{Options, Timing, LeaderOptions};
 use crate::reflector::SyncState;
 
-/// For whatever a test waits for.
+/// The timeout for every wait in these tests.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// So fast that no test waits long, and slow enough for a busy machine to keep up.
+/// Timings that are short enough for fast tests, and long enough for a busy machine.
 const TIMING: Timing = Timing {
     batch_delay: Duration::from_millis(1),
     status_delay: Duration::from_millis(20),
@@ -38,7 +38,7 @@ const TIMING: Timing = Timing {
     cache_interval: Duration::from_millis(1),
 };
 
-/// A node, and the objects that it was handed last.
+/// A running controller, and the objects that it last translated.
 struct Node {
     handle: Handle,
     objects: watch::Receiver<Objects>,
@@ -72,7 +72,7 @@ impl Node {
             .collect()
     }
 
-    /// Waits until this node knows exactly what `server` has.
+    /// Waits until this node's objects equal those of `server`.
     async fn wait_for_sync(&self, server: &Server) {
         until("the node knows what a fresh list would tell", || {
             let seen = self.objects.borrow();
@@ -101,7 +101,7 @@ fn references(objects: &Objects) -> BTreeSet<(Kind, Name)> {
     names.map(|name| (Kind::Secret, name)).collect()
 }
 
-/// Looks again and again until `holds`.
+/// Polls until `holds` returns true. Panics after [`DEADLINE`].
 async fn until(description: &str, mut holds: impl FnMut() -> bool) {
     let deadline = now() + DEADLINE;
     while !holds() {
@@ -110,7 +110,7 @@ async fn until(description: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// For a node in the namespace `weir` that talks to `server`.
+/// Returns the options for a node in the namespace `weir` that connects to `server`.
 async fn options(server: &Server) -> Options {
     let cluster = json!({"server": format!("http://{}", server.address)});
     let folder = tempfile::tempdir().unwrap();
@@ -125,7 +125,7 @@ async fn options(server: &Server) -> Options {
     }
 }
 
-/// By a kubeconfig in `folder`.
+/// Writes a kubeconfig to `folder`, and loads it.
 async fn access(folder: &Path, cluster: &Value, user: &Value) -> ClientConfig {
     let kubeconfig = json!({
         "apiVersion": "v1",
@@ -140,7 +140,7 @@ async fn access(folder: &Path, cluster: &Value, user: &Value) -> ClientConfig {
     ClientConfig::from_kubeconfig(&path).await.unwrap()
 }
 
-/// Some objects of several kinds.
+/// Adds objects of several kinds to `server`.
 fn populate(server: &Server) {
     server.put("Namespace", "", "shop", json!({}));
     server.put("GatewayClass", "", "weir", json!({"spec": {}}));

@@ -1,4 +1,4 @@
-//! Objects are known as the API server has them, whatever happened on the way.
+//! Tests that the store converges to the API server's objects after any fault.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! One node writes what the objects come to, and only what differs.
+//! Tests that only the leader writes the translation's results, and only those that differ.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +27,7 @@ fn json_objects(objects: &Objects, kind: Kind) -> impl Iterator<Item = (&Name, V
     objects.iter(kind).map(|(name, object)| (name, object.to_value()))
 }
 
-/// Each route is to say how often it was changed and who wrote that, and each Gateway has a Service.
+/// A fake translation: each route's status has its spec and the writing node, and each Gateway gets a Service.
 fn translate(node: &str, objects: &Objects) -> Translation {
     let routes = json_objects(objects, Kind::HttpRoute).filter(|(_, route)| {
         let seen = &route["status"]["seen"];
@@ -117,7 +117,7 @@ fn populate(server: &Server) {
     );
 }
 
-/// Who wrote the status of each route, where it says what the route is.
+/// Returns the node that wrote each up-to-date route status.
 fn writers(server: &Server) -> Vec<String> {
     let routes = server.objects("httproutes");
     let written = routes

@@ -5,86 +5,86 @@ use weir_rules::{SyncMode, UnixMillis};
 
 use crate::replica::ReplicaId;
 
-/// Why a replica takes no share of a window. Nothing changed; asking again later may succeed, except after
+/// The reason why a replica cannot take a share of a window. A later attempt may succeed, except after
 /// [`NoShareReason::Leaving`], [`NoShareReason::Superseded`] and [`NoShareReason::Forgotten`], which are final.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NoShareReason {
     /// The window has not started by this replica's clock.
     #[error("the window has not started yet")]
     NotStarted,
-    /// The window is no longer open, or what its decision would need was forgotten.
+    /// The window is no longer open, or the state needed to compute its share was discarded.
     #[error("the window has expired and its state was discarded")]
     TooLate,
-    /// The window started before this replica could know who spends in it.
+    /// The window started too early for this replica to know which replicas spend tokens in it.
     #[error(
         "this node started too late for this window; it gets a share of windows that start after {after}"
     )]
     BootSkew {
-        /// Boot instant plus the tolerated clock difference.
+        /// This replica's start time plus the maximum clock skew.
         after: UnixMillis,
     },
-    /// A member's record was never heard.
+    /// No roster record has been received from a member.
     #[error("no roster record received from member {member}{}", since_text(.since))]
     Missing {
-        /// The member.
+        /// The member whose record is missing.
         member: ReplicaId,
-        /// Since when membership calls it dead, if it does.
+        /// The time since which the member has been considered dead, if it is.
         since: Option<UnixMillis>,
     },
-    /// The newest record heard of a member does not list this replica.
+    /// The newest record received from a member does not list this replica.
     #[error("member {member} has not added this node to its roster yet{}", since_text(.since))]
     Unlisted {
-        /// The member.
+        /// The member that does not list this replica.
         member: ReplicaId,
-        /// Since when membership calls it dead, if it does.
+        /// The time since which the member has been considered dead, if it is.
         since: Option<UnixMillis>,
     },
-    /// A member lists this replica only since the window started, so it may have counted without it.
+    /// A member added this replica only after the window started, so it may have computed its share without it.
     #[error("member {member} added this node to its roster at {from}, after the window started")]
     ListedLate {
-        /// The member.
+        /// The member that added this replica late.
         member: ReplicaId,
-        /// Its clock when it added this replica.
+        /// The time at which it added this replica, by its own clock.
         from: UnixMillis,
     },
-    /// Nobody is known to have taken a share yet, and too few nodes have gathered to begin.
+    /// No member is known to have taken a share yet, and fewer than `min_roster` nodes have joined.
     #[error("only {present} of the {needed} nodes required by `min_roster` have joined")]
     Gathering {
-        /// Distinct node ids among the members.
+        /// The number of distinct node IDs among the members.
         present: usize,
         /// The configured minimum.
         needed: usize,
     },
-    /// This replica may found alone, and still listens whether anybody is there.
+    /// This replica may start a roster alone, but is still waiting to discover peers.
     #[error("no peers discovered yet; if none appear, this node takes its share at {until}")]
     Listening {
-        /// Boot instant plus the time to listen.
+        /// The end of the wait: the start time plus the discovery period.
         until: UnixMillis,
     },
-    /// A member decides the window by another mode, or does not say by which: it may admit without rights.
+    /// A member uses another or an unknown sync mode for the window, so it may admit requests without tokens.
     #[error("member {member} {}", mode_text(.mode))]
     OtherMode {
-        /// The member.
+        /// The member with the other mode.
         member: ReplicaId,
-        /// The mode, where it is known.
+        /// Its mode, if known.
         mode: Option<SyncMode>,
     },
-    /// A switch to bounded mode that this replica follows has not reached the window.
+    /// The window started before this replica's switch to bounded mode took effect.
     #[error("this window started {}; bounded mode applies to later windows", previous_mode_text(.former))]
     Switched {
-        /// The mode that this node announced for the window, where it is known.
+        /// The mode that this node announced for the window, if known.
         former: Option<SyncMode>,
     },
-    /// This replica published that it leaves.
+    /// This replica has announced that it is leaving.
     #[error("this node is leaving the cluster")]
     Leaving,
-    /// A newer generation of this node exists.
+    /// A newer incarnation of this node exists.
     #[error("a newer incarnation of this node exists")]
     Superseded,
-    /// An operator (or `forget_after`) declared this replica gone.
+    /// An operator or `forget_after` removed this replica from the roster.
     #[error("this node was removed from the roster; restart it to rejoin")]
     Forgotten,
-    /// More members than a roster holds: the view is incomplete.
+    /// There are more members than a roster can hold, so it is incomplete.
     #[error("the roster is full")]
     Full,
 }

@@ -9,51 +9,51 @@ use weir_rules::UnixMillis;
 
 use crate::replica::{Generation, NodeId, ReplicaId};
 
-/// What one replica says of the roster. Only its owner changes it; whoever hears two versions keeps the
-/// newer one. All instants are by the clock of whoever wrote them first.
+/// One replica's published view of the roster. Only its owner changes it, and receivers keep the highest version. Each time is
+/// by the clock of the replica that first recorded it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RosterRecord {
-    /// Rises with every change within one generation of the owner.
+    /// Increases with every change within one incarnation of the owner.
     pub version: u64,
-    /// Whom the owner counts, and its clock when it began to.
+    /// The members of the owner's roster, each with the time at which the owner added it.
     #[serde(default, with = "entries")]
     pub members: BTreeMap<ReplicaId, UnixMillis>,
-    /// Who spends nothing in windows that start after the instant.
+    /// The departed replicas, each with a time. A replica spends no tokens in windows that start after its time.
     #[serde(default, with = "entries")]
     pub departed: BTreeMap<ReplicaId, UnixMillis>,
-    /// The owner's clock when it began to leave: it takes no share from then on.
+    /// The time at which the owner began to leave. It takes no share from then on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leaving_at: Option<UnixMillis>,
     /// Whether the owner has ever taken a share.
     #[serde(default)]
     pub active: bool,
-    /// Where dead members were reached: who joins later never met them, and has to know them when they are back.
+    /// The last addresses of dead members, so that nodes that join later can recognize their restarts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "entries")]
     pub addresses: BTreeMap<ReplicaId, SocketAddr>,
 }
 
-/// Why a text is no record. The record held before stays.
+/// The error from parsing a roster record. The previously received record stays in use.
 #[derive(Debug, Error)]
 pub enum RecordError {
-    /// Longer than [`RosterRecord::BYTES_MAX`].
+    /// The text is longer than [`RosterRecord::BYTES_MAX`].
     #[error("roster record of {0} bytes exceeds the maximum size")]
     TooLong(usize),
-    /// More entries than a roster holds.
+    /// The record has more than [`RosterRecord::ENTRIES_MAX`] entries in one map.
     #[error("roster record with {0} entries exceeds the maximum number of entries")]
     TooMany(usize),
-    /// Not JSON of the expected form.
+    /// The text is not JSON of the expected form.
     #[error("malformed roster record: {0}")]
     Malformed(#[from] serde_json::Error),
 }
 
 impl RosterRecord {
-    /// Most members, and most departed, that a record holds: with every entry at its longest, a record still
-    /// fits one membership datagram, beyond which it would reach nobody.
+    /// The maximum number of members, and of departed replicas, in a record. Even with the longest entries, a record then fits
+    /// in one membership datagram; a larger one could not be delivered.
     pub const ENTRIES_MAX: usize = 256;
-    /// Longest text: every entry at its longest, a node id of 64 bytes and two numbers of 20 digits.
+    /// The maximum serialized size, assuming the longest entries: a node ID of 64 bytes and two numbers of 20 digits.
     pub const BYTES_MAX: usize = 2 * Self::ENTRIES_MAX * 112 + 256;
 
-    /// The record as text, for a membership key-value. Addresses that would make it too long are left out.
+    /// Serializes the record as JSON, for a membership key-value pair. Omits the addresses if they would make it too long.
     #[must_use]
     pub fn to_text(&self) -> String {
         let write = |record: &Self| {
@@ -69,10 +69,10 @@ impl RosterRecord {
         })
     }
 
-    /// Reads a record; fields it does not know are ignored, those that are absent are empty.
+    /// Parses a record. Unknown fields are ignored, and missing ones are empty.
     ///
     /// # Errors
-    /// When the text is too long, malformed, or holds too many entries.
+    /// The text is too long, is malformed, or has too many entries.
     pub fn from_text(text: &str) -> Result<Self, RecordError> {
         if text.len() > Self::BYTES_MAX {
             return Err(RecordError::TooLong(text.len()));
@@ -87,8 +87,8 @@ impl RosterRecord {
     }
 }
 
-/// Maps as lists of `[node, generation, value]`, since JSON keys are only texts. Of a repeated entry the
-/// later instant counts, which is the careful reading of both maps.
+/// Serializes maps as lists of `[node, generation, value]`, because JSON keys must be strings. For a duplicate entry the later
+/// time wins, which is the conservative choice for both members and departed replicas.
 mod entries {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -1,30 +1,31 @@
-//! The rules that tests can break one at a time. Outside tests all of them always hold.
+//! The safety rules of bounded mode, which tests can disable one at a time. Outside tests all are always enabled.
 
-/// Which rules hold. Each field's removal is a mutation that the model checker must find.
+/// The enabled safety rules. The model checker must find a violation when any one is disabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SafetyRules {
-    /// A member must have listed me before the window started.
+    /// Every member must have listed this replica before the window started.
     pub(super) listed_before: bool,
-    /// Whoever departed at or after a window's start is a member of that window.
+    /// A replica that departed at or after the start of a window is a member of that window.
     pub(super) count_departed: bool,
-    /// No share before boot + S, and a former generation may have spent until the next one's boot + S.
+    /// A replica takes no share of windows before its start time plus the maximum clock skew. Its previous incarnation may have
+    /// spent tokens until then.
     pub(super) wait_for_skew: bool,
-    /// A first share needs enough members.
+    /// The first share requires `min_roster` nodes.
     pub(super) min_roster: bool,
-    /// A replica that marked its leaving takes no more shares.
+    /// A replica that has announced its departure takes no more shares.
     pub(super) stop_on_leave: bool,
-    /// A giver deducts what it grants before the grant can be seen.
+    /// A grantor deducts tokens before their grant becomes visible.
     pub(super) deduct_first: bool,
-    /// An heir owns nothing before it holds the leaver's log to its final version.
+    /// A successor inherits nothing until it has the departing replica's log up to its final version.
     pub(super) wait_for_log: bool,
-    /// A leaver stays until its heir acknowledged.
+    /// A departing replica keeps running until its successor acknowledges the handoff.
     pub(super) wait_for_ack: bool,
-    /// A will is replaced only where its heir can no longer execute it.
+    /// A handoff is redirected only if its successor can no longer accept it.
     pub(super) safe_redirect: bool,
 }
 
 impl SafetyRules {
-    /// All rules, as production has them.
+    /// All rules enabled, as in production.
     pub(super) const ALL: Self = Self {
         listed_before: true,
         count_departed: true,
@@ -38,7 +39,7 @@ impl SafetyRules {
     };
 }
 
-/// The rules that one value goes by: all of them, but for those that a test broke. Nothing outside tests.
+/// The safety rules that one state machine follows. Outside tests it is zero-sized, and all rules are enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct ActiveRules {
     #[cfg(test)]
@@ -46,7 +47,7 @@ pub(super) struct ActiveRules {
 }
 
 impl ActiveRules {
-    /// All of them.
+    /// All rules enabled.
     pub(super) const ALL: Self = Self {
         #[cfg(test)]
         rules: SafetyRules::ALL,

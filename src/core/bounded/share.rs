@@ -1,8 +1,8 @@
 //! The size of a member's share of a limit, and the table from which the limiter reads it.
 //!
-//! Of the members of a window, ranked anew for each key, the one of rank r holds those t < L with
-//! t ≡ r (mod n): ⌊L/n⌋ and, for the first L mod n ranks, one more. A member that counts more members than
-//! another never holds more for it, so views that differ still sum to at most L (`docs/internals/bounded.md`).
+//! The n members of a window are ranked separately for each key. For a limit L, the member of rank r holds the tokens t < L
+//! with t ≡ r (mod n): ⌊L/n⌋, plus one for the first L mod n ranks. Counting more members never increases a replica's share, so
+//! shares from differing views still sum to at most L (`docs/internals/bounded.md`).
 
 use std::cmp::Reverse;
 use std::hash::Hasher as _;
@@ -15,14 +15,14 @@ use weir_rules::{KeyHash, UnixMillis, Window};
 use super::share_source::Shares;
 use crate::replica::ReplicaId;
 
-/// The members of one window start as one of them counted them, and which of them holds the share.
-/// The divisor of every window with this start, fixed once made.
+/// One replica's immutable view of the members that divide all windows with a given start time. That replica is the holder of
+/// the share.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Membership {
     start: UnixMillis,
     holder: usize,
     members: Arc<[Member]>,
-    /// The holder goes on alone with windows that others may have spent from.
+    /// Whether the holder alone took over windows in progress, in which earlier replicas may have spent tokens.
     is_resumed: bool,
 }
 
@@ -33,8 +33,8 @@ struct Member {
 }
 
 impl Membership {
-    /// The membership of windows that start at `start`, in any order and without repeats counted twice;
-    /// `None` when `holder` is none of them.
+    /// Creates the membership for windows that start at `start`. `members` may be unordered and have duplicates. Returns `None`
+    /// if `holder` is not among them.
     #[must_use]
     pub fn try_new(
         start: UnixMillis,
@@ -58,8 +58,8 @@ impl Membership {
         })
     }
 
-    /// The same, of windows that were in progress when their only member came: whoever spent from them before is gone,
-    /// and what they spent is to be taken off.
+    /// Marks the windows as already in progress when their only member started. Replicas that spent tokens in them earlier are
+    /// gone, and their consumption must be deducted.
     pub(super) fn resumed(self) -> Self {
         Self {
             is_resumed: true,
@@ -67,39 +67,38 @@ impl Membership {
         }
     }
 
-    /// When the windows start that this is for.
+    /// Returns the start time of the windows that this membership applies to.
     #[must_use]
     pub fn start(&self) -> UnixMillis {
         self.start
     }
 
-    /// How many members share.
+    /// Returns the number of members that divide the limit.
     #[must_use]
     pub fn divisor(&self) -> usize {
         self.members.len()
     }
 
-    /// The members, in the order of their ids.
+    /// Returns the members, sorted by ID.
     pub fn members(&self) -> impl ExactSizeIterator<Item = &ReplicaId> {
         self.members.iter().map(|member| &member.id)
     }
 
-    /// Whose share this is.
+    /// Returns the replica that holds the share.
     #[must_use]
     pub fn holder(&self) -> &ReplicaId {
         &self.members[self.holder].id
     }
 
-    /// Hits of `limit` that the holder may admit for `key` in `window`; 0 when the window starts at
-    /// another time. Allocates nothing; without a remainder it costs one division, else a pass over the
-    /// members.
+    /// Returns the hits of `limit` that the holder may admit for `key` in `window`, or 0 if the window has another start. Does
+    /// not allocate. Costs one division, plus a pass over the members if there is a remainder.
     #[must_use]
     pub fn share(&self, limit: u64, key: KeyHash, window: Window) -> u64 {
         self.share_of_index(self.holder, limit, key, window)
     }
 
-    /// As [`Membership::share`] for another member, as this view has it: an estimate of what it may hold,
-    /// no right of it. 0 for who is no member.
+    /// Returns the [`Membership::share`] of `member` according to this view, or 0 if it is not a member. This is only an
+    /// estimate, and grants no tokens.
     #[must_use]
     pub fn estimate(&self, member: &ReplicaId, limit: u64, key: KeyHash, window: Window) -> u64 {
         let index = self.members.binary_search_by(|other| other.id.cmp(member));
@@ -116,8 +115,8 @@ impl Membership {
         limit / divisor + u64::from(extra)
     }
 
-    /// How many members go before this one. Ties of the hash go by id, so that every view ranks any two
-    /// members alike.
+    /// Returns the number of members that rank before the one at `index`. Hash ties are broken by ID, so that all views order
+    /// any two members alike.
     fn rank(&self, index: usize, salt: u64) -> usize {
         let mine = mix(self.members[index].hash ^ salt);
         let before = |(other, member): (usize, &Member)| (mix(member.hash ^ salt), other) < (mine, index);
@@ -129,15 +128,15 @@ impl Membership {
     }
 }
 
-/// What decides between two replicas that both want the rights of one row: the lower yields. The same on
-/// every node.
+/// Returns the priority of `replica` when two replicas compete for the tokens of a key; the lower one yields. All nodes compute
+/// the same value.
 #[must_use]
 pub fn priority(replica: &ReplicaId, key: KeyHash, window: Window) -> u64 {
     mix(replica_hash(replica) ^ row_salt(key, window))
 }
 
-/// The memberships under which one replica holds shares, by window start: its own, and those it inherited.
-/// Read by every new row without a lock; replaced as a whole.
+/// The memberships of one replica's own and inherited shares, by window start. Each new row reads the table without a lock;
+/// updates replace it as a whole.
 #[derive(Debug)]
 pub struct ShareTable {
     owner: ReplicaId,
@@ -145,7 +144,7 @@ pub struct ShareTable {
 }
 
 impl ShareTable {
-    /// The table of `owner`, without any share.
+    /// Creates an empty table for `owner`.
     #[must_use]
     pub fn new(owner: ReplicaId) -> Self {
         Self {
@@ -154,7 +153,7 @@ impl ShareTable {
         }
     }
 
-    /// Replaces what is held. Several memberships of one start add up.
+    /// Replaces all memberships. The shares of memberships with the same start add up.
     pub fn replace(&self, memberships: impl IntoIterator<Item = Arc<Membership>>) {
         let mut memberships: Vec<_> = memberships.into_iter().collect();
         // The newest start first: new rows are mostly of windows that just began.
@@ -162,8 +161,8 @@ impl ShareTable {
         self.memberships.store(Arc::new(memberships));
     }
 
-    /// The shares of `limit` that those replicas hold which `counts`: with what was inherited, to be spent
-    /// only less what the others of them consumed.
+    /// Returns the sum of the shares of `limit` whose holders satisfy `is_included`. Before spending inherited shares, the
+    /// caller must deduct the consumption of their original holders.
     #[must_use]
     pub fn share_of(
         &self,
@@ -180,22 +179,23 @@ impl ShareTable {
             })
     }
 
-    /// Whether a share of `holder` is held.
+    /// Returns whether the table has a share that `holder` took.
     #[must_use]
     pub fn holds(&self, holder: &ReplicaId) -> bool {
         let memberships = self.memberships.load();
         memberships.iter().any(|membership| membership.holder() == holder)
     }
 
-    /// Whether the owner goes on alone with windows that start at `start`, which others may have spent from before.
+    /// Returns whether the owner alone took over the windows that start at `start`, in which earlier replicas may have spent
+    /// tokens.
     #[must_use]
     pub fn resumes(&self, start: UnixMillis) -> bool {
         let memberships = self.memberships.load();
         starting_at(&memberships, start).any(|membership| membership.is_resumed && *membership.holder() == self.owner)
     }
 
-    /// What `member` may hold of a row at the start of its window as this replica sees it; `None` while it
-    /// holds no membership of that start to judge by.
+    /// Estimates the initial share of `member` for `key` in `window`. Returns `None` while the table has no membership for that
+    /// window start.
     #[must_use]
     pub fn estimate(&self, member: &ReplicaId, limit: u64, key: KeyHash, window: Window) -> Option<u64> {
         let memberships = self.memberships.load();
@@ -211,8 +211,8 @@ fn starting_at(memberships: &[Arc<Membership>], start: UnixMillis) -> impl Itera
         .take_while(move |membership| membership.start == start)
 }
 
-/// What a new row begins with is the owner's own share alone. Inherited shares are less what their former
-/// owners consumed, which the thread that makes a row cannot know: replication adds them, row by row.
+/// A new row starts with only the owner's own share. Inherited shares must be reduced by the consumption of their original
+/// holders, which the thread that creates a row does not know, so replication adds them row by row.
 impl Shares for ShareTable {
     fn share(&self, limit: u64, key: KeyHash, window: Window) -> u64 {
         self.share_of(|holder| *holder == self.owner, limit, key, window)
@@ -223,13 +223,13 @@ impl Shares for ShareTable {
     }
 }
 
-/// How near `candidate` is to `leaver`, for the choice of heirs. The same on every node.
+/// Returns the rendezvous hash of `candidate` as the successor of `leaver`. All nodes compute the same value.
 pub(super) fn rendezvous_hash(leaver: &ReplicaId, candidate: &ReplicaId) -> u64 {
     mix(replica_hash(leaver) ^ mix(replica_hash(candidate)))
 }
 
-/// What replicas are ranked by, and what grants name their takers by. Hides nothing, and must be the same in
-/// every version: all members rank each other by it.
+/// Returns the hash that ranks replicas and identifies the recipient of a grant. It is not secret. It must be the same in every
+/// version, because all members rank each other by it.
 #[must_use]
 pub fn replica_hash(id: &ReplicaId) -> u64 {
     let mut hasher = SipHasher24::new_with_key(b"weir member rank");

@@ -1,29 +1,27 @@
 //! The interface through which the counter table obtains the share of a window.
 //!
-//! Owns the question, not the answer: who is a member of a window, and of how many, is decided by the roster.
+//! The roster, not this module, decides the members of each window.
 
 use weir_rules::{KeyHash, UnixMillis, Window};
 
-/// Says how much of a limit this replica may spend before any peer grants it more (the escrow of O'Neil
-/// 1986).
+/// Provides the part of a limit that this replica may spend before any peer grants it more (the escrow method of O'Neil, 1986).
 ///
-/// Asked on the request path when a row of a bounded rule is made. An implementation answers from memory
-/// within a microsecond, takes no lock that another thread holds for longer, and does not call the
-/// counters.
+/// It is called on the request path when a row of a bounded rule is created. An implementation must return from memory within a
+/// microsecond, take no lock that another thread holds for longer, and not call the counters.
 ///
-/// For one (limit, key, window) the answers never fall, and those of all replicas never exceed `limit`
-/// together: this is what the promise of [`weir_rules::SyncMode::Bounded`] rests on. When an answer rises, since
-/// the roster decided after rows were made, [`crate::counters::Counters::reassess`] tells the rows.
+/// For one (limit, key, window), a share never decreases, and the shares of all replicas sum to at most `limit`. The guarantee
+/// of [`weir_rules::SyncMode::Bounded`] depends on this. If a share increases because the roster decided it after rows were
+/// created, [`crate::counters::Counters::reassess`] updates the rows.
 pub trait Shares: Send + Sync {
     /// The share of `limit` hits for `key` in `window`; 0 while this replica has none.
     fn share(&self, limit: u64, key: KeyHash, window: Window) -> u64;
 
-    /// Whether this replica has a share of windows that start at `start`: before that, the answers for them are
-    /// 0 and may rise.
+    /// Returns whether this replica has a share of windows that start at `start`. Until then, their shares are 0 and may
+    /// increase.
     fn is_decided(&self, start: UnixMillis) -> bool;
 }
 
-/// No rights at all: the answer of a replica that no roster has given a share.
+/// A [`Shares`] implementation that always returns 0, for a replica without a roster.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoShares;
 
@@ -37,7 +35,7 @@ impl Shares for NoShares {
     }
 }
 
-/// Whoever decides goes on deciding while the counters read.
+/// Lets the escrow keep updating the shares while the counters read them.
 impl<S: Shares + ?Sized> Shares for std::sync::Arc<S> {
     fn share(&self, limit: u64, key: KeyHash, window: Window) -> u64 {
         (**self).share(limit, key, window)

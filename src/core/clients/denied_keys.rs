@@ -1,5 +1,5 @@
-//! How often this node has denied whom, for the operator: at their limit all clients count alike, and this tells the one that
-//! goes on asking from those that stop.
+//! Counts this node's denials by key, for operators. All clients at their limit have the same usage, so only denials show which
+//! ones keep sending.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -10,23 +10,23 @@ use crate::decide::WindowState;
 const SETS: usize = 512;
 const SET_SIZE: usize = 4;
 
-/// The keys that were denied most, in a table of a fixed size. No count is too high; one is too low where its key had to make
-/// room, or two threads denied it at the same instant.
+/// The most denied keys, in a table of fixed size. Counts are lower bounds: denials are lost when a key is evicted, or when two
+/// threads deny it at the same instant.
 #[derive(Debug)]
 pub struct DeniedKeys(Box<[Mutex<Vec<DeniedKey>>]>);
 
 /// The denials of one key in one window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeniedKey {
-    /// Who was denied.
+    /// The denied key.
     pub key: KeyHash,
-    /// Place of the rule.
+    /// The index of the rule.
     pub rule: usize,
     /// The period whose limit was reached.
     pub period: Period,
-    /// Its window.
+    /// The window in which the denials were counted.
     pub window: Window,
-    /// How often, at least.
+    /// A lower bound on the number of denials.
     pub count: u64,
 }
 
@@ -37,7 +37,7 @@ impl Default for DeniedKeys {
 }
 
 impl DeniedKeys {
-    /// Counts that the window `by` denied `key`, and returns whether that is the first time that is known. Never waits.
+    /// Counts a denial of `key` by the limit `denier`. Returns whether it is the first known one in that window. Never blocks.
     pub fn count(&self, key: KeyHash, denier: &WindowState, now: UnixMillis) -> bool {
         let Ok(mut set) = self.0[key.0 as usize % SETS].try_lock() else {
             return false;
@@ -69,10 +69,10 @@ impl DeniedKeys {
         true
     }
 
-    /// Those of windows that have not ended.
+    /// Returns the entries whose windows have not ended.
     #[must_use]
     pub fn read(&self, now: UnixMillis) -> Vec<DeniedKey> {
-        // Entries are whole whenever a thread panics.
+        // A panic cannot leave an entry half written.
         let all = self
             .0
             .iter()

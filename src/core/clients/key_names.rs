@@ -1,4 +1,4 @@
-//! Which client a key hash stands for, on the node that saw it: for the operator's eyes only.
+//! Maps the key hashes that this node has seen to client names, for display to operators only.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::AtomicUsize;
@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 
 use weir_rules::{Identity, KeyHash};
 
-/// The readable names of the keys this node met most recently; the oldest go first.
+/// The readable names of the keys that this node saw most recently. The oldest are evicted first.
 #[derive(Debug)]
 pub struct KeyNames {
     table: Mutex<NameTable>,
@@ -25,7 +25,7 @@ impl KeyNames {
     /// The default length of a name, in bytes.
     pub const BYTES_MAX: usize = weir_rules::NAME_BYTES_MAX;
 
-    /// A table of at most `keys_max` names.
+    /// Creates a table of at most `keys_max` names.
     #[must_use]
     pub fn new(keys_max: usize) -> Self {
         Self {
@@ -35,16 +35,16 @@ impl KeyNames {
         }
     }
 
-    /// Keeps at most `bytes` of each name from now on; none at all where that is 0.
+    /// Truncates names to `bytes` from now on. With 0, no names are stored.
     pub fn set_bytes_max(&self, bytes: usize) {
         if self.bytes_max.swap(bytes, Relaxed) > bytes {
-            // Longer ones may be there.
+            // The table may contain longer names.
             *self.table.lock().unwrap_or_else(PoisonError::into_inner) = NameTable::default();
         }
     }
 
-    /// Notes that `key` stands for `identity`. Never waits: while somebody reads the table, the note is
-    /// dropped. Meant to be called when a decision made a row, not on every request.
+    /// Records `identity` as the name of `key`. Never blocks: the name is dropped if the table is locked. Call it when a
+    /// decision has created a row, not for every request.
     pub fn record(&self, key: KeyHash, identity: &Identity<'_>) {
         let bytes_max = self.bytes_max.load(Relaxed);
         let Ok(mut table) = self.table.try_lock() else {
@@ -64,7 +64,7 @@ impl KeyNames {
             .insert(key, identity.printable(bytes_max).into_boxed_str());
     }
 
-    /// The keys that [`KeyNames::name`] calls `name`: of several rules, or of clients whose names begin alike.
+    /// Returns the keys for which [`KeyNames::name`] is `name`. There can be several, from different rules or truncated names.
     #[must_use]
     pub fn keys(&self, name: &str) -> Vec<KeyHash> {
         self.find(|known| known == name)
@@ -82,7 +82,7 @@ impl KeyNames {
         self.bytes_max.load(Relaxed)
     }
 
-    /// The name of `key`, with control characters escaped.
+    /// Returns the name of `key`, with control characters escaped.
     #[must_use]
     pub fn name(&self, key: KeyHash) -> Option<String> {
         // A panic while the lock was held can only have lost a name.

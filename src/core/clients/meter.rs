@@ -9,7 +9,7 @@ use super::rule_settings::{family_id, tier_id};
 use crate::decide::rules::window::WindowEntry;
 use crate::table::schedule::Schedule;
 
-/// The meters of one rule or tier.
+/// The periods over which one rule or tier records usage for reports.
 pub(crate) struct Meter {
     pub(super) family: RuleId,
     pub(super) tier: RuleId,
@@ -20,11 +20,11 @@ pub(crate) struct Meter {
 pub(super) struct MeteredPeriod {
     pub(super) id: RuleId,
     pub(super) period: Period,
-    /// The limits of the window of this period, if there is one.
+    /// The limits of the rule's window for this period, if it has one.
     pub(super) schedule: Option<Schedule>,
-    /// It counts in the rows of the tier's rule.
+    /// Whether this tier counts in the rows of its parent rule.
     pub(super) shares_rows: bool,
-    /// The end of the last window whose records it has written.
+    /// The end of the last window whose labels and limit were recorded, in Unix milliseconds.
     pub(super) recorded_until: AtomicU64,
 }
 
@@ -50,7 +50,7 @@ impl Meter {
         }
     }
 
-    /// Returns the time until which a report can show a request at `now`.
+    /// Returns the time until which a usage report can include a request made at `now`.
     pub(super) fn reported_until(&self, now: UnixMillis) -> UnixMillis {
         let until = |it: &MeteredPeriod| {
             let known = UnixMillis(it.recorded_until.load(Relaxed));

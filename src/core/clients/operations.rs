@@ -15,12 +15,12 @@ use super::{RuleProperties, PropertiesByRule};
 use crate::decide::rules::compiled::{ClientSettings, RuleTable};
 use crate::decide::{Charge, Decision, Limiter, WindowState};
 
-/// The name of a client that is limited for less than this is not replicated. Peers can ask for it meanwhile.
+/// The shortest time for which a client must be limited before its name is replicated. Peers can query for other names.
 const SHARE_NAME_AFTER: Duration = Duration::from_secs(60);
-/// Profiles expire at multiples of this, so that short windows do not renew them all the time.
+/// Profile expiry times are rounded up to a multiple of this, so that short windows do not renew profiles constantly.
 const EXPIRY_STEP_MILLIS: u64 = 600_000;
-/// A rule consults its overrides this much longer than they matter. This outlasts the longest grace period before the audit of a window,
-/// and limits the rebuilds of the rule table, each of which scans all counters.
+/// How long a rule keeps consulting its overrides after they stop applying. This outlasts the longest grace period before the
+/// audit of a window, and limits the rebuilds of the rule table, each of which scans all counters.
 const RELEASE_DELAY: Duration = Duration::from_secs(65 * 60);
 /// The size of the batches in a snapshot.
 const SNAPSHOT_BATCH_BYTES: usize = 16 << 10;
@@ -31,7 +31,7 @@ pub struct Clients<'l> {
     pub(super) limiter: &'l Limiter,
 }
 
-/// The bound on runtime limits or on operator bans is reached. Nothing changed.
+/// The maximum number of runtime limits or operator bans is reached. Nothing changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "too many clients have a runtime limit or ban (the maximum is {OVERRIDES_MAX}): remove some, or use tiers"
@@ -64,14 +64,15 @@ impl<'l> Clients<'l> {
         self.sync_rule_table();
     }
 
-    /// Makes decisions consult the overrides of exactly the rules that use any. Call it after merging records.
+    /// Updates the rule table so that decisions consult overrides for exactly the rules that have any. Call it after merging
+    /// records.
     pub fn sync_rule_table(self) {
         let is_outdated = || {
             let (store, table) = (self.store(), self.limiter.table());
             store.limits.families.in_use() != table.client_rules.families_with_limits
                 || store.bans.families.in_use() != table.client_rules.families_with_bans
         };
-        // A record that arrives while its rule is released finds the previous table current.
+        // A record that arrives during an update still sees the previous table as current, so check again.
         while is_outdated() {
             self.limiter.update_table(|_, table| {
                 table.with_client_rules(self.client_rules(ClientRules::clone(&table.client_rules)))
@@ -127,7 +128,7 @@ impl<'l> Clients<'l> {
         self.traits(rule).counts_credentials || super::looks_like_credential(&rule.count_by)
     }
 
-    /// Returns the ID of the counters of the rule at `place` over `period`. A tier can share that of its rule.
+    /// Returns the counter ID of the rule at `index` for `period`. A tier can share the ID of its parent rule.
     #[must_use]
     pub fn counter_id(self, index: usize, period: Period) -> Option<RuleId> {
         let table = self.limiter.table();
@@ -198,7 +199,7 @@ impl<'l> Clients<'l> {
         self.store().for_each(kind, now, visit);
     }
 
-    /// Replaces the override of `client` by one that lasts `until` then. A time in the past removes it. Returns the record.
+    /// Replaces the override of `client` with one that ends at `until`. A time in the past removes it. Returns the new record.
     ///
     /// # Errors
     /// [`TooManyOverrides`].
@@ -241,7 +242,7 @@ impl<'l> Clients<'l> {
         count
     }
 
-    /// Merges and activates `record`. Returns false if there is no room.
+    /// Merges and activates `record`. Returns false if the table is full.
     pub(super) fn merge(self, kind: OverrideKind, record: Override, now: UnixMillis) -> bool {
         let is_stored = self.store().overrides(kind).merge(record, LOCAL_SOURCE, now);
         self.sync_rule_table();
@@ -320,7 +321,7 @@ impl<'l> Clients<'l> {
         self.write_profile(entry, key, name, expires, now);
     }
 
-    /// Replicates the name of the client that `decision` on `charges` has denied, if it stays limited for a while.
+    /// Replicates the name of the client that `decision` denied, if it will stay limited for at least a minute.
     #[cold]
     pub fn share_denied_name(self, decision: &Decision, charges: &[Charge], now: UnixMillis) {
         let denied = decision
@@ -345,7 +346,7 @@ impl<'l> Clients<'l> {
         }
     }
 
-    /// Replicates the names of the clients that have used half of a long window. For a node that is about to leave.
+    /// Replicates the names of the clients that have used half of the limit of a long window. Call it before the node leaves.
     pub fn hand_off_names(self, now: UnixMillis) {
         let (table, mut indices) = (self.limiter.table(), HashMap::new());
         for (index, _) in table.rules.iter() {

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use weir_rules::{RuleId, UnixMillis};
 
-/// The use of one table by each [`family_id`](super::family_id). Decisions do not read it.
+/// The rule families ([`family_id`](super::family_id)) that have records in one override table. Decisions do not read it.
 #[derive(Default)]
 pub(super) struct OverriddenRules(Mutex<FamilySets>);
 
@@ -17,7 +17,7 @@ struct FamilySets {
 
 #[derive(Default)]
 struct FamilyUsage {
-    /// Includes the records that have expired since their last sweep.
+    /// The number of active records, including those that have expired since their last sweep.
     active_records: usize,
     /// The last time at which one of the ended records applied.
     last_used: UnixMillis,
@@ -38,7 +38,7 @@ impl OverriddenRules {
         self.state().in_use.entry(family).or_default().active_records += 1;
     }
 
-    /// Notes an ended record. It `was_active` if [`OverriddenRules::add_active`] has counted it.
+    /// Accounts for a record that has ended. `was_active` is true if [`OverriddenRules::add_active`] counted it.
     pub(super) fn add_ended(&self, family: RuleId, was_active: bool, last_used: UnixMillis) {
         let mut state = self.state();
         let usage = state.in_use.entry(family).or_default();
@@ -65,7 +65,7 @@ impl OverriddenRules {
         current.map(|(_, usage)| usage.active_records).sum()
     }
 
-    /// Releases the families without an active record for which `is_due` holds, given their last use.
+    /// Releases each family that has no active record and satisfies `can_release`, which receives its ID and its last use.
     pub(super) fn release(&self, can_release: impl Fn(RuleId, UnixMillis) -> bool) {
         let in_use = &mut self.state().in_use;
         in_use.retain(|family, usage| usage.active_records > 0 || !can_release(*family, usage.last_used));

@@ -1,4 +1,4 @@
-//! The state that only one node has, such as its denials and requests in flight, as an answer to a peer.
+//! Queries for state that is not replicated, such as a node's denials and requests in flight.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -13,64 +13,65 @@ use super::table::Record as _;
 use super::tier_id;
 use crate::decide::Charge;
 
-/// The most memory that decoding a question or an answer may claim.
+/// The most memory that decoding a query or a reply may allocate.
 const DECODED_BYTES_MAX: usize = 1 << 20;
-/// With [`SurveyQuery::ENTRIES_MAX`] of each other list, an answer fits one membership message of 65,507 bytes.
+/// The most bytes of names in a reply. With [`SurveyQuery::ENTRIES_MAX`] entries in each other list, a reply fits one
+/// membership message of 65,507 bytes.
 const NAMES_BYTES_MAX: usize = 24 << 10;
 /// The separator between the parts of a combined key in its name.
 const SEPARATOR: &str = " + ";
 
-/// A request to all nodes. Rules are given by [`tier_id`], and keys by their hash.
+/// A query to all nodes. It identifies rules by [`tier_id`], and keys by their hash.
 #[derive(Clone, Debug, Default, Encode, Decode)]
 pub struct SurveyQuery {
     /// The rules and keys whose names and requests in flight are wanted.
     pub keys: Vec<(u64, u128)>,
     /// The [`search_term`]s of names, or of parts of combined names, whose keys are wanted.
     pub search_terms: Vec<u128>,
-    /// How many of the most denied and of the busiest keys are wanted.
+    /// The number of most denied keys, and of busiest keys, to return.
     pub top_count: u16,
     /// An override to apply before answering.
     pub change: Option<(OverrideKind, Override)>,
 }
 
-/// The answer of one node.
+/// One node's reply to a query.
 #[derive(Clone, Debug, Default, Encode, Decode)]
 pub struct PeerReply {
-    /// Admitted requests since its start.
+    /// The requests admitted since the node started.
     pub admitted: u64,
-    /// Denied requests since its start.
+    /// The requests denied since the node started.
     pub denied: u64,
-    /// The override of the question found no room, or could not be saved.
+    /// Whether the query's override was rejected because the table is full or it could not be saved.
     pub is_change_rejected: bool,
-    /// The names of the keys in the question.
+    /// The names of the queried keys.
     pub names: Vec<(u128, String)>,
     /// The keys that match the search.
     pub matches: Vec<u128>,
     /// The most denied keys.
     pub denials: Vec<KeyDenials>,
-    /// The keys in the question, then the busiest.
+    /// The load of the queried keys, followed by that of the busiest keys.
     pub requests: Vec<KeyRequests>,
 }
 
 /// The denials of one key by one limit on one node.
 #[derive(Clone, Copy, Debug, Encode, Decode)]
 pub struct KeyDenials {
-    /// The rule.
+    /// The [`tier_id`] of the rule.
     pub rule: u64,
-    /// The key.
+    /// The key hash.
     pub key: u128,
     /// The start and the end of the window, as in [`super::denied_keys::DeniedKey`].
     pub window: (u64, u64),
-    /// A lower bound.
+    /// A lower bound on the number of denials.
     pub count: u64,
 }
 
 /// The use of a bucket, a concurrency limit and a queue by one key on one node.
 #[derive(Clone, Copy, Debug, Encode, Decode)]
 pub struct KeyRequests {
-    /// The rule.
+    /// The [`tier_id`] of the rule.
     pub rule: u64,
-    /// The key.
+    /// The key hash.
     pub key: u128,
     /// Requests in flight.
     pub slots: u64,
@@ -80,7 +81,7 @@ pub struct KeyRequests {
     pub tokens_used: u64,
 }
 
-/// Returns the hash that stands for `text` in a search. An operator may search for a credential.
+/// Returns the hash that replaces `text` in a search, because an operator may search for a credential.
 #[must_use]
 pub fn search_term(text: &str) -> u128 {
     SipHasher24::new_with_key(b"weir name search")
@@ -89,9 +90,9 @@ pub fn search_term(text: &str) -> u128 {
 }
 
 impl SurveyQuery {
-    /// The most keys in a question.
+    /// The most keys in a query.
     pub const KEYS_MAX: usize = 1_000;
-    /// The most entries in each list of an answer, except for names.
+    /// The most entries in each list of a reply, except for names.
     pub const ENTRIES_MAX: u16 = 300;
 
     /// Returns whether `name`, or a part of it, is searched for.
@@ -102,7 +103,7 @@ impl SurveyQuery {
         is_wanted(name) || parts.any(|part| part.len() < name.len() && is_wanted(part))
     }
 
-    /// Encodes it. Without `has_names`, it contains no name and no hash of one.
+    /// Encodes the query. Unless `has_names` is set, names and their hashes are omitted.
     #[must_use]
     pub fn encode(&self, has_names: bool) -> Vec<u8> {
         let mut query = self.clone();
@@ -114,7 +115,7 @@ impl SurveyQuery {
         encode(&query)
     }
 
-    /// Returns `None` if `bytes` are malformed.
+    /// Decodes a query. Returns `None` if `bytes` are malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         decode(bytes).filter(|it: &Self| {
@@ -125,7 +126,7 @@ impl SurveyQuery {
 }
 
 impl PeerReply {
-    /// Encodes it. Without `has_names`, it contains no name.
+    /// Encodes the reply. Unless `has_names` is set, names are omitted.
     #[must_use]
     pub fn encode(mut self, has_names: bool) -> Vec<u8> {
         let mut bytes = 0;
@@ -136,7 +137,7 @@ impl PeerReply {
         encode(&self)
     }
 
-    /// Returns `None` if `bytes` are malformed.
+    /// Decodes a reply. Returns `None` if `bytes` are malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         decode(bytes)
@@ -155,7 +156,7 @@ fn decode<T: Decode<()>>(bytes: &[u8]) -> Option<T> {
 }
 
 impl Clients<'_> {
-    /// Answers `question`, except for the totals. Names that may be credentials are left out.
+    /// Builds the reply to `query`, except for the request totals. Names that may be credentials are omitted.
     #[must_use]
     pub fn answer_query(self, query: &SurveyQuery, now: UnixMillis) -> PeerReply {
         let mut reply = PeerReply::default();

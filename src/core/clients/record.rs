@@ -10,12 +10,12 @@ use weir_rules::{KeyHash, RuleId, UnixMillis, WindowLimit};
 
 use super::table::Record;
 
-/// How long an override is kept after it runs out, so that an older one from a snapshot or a partitioned node cannot return.
-/// A removal is kept until its table needs the room.
+/// How long an override is retained after it ends, so that an older one from a snapshot or a partitioned node cannot return. A
+/// removal is retained until its table is full.
 pub(super) const RETENTION: Duration = Duration::from_secs(35 * 86_400);
-/// The largest `limits.name_bytes` is below this.
+/// The longest valid name in a record. The largest `limits.name_bytes` is below this.
 const NAME_BYTES_MAX: usize = 8192;
-/// Twelve windows, a bucket and a concurrency limit.
+/// The most limits in an override: twelve windows, a bucket and a concurrency limit.
 const LIMITS_MAX: usize = 14;
 
 /// One client under one rule and its tiers. Sorted by key first.
@@ -48,10 +48,10 @@ impl ClientId {
     }
 }
 
-/// The meaning of an [`Override`].
+/// The kind of an [`Override`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum OverrideKind {
-    /// Its limits replace those of the same kind and period.
+    /// The override's limits replace the rule's limits of the same kind and period.
     Limits,
     /// All requests are denied.
     Ban,
@@ -62,12 +62,12 @@ pub enum OverrideKind {
 pub struct Override {
     /// The client.
     pub client: ClientId,
-    /// Empty for a ban and for a removal.
+    /// The client's limits. Empty for a ban and for a removal.
     pub limits: LimitList,
-    /// Empty if the name is unknown or a credential.
+    /// The client's name. Empty if it is unknown or a credential.
     pub name: String,
     pub(super) written_millis: u64,
-    /// Zero for a removal.
+    /// The end of the override in Unix milliseconds. Zero for a removal.
     pub(super) until_millis: u64,
 }
 
@@ -81,13 +81,13 @@ impl Override {
         UnixMillis(self.written_millis)
     }
 
-    /// Returns its end.
+    /// Returns the time at which the override ends.
     #[must_use]
     pub fn until(&self) -> UnixMillis {
         UnixMillis(self.until_millis)
     }
 
-    /// Returns whether it applies at `now`.
+    /// Returns whether the override applies at `now`.
     #[must_use]
     pub fn is_active(&self, now: UnixMillis) -> bool {
         self.until() > now
@@ -138,7 +138,7 @@ impl Record for Override {
     }
 }
 
-/// Limits, which are encoded as text.
+/// A list of limits, encoded as text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LimitList(pub Vec<WindowLimit>);
 
@@ -172,9 +172,9 @@ bincode::impl_borrow_decode!(LimitList);
 /// The name of a client, and the tier of its last request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct ClientProfile {
-    /// Or a key that `meter` derives for its labels and terms.
+    /// The client, or a synthetic key under which usage reports store their labels and limits.
     pub(super) client: ClientId,
-    /// Empty if the name is unknown or a credential.
+    /// The client's name. Empty if it is unknown or a credential.
     pub(super) name: String,
     pub(super) tier: TierHistory,
     pub(super) expires_millis: u64,

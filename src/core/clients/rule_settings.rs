@@ -7,15 +7,15 @@ use weir_rules::{CountBy, Period, Rule, RuleId, RuleIds, RuleProperties, Propert
 /// Parts of header and parameter names that suggest a credential.
 const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secret", "session", "token"];
 
-/// The inputs of a rule table that concern single clients.
+/// The per-client settings from which a rule table is built.
 #[derive(Clone, Default)]
 pub(crate) struct ClientRules {
     pub(crate) traits: PropertiesByRule,
-    /// The sorted periods that the configuration reports, by the name of the rule. Its tiers have the same.
+    /// The sorted report periods in the configuration, by rule name. A rule's tiers have the same periods.
     pub(super) reported_periods: HashMap<String, Vec<Period>>,
     /// The [`family_id`]s with a runtime limit that is active, or was in a window that is still needed.
     pub(crate) families_with_limits: BTreeSet<RuleId>,
-    /// Those with an active or recent operator ban.
+    /// The [`family_id`]s with an active or recent operator ban.
     pub(crate) families_with_bans: BTreeSet<RuleId>,
 }
 
@@ -34,7 +34,7 @@ impl ClientRules {
         new
     }
 
-    /// Returns the sorted periods that `rule` reports with the windows that it has.
+    /// Returns the sorted report periods of `rule`, given its current windows.
     pub(crate) fn periods_of(&self, rule: &Rule) -> Vec<Period> {
         let traits = self.traits_of(rule);
         let own = rule.counted_windows().map(|it| it.period);

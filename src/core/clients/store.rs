@@ -10,15 +10,15 @@ use super::table::{RecordStream, RecordTable};
 
 /// The most runtime limits, and the most operator bans, that are active at once.
 pub const OVERRIDES_MAX: usize = 50_000;
-/// The most names of rate-limited clients that are replicated without `report`: about 13 MB.
+/// The most names of rate-limited clients that are replicated for rules without `report`: about 13 MB.
 pub(super) const LIMITED_NAMES_MAX: usize = 65_536;
 
-/// All records of a node.
+/// All client records on a node.
 pub(crate) struct ClientStore {
     pub(super) limits: RecordTable<Override>,
     pub(super) bans: RecordTable<Override>,
     pub(super) profiles: RecordTable<ClientProfile>,
-    /// Some rule records every client.
+    /// Whether any rule records the name and tier of every client.
     pub(super) has_tracked_rules: AtomicBool,
 }
 
@@ -57,7 +57,7 @@ impl ClientStore {
         }
     }
 
-    /// Returns the first result of `look` for the active runtime limits of `client`.
+    /// Returns the first `Some` that `select` returns for the active runtime limits of `client`.
     pub(crate) fn find_limit<T>(
         &self,
         client: ClientId,

@@ -14,30 +14,30 @@ use super::record::ClientId;
 
 /// The most log entries that one batch covers.
 const BATCH_ENTRIES_MAX: usize = 64;
-/// The most memory that decoding one record may claim.
+/// The most memory that decoding one record may allocate.
 const RECORD_BYTES_MAX: usize = 16 << 10;
 /// The source of a change that this node made.
 pub(super) const LOCAL_SOURCE: u64 = 0;
 
 /// A value of a state-based CRDT.
 pub(super) trait Record: Clone + Encode + Decode<()> + Send + Sync {
-    /// Decisions consult it, so the table maintains its [`OverriddenRules`].
+    /// Whether decisions consult this type of record, so that the table must maintain its [`OverriddenRules`].
     const IS_OVERRIDE: bool;
 
     fn client(&self) -> ClientId;
     /// Merges `other` into this record, and returns whether it changed.
     fn merge(&mut self, other: Self) -> bool;
     fn is_expired(&self, now: UnixMillis) -> bool;
-    /// Returns the time from which it no longer applies, and may be evicted.
+    /// Returns the time from which the record no longer applies, and may be evicted.
     fn end(&self) -> UnixMillis;
-    /// Returns the last time at which it, or the record that it replaced, can have applied.
+    /// Returns the last time at which this record, or the one that it replaced, can have applied.
     fn last_used(&self) -> UnixMillis;
     /// Checks the bounds of a record from a peer.
     fn is_valid(&self) -> bool;
     fn remove_name(&mut self);
 }
 
-/// A table as replication and snapshots see it.
+/// The change log of a table, as used by replication and snapshots.
 pub(crate) trait RecordStream {
     /// Returns the version of the newest change.
     fn head(&self) -> u64;
@@ -46,14 +46,14 @@ pub(crate) trait RecordStream {
     fn read(&self, versions: Range<u64>, options: ReadOptions) -> (Vec<u8>, u64);
     /// Merges the output of [`RecordStream::read`] from the peer `source`. Returns false if it is malformed.
     fn merge_encoded(&self, bytes: &[u8], source: u64, now: UnixMillis) -> bool;
-    /// Removes the expired records of one shard, and notes those that have ended. Each `turn` selects another.
+    /// Removes the expired records of one shard, and marks those that have ended as inactive. `round` selects the shard.
     fn sweep(&self, round: usize, now: UnixMillis);
 }
 
 /// The arguments of [`RecordStream::read`].
 #[derive(Clone, Copy)]
 pub(crate) struct ReadOptions {
-    /// A single record can exceed this.
+    /// The size limit of a batch. A single record can exceed it.
     pub(crate) bytes_max: usize,
     /// Omit the records that came from this peer.
     pub(crate) except_from: Option<u64>,
@@ -65,9 +65,10 @@ type Shard<R> = BTreeMap<ClientId, StoredRecord<R>>;
 struct StoredRecord<R> {
     record: R,
     version: u64,
-    /// Its state at its last change or sweep.
+    /// Whether the record was active at its last change or sweep.
     is_active: bool,
-    /// It is a removal, or has superseded a record with a later end. Without it, a peer or a snapshot could restore that record.
+    /// Whether the record is a removal, or has superseded one with a later end. Without it, a peer or a snapshot could restore
+    /// the older record.
     is_tombstone: bool,
 }
 
@@ -88,7 +89,7 @@ impl<R: Record> StoredRecord<R> {
     }
 }
 
-/// See the module. A shard is locked before the log.
+/// A bounded, sharded map of mergeable records, with a change log. A shard is locked before the log.
 pub(super) struct RecordTable<R> {
     shards: Box<[RwLock<Shard<R>>]>,
     /// The client and the source of each record, by version.
@@ -115,13 +116,13 @@ impl<R: Record> RecordTable<R> {
         self.len.load(Relaxed)
     }
 
-    /// Calls `look` with the record of `client`, if there is one.
+    /// Calls `map` with the record of `client`, if there is one.
     pub(super) fn get<T>(&self, client: ClientId, map: impl FnOnce(&R) -> T) -> Option<T> {
         let shard = read(self.shard(client.key()));
         shard.get(&client).map(|entry| map(&entry.record))
     }
 
-    /// Returns the first result of `look` for the records of `key` under all rules.
+    /// Returns the first `Some` that `map` returns for the records of `key` under all rules.
     pub(super) fn find_by_key<T>(&self, key: KeyHash, map: impl Fn(&R) -> Option<T>) -> Option<T> {
         let all = ClientId::new(RuleId(0), key)..=ClientId::new(RuleId(u64::MAX), key);
         let shard = read(self.shard(key));
@@ -143,7 +144,7 @@ impl<R: Record> RecordTable<R> {
         }
     }
 
-    /// Merges `record`. Returns false if the table has no room for it.
+    /// Merges `record`. Returns false if the table is full.
     pub(super) fn merge(&self, record: R, source: u64, now: UnixMillis) -> bool {
         if record.is_expired(now) {
             return true;
@@ -192,7 +193,8 @@ impl<R: Record> RecordTable<R> {
         true
     }
 
-    /// Returns an override of a rule that this node does not have. It is the last resort, because the rule may still arrive.
+    /// Returns the oldest override of a rule that this node does not have. It is evicted last, because the rule may still
+    /// arrive.
     fn oldest_orphan(&self, shard: &Shard<R>) -> Option<ClientId> {
         let configured = R::IS_OVERRIDE.then(|| self.families.configured())?;
         let orphans = shard

@@ -3,8 +3,8 @@
 //! Each rule or tier has a meter row for each client and reported period, which no decision reads. Records in the profile table
 //! describe these rows, so that a report needs no configuration for a finished window:
 //!
-//! - A **label** has the name of a tier, or the period of a meter, under its ID.
-//! - [`MeterInfo`] have the tier and the limit of one window of a meter. A client with another tier or limit has its own.
+//! - A **label** stores the name of a tier, or the period of a meter, under its ID.
+//! - A [`MeterInfo`] stores the tier and the limit of one window of a meter. A client with another tier or limit has its own.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::decide::{Charge, Decision, Reservation};
 pub struct MeterInfo {
     /// The [`tier_id`](super::tier_id).
     pub tier: RuleId,
-    /// Zero without a window of the row's period.
+    /// The limit. Zero if the rule has no window for the row's period.
     pub limit: u64,
 }
 
@@ -33,8 +33,8 @@ impl Clients<'_> {
         self.limiter.table().meter(index).is_some()
     }
 
-    /// Counts a `charge` that is served, if its rule is reported. `decision` is that of the rule, and can be the denial of a shadow
-    /// rule. With a `reservation`, the cost is counted when that is settled.
+    /// Counts a served `charge` for usage reports, if its rule is reported. `decision` is the rule's decision, which can be the
+    /// denial of a shadow rule. With a `reservation`, the cost is counted when that is settled.
     pub fn record_usage(
         self,
         charge: &Charge,
@@ -47,7 +47,7 @@ impl Clients<'_> {
             return;
         };
         for it in &meter.periods {
-            // In two windows, a report would count the request twice.
+            // Use the decision's window, or a report could count the request in two windows.
             let mut states = decision.windows.iter();
             let state = states
                 .find(|state| state.rule == charge.rule && state.is_window() && state.period == it.period);
@@ -69,7 +69,7 @@ impl Clients<'_> {
         }
     }
 
-    /// Writes the records of `row` that are missing or outdated.
+    /// Writes the labels, tier and limit of `row` if they are missing or outdated.
     fn write_metadata(self, meter: &Meter, it: &MeteredPeriod, row: &RowKey, now: UnixMillis) {
         let (profiles, window, family) = (&self.store().profiles, row.window, meter.family);
         let write = |client, name: String, info: MeterInfo| {
@@ -134,14 +134,14 @@ impl Clients<'_> {
         periods.map(|it| it.period).collect()
     }
 
-    /// Returns the recorded name of a tier, or period of a meter, of the rule `family`.
+    /// Returns the recorded tier name or meter period for `id` in the rule `family`.
     #[must_use]
     pub fn label(self, family: RuleId, id: RuleId) -> Option<String> {
         let name = self.store().profiles.get(label_key(family, id), |it| it.name.clone());
         name.filter(|name| !name.is_empty())
     }
 
-    /// Returns the recorded terms of a meter `row` of the rule `family`.
+    /// Returns the recorded tier and limit of a meter `row` of the rule `family`.
     #[must_use]
     pub fn meter_info(self, family: RuleId, row: &RowKey) -> Option<MeterInfo> {
         let read = |key| self.read_info(info_key(family, row.rule, row.window, key));
@@ -160,7 +160,7 @@ fn label_key(family: RuleId, id: RuleId) -> ClientId {
     ClientId::new(family, KeyHash(id.0.into()))
 }
 
-/// The terms of all clients have the key zero.
+/// Returns the record ID of a [`MeterInfo`]. The default for all clients has the key zero.
 fn info_key(family: RuleId, meter: RuleId, window: Window, key: KeyHash) -> ClientId {
     ClientId::new(
         family,

@@ -23,7 +23,7 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// Returns a balance with the level of a bucket that has `shape`.
+    /// Returns a balance that is initialized from the stored level of a bucket with this `shape`.
     pub(crate) fn load_balance(self, shape: PoolShape, now: UnixMillis) -> Balance {
         let mut balance = Balance::default();
         balance.refill(shape, 0, now);
@@ -107,7 +107,7 @@ mod tests {
         }
     }
 
-    /// Costs, debts that need a longer class, and resets.
+    /// Generates sequences of costs, debts that need a longer window class, and resets.
     fn history() -> impl Strategy<Value = Vec<i64>> {
         vec(prop_oneof![0..40_i64, 0..2_000_i64, Just(-100_000)], 0..10)
     }

@@ -10,7 +10,7 @@ use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size::{self, Lease};
 use crate::table::{RowRef, RowView};
 
-/// A row in gossip mode at one moment.
+/// A snapshot of a row in gossip mode, with its lease.
 pub(crate) struct LeasedRow {
     pub(crate) view: RowView,
     /// The limit, plus refunds, less the weight of the previous window.
@@ -55,12 +55,12 @@ impl Counters {
         Some(LeasedRow { view, room, lease })
     }
 
-    /// Sets whether decisions are bound by leases. They are not until this is called.
+    /// Sets the scope of leases. Decisions are not bound by leases until this is called.
     pub fn set_lead(&self, scope: LeaseScope) {
         self.lease_params.scope.store(scope.to_bits(), Relaxed);
     }
 
-    /// Returns whether decisions are bound by leases.
+    /// Returns the scope of leases, which says whether decisions are bound by them.
     #[inline]
     #[must_use]
     pub fn lead(&self) -> LeaseScope {
@@ -88,12 +88,12 @@ impl Counters {
         self.lease_params.timed_out_at.store(now.0, Relaxed);
     }
 
-    /// Sets whether leased hits in the first half of a limit wait for the next tick.
+    /// Sets whether leased hits in the first half of a limit are replicated only with the next tick.
     pub(crate) fn set_batching(&self, batches: bool) {
         self.lease_params.batches_first_half.store(batches, Relaxed);
     }
 
-    /// Returns the last value of [`Counters::set_batching`].
+    /// Returns the value last passed to [`Counters::set_batching`].
     #[inline]
     pub(crate) fn is_batching(&self) -> bool {
         self.lease_params.batches_first_half.load(Relaxed)
@@ -114,7 +114,7 @@ impl Counters {
         self.set_lease(row, Lease { ceiling, ..lease });
     }
 
-    /// Returns the own hits of `row` that an explicit lease covers; `None` once the row is gone.
+    /// Returns the local hits of `row` that an explicit lease covers; `None` once the row is gone.
     #[deprecated(note = "`Replication` obtains leases from the arbiter of each key")]
     #[must_use]
     pub fn confirmed(&self, row: RowRef) -> Option<u64> {

@@ -1,8 +1,8 @@
-//! The state that request threads and the gossip thread share: the counter table, and the parts beside it.
+//! The state that request threads and the gossip thread share: the counter table and its related structures.
 //!
 //! - `lease_state`: the lease parameters of all rows, and the lease of one row.
 //! - `bucket_levels`: stores the balance of a pool's token bucket in the table.
-//! - `released`: the released methods that forward to the table.
+//! - `released`: the public API methods that forward to the table.
 
 mod bucket_levels;
 pub(crate) mod lease_state;
@@ -33,13 +33,13 @@ pub struct Counters {
 /// The lease parameters that apply to all rows.
 #[derive(Default)]
 struct LeaseParams {
-    /// As [`LeaseScope::to_bits`] writes it.
+    /// The lease scope, encoded by [`LeaseScope::to_bits`].
     scope: AtomicU64,
-    /// Of the slowest peer.
+    /// The round-trip time to the slowest peer.
     round_trip_micros: AtomicU64,
     /// Leased hits in the first half of a limit are replicated with the next tick.
     batches_first_half: AtomicBool,
-    /// When a wait for a lease last ran out, in Unix milliseconds.
+    /// When a wait for a lease last timed out, in Unix milliseconds.
     timed_out_at: AtomicU64,
 }
 
@@ -66,20 +66,21 @@ impl Counters {
         &self.client_store
     }
 
-    /// Where requests wait for rights of rows.
+    /// Returns the queues in which requests wait for tokens or leases.
     #[must_use]
     pub fn waiting(&self) -> &Arc<WaitQueues> {
         &self.waiting
     }
 
-    /// Up to when the counts of peers are known.
+    /// Returns the gossip thread's heartbeat, which shows until when the counts of peers are current.
     #[inline]
     #[must_use]
     pub fn pulse(&self) -> &Heartbeat {
         &self.heartbeat
     }
 
-    /// Returns how often the level of a token bucket was dropped for lack of room, so that the bucket may have refilled early.
+    /// Returns how often the level of a token bucket was dropped because a table was full, so that the bucket may have refilled
+    /// early.
     #[must_use]
     pub fn bucket_levels_dropped(&self) -> u64 {
         self.table.levels_dropped() + self.pools().levels_dropped()

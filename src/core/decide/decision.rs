@@ -6,53 +6,52 @@ use weir_rules::{Hits, KeyHash, Period, UnixMillis, Window};
 use crate::table::RowRef;
 use crate::table::tokens::Shortfall;
 
-/// One rule to charge for a request, and whom.
+/// The cost of a request under one rule, and the key that it is counted for.
 #[derive(Clone, Copy, Debug)]
 pub struct Charge {
-    /// Place of the rule in [`super::Limiter::rules`].
+    /// The index of the rule in [`super::Limiter::rules`].
     pub rule: usize,
-    /// Who is charged.
+    /// The key to charge.
     pub key: KeyHash,
-    /// How much.
+    /// The cost of the request.
     pub hits: Hits,
 }
 
-/// Whether a request may pass.
+/// Whether a request is admitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Outcome {
-    /// Counted in every window of every charge.
+    /// The request was counted in every window of every charge.
     #[default]
     Admitted,
-    /// Counted nowhere. `encode` is the index in [`Decision::windows`] of the one that stopped it (of
-    /// several, the one that resets last).
+    /// The request was not counted in any window.
     Denied {
-        /// See the variant.
+        /// The index in [`Decision::windows`] of the limit that denied it. If several did, the one that resets last.
         window: usize,
     },
 }
 
-/// Why a request was denied: by a window, or whatever is left of it.
+/// The reason for a denial.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DenialReason {
-    /// Its limit is reached, as far as is known.
+    /// The limit is reached, according to the counts known here.
     #[default]
     Limit,
-    /// This node has no rights left, in bounded mode; peers may have some.
+    /// In bounded mode, this node has no tokens left. Peers may have some.
     NoRights,
-    /// This node has no share of the window, in bounded mode.
+    /// In bounded mode, this node has no share of the window.
     NoShare,
-    /// There is no room to count in.
+    /// There is no free capacity to track the key.
     Overflow,
-    /// Requests that are not answered yet hold what is left: they may turn out to count.
+    /// Requests in flight hold the rest of the limit, and may still count against it.
     InFlight,
-    /// A list refuses whoever it is from.
+    /// A deny list or a ban rejects the client.
     DenyList,
-    /// It lacks what it would be counted by.
+    /// The request lacks the value that the rule counts by.
     Unidentified,
 }
 
 impl DenialReason {
-    /// Every reason, in the order of their numbers.
+    /// All reasons, in the order of their discriminants.
     pub const ALL: [Self; 7] = [
         Self::Limit,
         Self::NoRights,
@@ -63,7 +62,7 @@ impl DenialReason {
         Self::Unidentified,
     ];
 
-    /// The name in headers, logs and metrics.
+    /// Returns the name used in headers, logs and metrics.
     #[must_use]
     pub fn label(self) -> &'static str {
         match self {
@@ -81,22 +80,22 @@ impl DenialReason {
 /// The state of one window right after a decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WindowState {
-    /// Place of the rule.
+    /// The index of the rule.
     pub rule: usize,
-    /// The period. For a bucket, the time in which it fills.
+    /// The period of the limit. For a bucket, the time that it takes to fill.
     pub period: Period,
     /// The window. Unless [`WindowState::is_window`], only its end has a meaning: the time of the reset.
     pub window: Window,
-    /// The limit.
+    /// The most hits allowed in the window.
     pub limit: u64,
-    /// What is left after this decision, by Kong's arithmetic.
+    /// The hits that remain after this decision, computed as in Kong.
     pub remaining: u64,
     /// Whole seconds until the window ends, at least 1.
     pub reset_seconds: u64,
 }
 
-/// The limits other than windows that a [`WindowState`] can describe. Its fields are released, so the start of its
-/// window holds the kind. Only the two functions of this type know that.
+/// The limits other than windows that a [`WindowState`] can describe. Its fields are public API and cannot change, so the kind
+/// is encoded in the start of its window. Only the two functions of this type know the encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u64)]
 pub(crate) enum StateKind {
@@ -142,7 +141,8 @@ impl WindowState {
         StateKind::decode(self.window) == Some(StateKind::Concurrency)
     }
 
-    /// Returns whether the admitted `charge` has found this bucket full, or these slots free. Such a request names its key for operators.
+    /// Returns whether the admitted `charge` found this bucket full, or all of these slots free. Such a request records the
+    /// name of its key for operators.
     pub(crate) fn is_first_use(&self, charge: &Charge) -> bool {
         let cost = if self.is_bucket() {
             charge.hits.get().into()
@@ -170,48 +170,47 @@ impl WindowState {
     }
 }
 
-/// What replication has to do with what was counted.
+/// The action that replication must take for the hits that a decision counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SyncAction {
-    /// Nothing now: it takes the rows when it comes to it.
+    /// No action: the rows are sent on the regular schedule.
     #[default]
     No,
-    /// Wake it: rights are to be asked for before there are none. No peer counts on these hits.
+    /// Wake replication to request tokens before they run out. No peer depends on these hits.
     Wake,
-    /// Wake it, and let the response wait until the counts have left: a client that then asks another node comes
-    /// after its own hits.
+    /// Wake replication, and delay the response until the counts are sent, so that they precede the client's next request to
+    /// another node.
     Await,
 }
 
 impl SyncAction {
-    /// Whether replication is to be woken.
+    /// Returns whether replication must be woken.
     #[must_use]
     pub fn is_due(self) -> bool {
         self != Self::No
     }
 }
 
-/// What [`super::Limiter::check`] decided.
+/// The result of [`super::Limiter::check`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decision {
-    /// May it pass?
+    /// Whether the request is admitted.
     pub outcome: Outcome,
-    /// Every window that was looked at, in the order of the charges.
+    /// The state of every limit that was checked, in the order of the charges.
     pub windows: SmallVec<[WindowState; 4]>,
-    /// Whether some counted row is due (see [`weir_rules::SendThresholds::is_due`]).
+    /// How urgently the counted rows must be replicated (see [`weir_rules::SendThresholds::is_due`]).
     pub due: SyncAction,
-    /// A row was made for it, or counted its first hit of this node: the moment to tell
-    /// [`super::Limiter::names`] who its key is.
+    /// Whether the request created a row, or was its first hit on this node. The caller then records the name of the key in
+    /// [`super::Limiter::names`].
     pub created: bool,
-    /// Rows that lack rights, where that alone stopped the request: the limits are not known to be reached, so
-    /// peers may have rights to give. Empty when it was admitted, and when no rights would help it. See
-    /// [`super::Limiter::want`].
+    /// The rows that lack tokens, if only that stopped the request: the limits are not known to be reached, so peers may have
+    /// tokens to grant. Empty if the request was admitted, or if tokens would not help. See [`super::Limiter::want`].
     pub short: SmallVec<[Shortfall; 1]>,
-    /// Why the window that denied it did so, if it was denied.
+    /// The reason for the denial. Meaningless if the request was admitted.
     pub reason: DenialReason,
 }
 
-/// Listed by a decision that has not begun, because a rule has more than windows.
+/// The marker in [`Decision::short`] of a decision that has not begun, because a rule has limits other than windows.
 const UNDECIDED: Shortfall = Shortfall {
     row: RowRef {
         slot: u32::MAX,
@@ -251,7 +250,7 @@ impl Decision {
         }
     }
 
-    /// Puts the states into the order of `charges`.
+    /// Sorts the window states into the order of `charges`.
     pub(crate) fn order_by(&mut self, charges: &[Charge]) {
         let position = |state: &WindowState| charges.iter().position(|charge| charge.rule == state.rule);
         let denier = self.denier().copied();
@@ -261,7 +260,7 @@ impl Decision {
         }
     }
 
-    /// This admission, followed by what was decided of further charges.
+    /// Combines this admitted decision with `next`, the decision for further charges of the same request.
     #[must_use]
     pub fn and(mut self, mut next: Self) -> Self {
         if let Outcome::Denied { window } = &mut next.outcome {

@@ -1,5 +1,5 @@
-//! What a denied request is told: which window stopped it and why, what is left of the others, when it fits again, and
-//! which rows were only short of rights.
+//! Builds the decision for a denied request: the window that denied it and why, the remaining hits of the other windows, the
+//! time at which it fits again, and the rows that only lack tokens.
 
 use std::time::Duration;
 
@@ -18,24 +18,24 @@ use crate::table::tokens::Shortfall;
 /// nodes hold the tokens.
 const TRANSIENT_RETRY: Duration = Duration::from_secs(1);
 
-/// Whether a step stops the request.
+/// Whether a request fits one window.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FitResult {
     Fits,
-    /// For want of rights alone.
+    /// The request lacks only tokens or a lease.
     Lacks(Shortfall),
     Denies(DenialReason),
 }
 
-/// The step that stops a request for the longest.
+/// The window that denies a request for the longest time.
 struct Denier {
     index: usize,
     until: UnixMillis,
     reason: DenialReason,
 }
 
-/// A denial by the step that `stop` names, and by every other one whose window has no room either. Those
-/// show nothing left; the others show what is unconsumed.
+/// Builds a denial by the window that `stop` identifies, and by every other window without room. These report zero remaining
+/// hits; the others report their unused hits.
 #[cold]
 pub(crate) fn build_denial(
     checks: &[WindowCheck<'_>],
@@ -71,7 +71,7 @@ pub(crate) fn build_denial(
             }
             FitResult::Denies(reason) => {
                 tokens_help = false;
-                // Without a share of the window nothing is known of it, and all of it counts as used.
+                // Without a share, the usage of the window is unknown and all of it counts as used.
                 let is_unknown = reason == DenialReason::Limit
                     && view.quota.mode == SyncMode::Bounded
                     && !counters.has_share(view.window.start);
@@ -87,7 +87,7 @@ pub(crate) fn build_denial(
         }
         windows.push(state);
     }
-    // A window that lacks only a lease is not full. It is named only if no other window denies the request.
+    // A window that lacks only a lease is not full. It is reported only if no other window denies the request.
     if let Some((until, reason)) = unleased.filter(|_| denier.until == UnixMillis(0)) {
         denier.reason = reason;
         (windows[stopped].remaining, windows[stopped].reset_seconds) = (0, seconds_until(until, now));
@@ -126,11 +126,11 @@ fn add_leased_rows(
             shortfall.push(Shortfall { row, hits });
         }
     }
-    // The same order whichever row was short, so that a request keeps its place in the queues.
+    // The order must not depend on which row was short, so that a request keeps its position in the queues.
     shortfall.sort_unstable_by_key(|shortfall| shortfall.row);
 }
 
-/// Returns the state of the window of `check`, and the reason if its hits do not fit. Counts nothing.
+/// Returns the state of the window of `check`, and the denial reason if its hits do not fit. Counts nothing.
 pub(crate) fn peek_window(
     check: &WindowCheck<'_>,
     counters: &Counters,
@@ -162,13 +162,13 @@ pub(crate) fn fits_at(check: &WindowCheck<'_>, counters: &Counters, now: UnixMil
     is_full.then(|| view.fits_at(counters, DenialReason::Limit, now))
 }
 
-/// The window of one step, looked at without counting in it.
+/// A read-only snapshot of one window for one charge.
 struct WindowView<'a> {
     check: &'a WindowCheck<'a>,
     window: Window,
     quota: Quota,
     row: Option<RowRef>,
-    /// Leases apply.
+    /// Whether leases apply to the window.
     is_leased: bool,
     counts: Counts,
     now: UnixMillis,
@@ -208,14 +208,14 @@ impl<'a> WindowView<'a> {
             .then(|| (Shortfall { row, hits }, ceiling.saturating_sub(self.counts.own)))
     }
 
-    /// The state of the window for a request that it does not stop.
+    /// Returns the state of the window for a request that it does not deny.
     fn state(&self, now: UnixMillis) -> WindowState {
         let remaining = self.quota.remaining(self.counts);
         self.check.state(self.window, self.quota.limit, remaining, now)
     }
 
-    /// `stop` is how this step stopped the request, if it did. It did so on what it saw then: rights that
-    /// came since do not undo a denial, but asking once more will find them.
+    /// Returns whether the request fits this window. `stop` is how the window stopped the request earlier, if it did. Tokens
+    /// that have arrived since do not undo that denial, but the next decision will find them.
     fn evaluate(&self, counters: &Counters, stop: Option<ReserveFailure>) -> FitResult {
         if self.check.exceeds_limit(self.counts, self.quota) {
             return FitResult::Denies(self.reason_when_full(counters));
@@ -232,13 +232,13 @@ impl<'a> WindowView<'a> {
             (Some(row), _) if was_rejected && self.is_leased => FitResult::Lacks(Shortfall { row, hits }),
             (None, Some(ReserveFailure::Full(_))) => FitResult::Denies(DenialReason::Overflow),
             (_, Some(ReserveFailure::Contended(_))) => FitResult::Denies(DenialReason::InFlight),
-            // It was full, and what was found full has changed since.
+            // The window was full during the decision, and its counts have changed since.
             (Some(_), Some(ReserveFailure::Full(_))) => FitResult::Denies(self.reason_when_full(counters)),
             (_, None) => FitResult::Fits,
         }
     }
 
-    /// Returns why a window without room denies: by hits that count, or by holds that may yet be refunded.
+    /// Returns why a full window denies: because of settled hits, or of holds that may still be refunded.
     fn reason_when_full(&self, counters: &Counters) -> DenialReason {
         if self.waits_for_earlier_holds(counters) {
             return DenialReason::InFlight;
@@ -281,7 +281,7 @@ impl<'a> WindowView<'a> {
         }
     }
 
-    /// When a request that this step stops would fit, if nobody else counts until then.
+    /// Returns when a request that this window denies would fit, if no other hits are counted until then.
     fn fits_at(&self, counters: &Counters, reason: DenialReason, now: UnixMillis) -> UnixMillis {
         let Self {
             check, window, quota, ..

@@ -1,8 +1,8 @@
-//! What happens where a mode cannot decide: no share of a bounded window, or no room to count in.
+//! The handling of requests that bounded mode cannot decide, because the node has no share or the counter table is full.
 
 use weir_rules::{FailPolicy, OverflowPolicy, NoSharePolicy};
 
-/// What holds in the end. The default denies: it is what a limiter does that was told nothing.
+/// The resolved failure policy. The default denies requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FailureModes {
     pub(crate) overflow: OverflowPolicy,

@@ -1,8 +1,8 @@
 //! Holds: requests that are admitted before their cost is known.
 //!
 //! Such a request is counted like any other, but in a companion row, so leases cover it and peers see it. Its response then
-//! counts the actual cost in the limit's own row, and refunds the hold. Nodes that know no holds see only the costs.
-//! The holds on a bucket are in its pool.
+//! counts the actual cost in the limit's own row, and refunds the hold. Nodes that do not support holds see only the costs. The
+//! holds on a bucket are in its pool.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub struct Reservation {
 }
 
 struct Hold {
-    /// The place of its state in the decision.
+    /// The index of the limit's state in [`Decision::windows`](super::Decision::windows).
     state_index: usize,
     rule: usize,
     hits: Hits,
@@ -49,7 +49,7 @@ enum HoldTarget {
 
 /// The result of settling one hold.
 pub(crate) struct Settlement {
-    /// The place of its state in the decision.
+    /// The index of the limit's state in [`Decision::windows`](super::Decision::windows).
     pub(crate) state_index: usize,
     pub(crate) held: u64,
     pub(crate) cost: u64,
@@ -71,7 +71,7 @@ impl Reservation {
         }
     }
 
-    /// Adds the hits of `step`, whose `state` is at the place `state_index` of the decision.
+    /// Adds a hold for the hits of `check`, whose `state` is at `state_index` in the decision.
     pub(crate) fn add_window(&mut self, state_index: usize, check: &WindowCheck<'_>, state: &WindowState) {
         let quota = check.quota(&self.counters, state.window, None, self.admitted_at);
         self.holds.push(Hold {
@@ -117,12 +117,12 @@ impl Reservation {
         });
     }
 
-    /// The request goes to its upstream.
+    /// Marks the request as forwarded to its upstream, so that dropping the reservation counts its hits.
     pub fn let_in(&mut self) {
         self.is_forwarded = true;
     }
 
-    /// Settles each hold at the `cost` for the place of its rule and its hits. Returns whether replication must be woken.
+    /// Settles each hold at the value of `cost` for its rule index and hits. Returns whether replication must be woken.
     pub(crate) fn settle(
         mut self,
         cost: impl Fn(usize, Hits) -> u64,

@@ -1,29 +1,28 @@
-//! Resets: how one client starts anew under a rule.
+//! Resets of one client's usage under a rule.
 //!
-//! A count cannot be set back: merging takes the maximum, so any old row that a peer, a relay or a replay brings
-//! would raise it again. Instead the client goes on under another key. Each window has a counter of its resets, a row
-//! like any other (`RuleId::RESETS`): replicated, summed over replicas, learned by who joins, and kept until its
-//! window ends. What a client counts under is its key hashed with that sum. Old rows stay what they are, and nobody
-//! asks for them any more.
+//! A count cannot decrease: merging takes the maximum, so any old row from a peer, a relay or a replay would raise it again.
+//! Instead, the client continues under another key. Each window has a reset counter, which is an ordinary row
+//! (`RuleId::RESETS`): it is replicated, summed over replicas, sent to joining nodes and retained until its window ends. The
+//! client counts under its key hashed with that sum. Old rows are unchanged, and no longer read.
 //!
-//! Two operators who reset one client at once are counted as two resets: none of the counts that either meant is left.
+//! Two concurrent resets of one client count as two, so none of the counts that either operator meant to clear remain.
 
 use thiserror::Error;
 use weir_rules::Period;
 
-/// Why a client keeps its counts. Nothing changed.
+/// The reason why a reset failed. Nothing changed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ResetError {
-    /// No rule is in force at this place.
+    /// There is no active rule at this index.
     #[error("rule not found")]
     NoRule,
-    /// Rights to the window were dealt out already.
+    /// The window is in bounded mode, and its tokens are already allocated.
     #[error(
         "cannot reset the `{0}` window in bounded mode: its tokens are already allocated to the nodes, \
          and a reset would grant them twice. Raise the limit for the next windows instead"
     )]
     Bounded(Period),
-    /// At the bound of resets.
+    /// The maximum number of active resets is reached.
     #[error("too many active resets ({0}); each is kept until its window ends, so retry after that")]
     TooMany(u32),
 }

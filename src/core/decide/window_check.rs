@@ -1,4 +1,4 @@
-//! One window asked for one charge: the steps that a decision is made of.
+//! The check of one charge against one window. A decision consists of one or more of these.
 
 use smallvec::SmallVec;
 use weir_rules::{KeyHash, Limit, OverflowPolicy, RowKey, SyncMode, UnixMillis, Window};
@@ -13,28 +13,28 @@ use crate::table::sliding::{self, WindowUsage};
 use crate::table::storage::slot::{RowRequest, Counts, OWN_MAX, AdmitResult, CountMode};
 use crate::table::{InsertError, RowRef};
 
-/// Times that a group may be closed under a decision whose clock is behind before it starts over.
+/// The most retries of a check whose row group is closed because its clock is behind. After that, the decision starts over.
 const GROUP_RETRIES_MAX: u32 = 16;
 
-/// One window to be asked for one charge.
+/// The check of one charge against one window.
 #[derive(Clone, Copy)]
 pub(crate) struct WindowCheck<'a> {
     pub(crate) entry: &'a WindowEntry,
     pub(crate) charge: &'a Charge,
-    /// Whether leases apply.
+    /// The lease scope, which says whether leases apply.
     pub(crate) scope: LeaseScope,
 }
 
-/// By what one step is decided.
+/// The limit and the mode that apply to one key in one window.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Quota {
     pub(crate) limit: u64,
     pub(crate) mode: SyncMode,
-    /// What may be counted in the window itself: the limit, plus refunds, less the weight of the previous window.
+    /// The highest count allowed in this window: the limit, plus refunds, less the weight of the previous window.
     pub(crate) count_max: u64,
 }
 
-/// Why the terms of a step are needed.
+/// Whether a quota is computed only to read a window, or to count in it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Access {
     Read,
@@ -42,12 +42,12 @@ enum Access {
 }
 
 pub(crate) type WindowChecks<'a> = SmallVec<[WindowCheck<'a>; 8]>;
-/// What is reserved for each of the steps, in their order.
+/// The reservation of each check, in order.
 pub(crate) type ReservedHits = SmallVec<[ReservedSlot; 8]>;
 
-/// Where the hits of one step are reserved.
+/// The reserved hits of one check.
 pub(crate) struct ReservedSlot {
-    /// `None` where they pass uncounted.
+    /// The row's slot in the counter table; `None` if the hits are admitted without being counted.
     pub(crate) slot: Option<u32>,
     pub(crate) window: Window,
     pub(crate) quota: Quota,
@@ -58,11 +58,11 @@ pub(crate) enum CheckResult {
         slot: u32,
         counts: Counts,
         window: Window,
-        /// By what it was decided.
+        /// The quota under which the hits were taken.
         quota: Quota,
         created: bool,
     },
-    /// There is no room to count, and that is to stop nobody: see [`OverflowPolicy`].
+    /// The counter table is full, and the [`OverflowPolicy`] policy admits the request without counting it.
     Uncounted {
         window: Window,
         quota: Quota,
@@ -71,14 +71,14 @@ pub(crate) enum CheckResult {
         window: Window,
         quota: Quota,
         created: bool,
-        /// The limit is known to be reached. Otherwise there are no rights, the lease is used up, or there is no
-        /// room to count in.
+        /// Whether the limit is known to be reached. Otherwise the row has no tokens, the lease is used up, or the counter
+        /// table is full.
         is_limit_reached: bool,
     },
     Contended,
 }
 
-/// Where a reservation ended.
+/// The reason why a reservation failed, with the index of the check that failed.
 #[derive(Clone, Copy)]
 pub(crate) enum ReserveFailure {
     Full(usize),
@@ -86,7 +86,7 @@ pub(crate) enum ReserveFailure {
 }
 
 impl CheckResult {
-    /// This answer, of a row that was made for the question before this one.
+    /// Marks the result as having created its row if an earlier attempt did.
     fn or_created(mut self, before: bool) -> Self {
         if let Self::Taken { created, .. } | Self::Rejected { created, .. } = &mut self {
             *created |= before;
@@ -96,17 +96,17 @@ impl CheckResult {
 }
 
 impl WindowCheck<'_> {
-    /// Begins to fetch what [`WindowCheck::try_take`] reads first.
+    /// Prefetches the memory that [`WindowCheck::try_take`] reads first.
     #[inline]
     pub(crate) fn prefetch(&self, counters: &Counters, now: UnixMillis) {
         if let Some((_, salt)) = self.entry.cached_window_at(now) {
-            // Where to look first; a client that was reset is elsewhere.
+            // This is only a hint: a client that was reset has another row.
             counters.prefetch(self.charge.key.0 ^ salt);
         }
     }
 
-    /// Asks the window for room. What has no rights is decided by the fallback of a replica without a share, if
-    /// there is one.
+    /// Tries to count or reserve the hits in the window. If a replica without a share lacks tokens, its fallback mode decides,
+    /// if it has one.
     #[inline(always)]
     pub(crate) fn try_take(&self, counters: &Counters, taking: CountMode, now: UnixMillis) -> CheckResult {
         let result = self.try_take_in_mode(counters, taking, now, None);
@@ -130,7 +130,7 @@ impl WindowCheck<'_> {
         }
     }
 
-    /// Asks the window for room, by its own mode unless another is given.
+    /// Tries to count or reserve the hits, in `mode` if given and otherwise in the window's own mode.
     #[inline(always)]
     fn try_take_in_mode(
         &self,
@@ -149,7 +149,7 @@ impl WindowCheck<'_> {
         self.try_take_new_row(counters, taking, now, mode)
     }
 
-    /// [`WindowCheck::try_take_in_mode`] where the row or even its group may have to be made.
+    /// The slow path of [`WindowCheck::try_take_in_mode`], which creates the row and its group if necessary.
     #[cold]
     fn try_take_new_row(
         &self,
@@ -167,7 +167,7 @@ impl WindowCheck<'_> {
             let request = self.slot_request(counters, (group.window, group.salt()), quota);
             return match counters.admit(group, &request, taking, now) {
                 Ok((row, offer)) => self.to_result(row.slot, offer, (group.window, quota), row.created),
-                // Only groups of ended windows are closed: this clock is behind. `group_at` turns again.
+                // Only groups of ended windows are closed, so this clock is behind. `group_at` looks the group up again.
                 Err(InsertError::GroupClosed) => continue,
                 Err(InsertError::Full) => self.on_overflow(counters, group.window, mode, now),
             };
@@ -199,7 +199,7 @@ impl WindowCheck<'_> {
         }
     }
 
-    /// The mode that decides in place of bounded in `window`: none once this replica has a share of it.
+    /// Returns the mode that replaces bounded mode in `window`; `None` once this replica has a share of it.
     #[cold]
     pub(crate) fn fallback_mode(&self, counters: &Counters, window: Window) -> Option<SyncMode> {
         let mode = self.entry.on_failure.without_share.fallback();
@@ -240,7 +240,7 @@ impl WindowCheck<'_> {
         }
     }
 
-    /// Applies the limit of the key, refunds and the previous window to the `quota` of the rule.
+    /// Applies the key's own limit, its refunds and the previous window to the rule's `quota`.
     #[inline(never)]
     fn adjust_quota(
         &self,
@@ -283,7 +283,8 @@ impl WindowCheck<'_> {
             .window_limit(client, self.entry.period, now)
     }
 
-    /// Returns the room of a `find_or_insert_row` whose refunds and limit add up to the largest count. Holds move to a new row.
+    /// Returns the highest allowed count of a `find_or_insert_row` whose refunds and limit add up to the counter's maximum.
+    /// Holds move to a new row.
     #[cold]
     fn saturated_count_max(
         &self,
@@ -316,7 +317,7 @@ impl WindowCheck<'_> {
         sliding::carryover(self.previous_usage(counters, window, quota.mode), request, window, now)
     }
 
-    /// Returns the row that it counts in during `window`.
+    /// Returns the row that the charge counts in during `window`.
     pub(crate) fn row_key(&self, counters: &Counters, window: Window) -> RowKey {
         RowKey {
             rule: self.entry.counted_id(),
@@ -336,7 +337,7 @@ impl WindowCheck<'_> {
         }
     }
 
-    /// What is known to be counted of the client in the window before `window`: nothing once it was reset in this one.
+    /// Returns the client's known usage in the window before `window`; zero if the client was reset in this one.
     #[inline(never)]
     pub(crate) fn previous_usage(&self, counters: &Counters, window: Window, mode: SyncMode) -> WindowUsage {
         let entry = self.entry;
@@ -355,7 +356,7 @@ impl WindowCheck<'_> {
         }
     }
 
-    /// Returns the row that it counts in at `now`, creating it if necessary.
+    /// Returns the row that the charge counts in at `now`, creating it if necessary.
     pub(crate) fn find_or_insert_row(&self, counters: &Counters, now: UnixMillis) -> Option<RowRef> {
         let group = self.entry.group_at(counters, now);
         let group = group.as_ref()?;
@@ -366,7 +367,7 @@ impl WindowCheck<'_> {
         counters.row_for(group, group.fingerprint(self.key(counters, group.window)), now)
     }
 
-    /// Returns the key of the row that it counts in during `window`.
+    /// Returns the key of the row that the charge counts in during `window`.
     #[inline]
     pub(crate) fn key(&self, counters: &Counters, window: Window) -> KeyHash {
         let key = self.client_key(counters, window);
@@ -395,7 +396,7 @@ impl WindowCheck<'_> {
         }
     }
 
-    /// What is shown of a window that this request alone is known to count in.
+    /// Returns the state to report for an uncounted request, as if it were the only one in the window.
     pub(crate) fn uncounted_state(&self, window: Window, quota: Quota, now: UnixMillis) -> WindowState {
         let remaining = quota
             .count_max
@@ -404,7 +405,7 @@ impl WindowCheck<'_> {
         self.state(window, quota.limit, remaining, now)
     }
 
-    /// Whether hits on top of `counts` would pass the limit, as far as is known.
+    /// Returns whether the charge on top of the known `counts` would exceed the limit.
     #[inline]
     pub(crate) fn exceeds_limit(&self, counts: Counts, quota: Quota) -> bool {
         counts.total().saturating_add(self.charge.hits.get().into()) > quota.count_max
@@ -438,13 +439,13 @@ impl WindowCheck<'_> {
 }
 
 impl Quota {
-    /// What is left beside `counts`.
+    /// Returns the hits that remain after `counts`.
     #[inline]
     pub(crate) fn remaining(self, counts: Counts) -> u64 {
         self.count_max.saturating_sub(counts.total())
     }
 
-    /// The counts that the limit applies to.
+    /// Returns the part of `counts` that the limit applies to in this mode.
     pub(crate) fn effective_counts(self, counts: Counts) -> Counts {
         match self.mode {
             SyncMode::Local => Counts { peers: 0, ..counts },
@@ -454,7 +455,7 @@ impl Quota {
     }
 }
 
-/// Whole seconds from `now` until then, at least 1.
+/// Returns the seconds from `now` until `then`, rounded up, and at least 1.
 #[inline]
 pub(crate) fn seconds_until(then: UnixMillis, now: UnixMillis) -> u64 {
     then.0.saturating_sub(now.0).div_ceil(1000).max(1)

@@ -1,8 +1,8 @@
 //! Compares the hits that the cluster admitted in finished windows with their limits.
 //!
-//! A row is judged when it is forgotten: its window has ended, and the grace in which late counts still arrive is over. So
-//! the total is what all nodes admitted, as far as they told of it: what stayed far below its limit is never sent
-//! (docs/internals/adr/0005), and is nobody's excess. Pure.
+//! A row is audited when it is removed: its window has ended, and the grace period for late counts is over. The total is
+//! therefore what all nodes admitted and reported. Counts far below their limit are never sent (docs/internals/adr/0005), and
+//! cannot be an excess. This module does no I/O.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,52 +14,53 @@ use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis, Window};
 use crate::table::RowView;
 use crate::table::schedule::Policy;
 
-/// Most keys that are remembered for having been over their limit, and for how long after their window.
+/// The most keys that are listed for exceeding their limit, and how long after their window they stay listed.
 const WORST_MAX: usize = 32;
 const WORST_AGE_MAX: Duration = Duration::from_secs(3_600);
 
-/// What is known of windows that are over.
+/// The audit results for finished windows.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AuditReport {
-    /// The newest window of each rule and period that was judged, for as long as no later one could have been.
+    /// The newest audited window of each rule and period. It is listed until the next window could have been audited.
     pub windows: Vec<WindowAudit>,
-    /// What all windows since the node started came to.
+    /// The total excess of all windows since the node started.
     pub totals: Vec<ExcessTotal>,
-    /// The keys that went furthest over their limit within the last hour, worst first; each once, in its worst window.
+    /// The keys that exceeded their limit the most within the last hour, worst first. Each is listed once, with its worst
+    /// window.
     pub worst: Vec<KeyExcess>,
 }
 
-/// One window of one rule, over all keys.
+/// The audit of one window of one rule, over all keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WindowAudit {
     /// The rule and period.
     pub rule: RuleId,
     /// The window.
     pub window: Window,
-    /// How it was decided.
+    /// The sync mode of the window.
     pub mode: SyncMode,
-    /// Most hits of each key.
+    /// The limit for each key.
     pub limit: u64,
-    /// Keys with a count that nodes told each other of.
+    /// The number of keys with a replicated count.
     pub keys: u64,
-    /// Of them, those over the limit.
+    /// The number of keys that exceeded the limit.
     pub keys_over: u64,
     /// Hits admitted, over all keys.
     pub admitted: u64,
-    /// Of them, those beyond the limits: what one exact counter would have denied.
+    /// The hits admitted above the limit, which a single exact counter would have denied.
     pub excess: u64,
-    /// The most that was admitted of one key.
+    /// The most hits admitted for one key.
     pub most: u64,
 }
 
-/// The windows of a rule and period that were decided in one mode.
+/// The total excess of one rule and period in one sync mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExcessTotal {
     /// The rule and period.
     pub rule: RuleId,
     /// The mode.
     pub mode: SyncMode,
-    /// Hits beyond the limits.
+    /// The hits admitted above the limit.
     pub excess: u64,
 }
 
@@ -68,34 +69,34 @@ pub struct ExcessTotal {
 pub struct KeyExcess {
     /// The rule and period.
     pub rule: RuleId,
-    /// Whose count it is.
+    /// The key that exceeded the limit.
     pub key: KeyHash,
     /// The window.
     pub window: Window,
-    /// How it was decided.
+    /// The sync mode of the window.
     pub mode: SyncMode,
-    /// Most hits.
+    /// The limit of the window.
     pub limit: u64,
     /// Hits admitted.
     pub admitted: u64,
 }
 
-/// Gathers rows as they are forgotten, in the order in which their windows ended.
+/// Accumulates the audit of rows as they are removed, in the order in which their windows ended.
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
-    /// Each with the time at which the next one is over.
+    /// The newest audit of each rule and period, with the time at which the following window is over.
     latest: BTreeMap<RuleId, (UnixMillis, WindowAudit)>,
-    /// Since the node started, for the current rules.
+    /// The excess since the node started, for the current rules.
     totals: BTreeMap<(RuleId, SyncMode), u64>,
     worst: Vec<KeyExcess>,
     is_changed: bool,
-    /// When the first of these is to be forgotten.
+    /// The time at which the first entry of the report expires.
     stale_at: Option<UnixMillis>,
     report: Arc<AuditReport>,
 }
 
 impl Audit {
-    /// Judges one row by what decided its window.
+    /// Audits one row against the policy of its window.
     pub(crate) fn audit_row(&mut self, row: &RowView, Policy { limit, mode }: Policy) {
         let (admitted, window) = (row.total(), row.key.window);
         let empty = WindowAudit {
@@ -118,7 +119,7 @@ impl Audit {
         let total = self.totals.entry((row.key.rule, mode)).or_default();
         *total = total.saturating_add(excess);
         let audit = &mut latest.1;
-        // What comes after the next window has begun to be judged counts in the sum alone.
+        // A row that arrives after the audit of the next window has begun counts only in the total.
         if audit.window == window {
             audit.keys += 1;
             audit.keys_over += u64::from(excess > 0);
@@ -161,15 +162,15 @@ impl Audit {
         self.worst.retain(|excess| excess.expires_at() > now);
     }
 
-    /// Drops the totals of removed rules. Only judged rows add totals, so it does nothing without any.
+    /// Drops the totals of removed rules. Only audited rows add totals, so it does nothing if there are no new ones.
     pub(crate) fn retain_rules(&mut self, is_current: impl Fn(RuleId) -> bool) {
         if self.is_changed {
             self.totals.retain(|(rule, _), _| is_current(*rule));
         }
     }
 
-    /// Every row that ceased to matter by `ended_by` was judged: what the windows came to may be read. Of a rule that
-    /// nobody meets any more, nothing is left to be read but its totals.
+    /// Updates the report, once every row that expired by `ended_by` has been audited. A rule without recent traffic keeps only
+    /// its totals.
     pub(crate) fn update_report(&mut self, ended_by: UnixMillis) {
         let is_stale = self.stale_at.is_some_and(|at| at <= ended_by);
         if !std::mem::take(&mut self.is_changed) && !is_stale {
@@ -191,14 +192,14 @@ impl Audit {
         });
     }
 
-    /// What is known of windows that are over.
+    /// Returns the audit results for finished windows.
     pub(crate) fn report(&self) -> &Arc<AuditReport> {
         &self.report
     }
 }
 
 impl KeyExcess {
-    /// How much was admitted, in thousandths of the limit.
+    /// Returns the admitted hits in thousandths of the limit.
     fn permille(&self) -> u128 {
         u128::from(self.admitted) * 1_000 / u128::from(self.limit.max(1))
     }
@@ -337,8 +338,8 @@ mod tests {
         );
     }
 
-    /// What is said of a window of `20/5s` in which this node admitted 20 hits in `mode`, and its peers as many, where
-    /// `change` is made so many seconds after its start.
+    /// Returns the audit of a `20/5s` window in which this node and its peers each admitted 20 hits in `mode`. `change` is
+    /// applied `seconds` after the window starts.
     fn audit_after(mode: SyncMode, seconds: u64, change: impl FnOnce(&Limiter)) -> AuditReport {
         let now = |seconds| Now {
             monotonic: Duration::from_secs(seconds),
@@ -399,8 +400,8 @@ mod tests {
         assert_eq!((totals.len(), totals[0].mode), (1, Local));
     }
 
-    /// Two nodes of which each admits the whole limit while they are cut apart, and how far over it the first says that the
-    /// window was when they meet again so many tenths of a second after its end.
+    /// Returns the excess that the first of two partitioned nodes reports after each admitted the whole limit. The partition
+    /// heals `after` tenths of a second after the window ends.
     fn reported_excess(after: u64) -> u64 {
         let now = |tenths| Now {
             monotonic: Duration::from_millis(100 * tenths),

@@ -4,70 +4,70 @@ use std::time::Duration;
 
 use weir_rules::{Now, UnixMillis, Window};
 
-/// A wall clock that goes so much further than the monotonic one, or less far, was set. Less is corrected in passing, and
-/// makes a window longer or shorter by no more.
+/// The smallest difference between the progress of the wall clock and the monotonic clock that counts as a step. A smaller one
+/// is ignored, and changes the length of a window by at most this much.
 const STEP_MIN: Duration = Duration::from_secs(1);
 
-/// So long after a step, what the wall clock passed over is kept: whoever sets a clock wrong notices, and sets it right.
+/// How long after a step the rows of skipped windows are retained: enough for an operator to notice and correct a wrong clock.
 const STEP_RETENTION: Duration = Duration::from_secs(600);
 
-/// Something about time that an operator should know of. Each is told once.
+/// A clock step or a stall that operators should know of. Each is reported once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeNotice {
-    /// The wall clock was set ahead by so much, or the machine slept for so long.
+    /// The wall clock was set ahead by this much, or the machine slept for this long.
     SetAhead(Duration),
-    /// The wall clock was set back by so much.
+    /// The wall clock was set back by this much.
     SetBack(Duration),
-    /// This node stood still for so long: requests wait until it has heard of its peers again.
+    /// This node stalled for this long. Requests wait until it has caught up with its peers.
     StoodStill(Duration),
-    /// It has, so long after it went on.
+    /// This node caught up with its peers this long after it resumed.
     InTouch(Duration),
-    /// It has not within so long, and decides by what it knows.
+    /// This node did not catch up with its peers within this time, and decides by its local state.
     OutOfTouch(Duration),
 }
 
-/// What is to be done now.
+/// The result of one comparison of the clocks.
 #[derive(Debug, Default)]
 pub(crate) struct ClockUpdate {
     pub(crate) notices: Vec<TimeNotice>,
-    /// The wall clock may be ahead, and be set back to these windows: rows of those that end within are to be kept, although
-    /// they are over. `None` inside: no longer.
+    /// A change of the range of window ends whose rows are retained after they expire, because the wall clock may be set back
+    /// to them. `Some(None)` ends the retention.
     pub(crate) retained_range: Option<Option<Window>>,
 }
 
-/// See the module.
+/// Detects steps of the wall clock by comparing it with the monotonic clock.
 #[derive(Debug, Default)]
 pub(crate) struct ClockMonitor {
     last: Option<Now>,
     forward_step: Option<ForwardStep>,
-    /// When rows of windows that have not begun are let go, after the clock was set back.
+    /// When to purge the rows of future windows, after the clock was set back.
     purge_at: Option<Duration>,
-    /// The slot to go on at while they are.
+    /// The table slot at which a running purge continues.
     purge_cursor: Option<u32>,
 }
 
-/// The wall clock was set ahead.
+/// A forward step of the wall clock.
 #[derive(Clone, Copy, Debug)]
 struct ForwardStep {
-    /// What it showed before.
+    /// The wall-clock time before the step, less the grace period.
     from: UnixMillis,
-    /// By how much in all.
+    /// The total size of the steps.
     size: Duration,
-    /// Until when it may be set right.
+    /// The monotonic time until which a correction is expected.
     until: Duration,
-    /// From when on rows are kept, as that was last told.
+    /// The start of the retained range that was last reported.
     reported_from: UnixMillis,
 }
 
 impl ForwardStep {
-    /// From when on windows may come again at `wall`, had the clock to be set right now.
+    /// Returns the earliest window end that would matter again if the clock were corrected at `wall`.
     fn retain_from(&self, wall: UnixMillis, grace: Duration) -> UnixMillis {
         self.from.max(wall.minus(self.size + 2 * grace))
     }
 }
 
 impl ClockMonitor {
-    /// Compares the clocks, once in every turn of the gossip thread. Rows outlive their windows by `grace`.
+    /// Compares the clocks. Call it in every iteration of the gossip thread. Rows outlive their windows by `grace`.
     pub(crate) fn poll(&mut self, grace: Duration, now: Now) -> ClockUpdate {
         let mut update = ClockUpdate::default();
         let last = self.last.replace(now).unwrap_or(now);
@@ -110,8 +110,8 @@ impl ClockMonitor {
         }
     }
 
-    /// The slot from which on rows of windows that have not begun are to be let go now, if any are: those that were
-    /// counted before the clock was set back.
+    /// Returns the table slot from which to purge rows of future windows, if a purge is running. Those rows were counted before
+    /// the clock was set back.
     pub(crate) fn purge_cursor(&mut self, now: Duration) -> Option<u32> {
         if self.purge_at.take_if(|at| *at <= now).is_some() {
             self.purge_cursor = Some(0);
@@ -119,7 +119,7 @@ impl ClockMonitor {
         self.purge_cursor
     }
 
-    /// Notes where to go on; `None` at the end.
+    /// Sets the slot at which the purge continues; `None` ends it.
     pub(crate) fn set_purge_cursor(&mut self, next: Option<u32>) {
         self.purge_cursor = next;
     }

@@ -4,39 +4,39 @@ use std::time::Duration;
 
 use weir_rules::SendThresholds;
 
-/// What an operator may tune. Every default says why.
+/// The tuning parameters of replication.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplicationConfig {
-    /// How often whatever is dirty but not due is pushed, and digests are exchanged. 100 ms: simulated at
-    /// a fifth of a core for 10,000 changed keys; what matters does not wait for it.
+    /// The interval at which nonurgent changes are pushed and digests are exchanged. In simulation, the default of 100 ms costs
+    /// a fifth of a core for 10,000 changed keys. Urgent changes do not wait for it.
     pub tick: Duration,
-    /// Largest frame in bytes, before sealing. 1,140 leaves room for the seal in 1,200, which passes every
-    /// overlay network without IP fragments.
+    /// The maximum frame size in bytes, before encryption. The default of 1,140 gives encrypted datagrams of at most 1,200
+    /// bytes, which cross any overlay network without IP fragmentation.
     pub frame_bytes_max: usize,
-    /// When a change is due, and when it is held back.
+    /// The thresholds at which a change is pushed immediately or held back.
     pub significance: SendThresholds,
-    /// The divisor of significance is at least this, so that the first of many nodes to start does not
-    /// take itself for the only one.
+    /// The minimum number of replicas that the significance thresholds assume, so that the first node of a cluster to start
+    /// does not behave as if it were alone.
     pub min_replicas: u32,
-    /// Windows that start this far in the future are still believed.
+    /// Rows from peers are accepted if their window starts at most this far in the future.
     pub max_clock_skew: Duration,
-    /// How long rows outlive their window: late hits and late frames still find them. 10 s: nodes that were cut apart, and
-    /// meet again within that time, know what the window came to. For bounded mode at least [`crate::bounded::grace`].
+    /// How long rows are retained after their window ends, for late hits and frames. With the default of 10 s, nodes that
+    /// reconnect within that time learn the final total. Bounded mode needs at least [`crate::bounded::grace`].
     pub grace: Duration,
-    /// Least time between two bursts of due rows, once [`ReplicationConfig::bursts`] are spent: what
-    /// falls due meanwhile shares the next one. 1 ms: at most a thousand bursts a second.
+    /// The minimum interval between urgent pushes once [`ReplicationConfig::bursts`] is used up. Rows that become urgent
+    /// meanwhile share the next push. The default of 1 ms allows 1,000 pushes per second.
     pub coalesce: Duration,
-    /// Bursts that may leave at once after a quiet time. 16 lets a client that asks one node after the
-    /// other see exact counts up to the limit.
+    /// The number of urgent pushes allowed back to back after an idle period. With the default of 16, a client that sends
+    /// requests to one node after another sees exact counts up to the limit.
     pub bursts: u32,
-    /// Above this many peers what is not due goes to so many of them, always the same, and digests carry the
-    /// rest; what is due goes to all, in bursts so much further apart as there are more peers.
+    /// The size of the fixed set of peers that nonurgent changes are pushed to; digests reach the others. Urgent changes go to
+    /// all peers, at intervals that grow in proportion to the number of peers above this.
     pub push_fanout: usize,
-    /// Peers that are sent a digest each tick.
+    /// The number of peers that are sent a digest on each tick.
     pub digest_fanout: usize,
-    /// Most pages of such a digest; the next tick goes on where it stopped. Four speak of some 150 logs.
+    /// The maximum digest pages per tick; the next tick continues after them. Four pages cover about 150 logs.
     pub digest_pages: usize,
-    /// Most repair frames a second: feeds a joiner without starving the others.
+    /// The maximum repair frames per second, so that a joining node catches up without starving other peers.
     pub repair_frames_per_second: u32,
 }
 

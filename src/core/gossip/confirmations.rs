@@ -14,7 +14,7 @@ pub(crate) struct Confirmations {
 }
 
 impl Confirmations {
-    /// The row is gone.
+    /// Forgets the counts of a removed `row`.
     pub(crate) fn drop_row(&mut self, row: RowRef) {
         if !self.unlogged.is_empty() {
             let of_row = (row, OriginIndex(0))..=(row, OriginIndex(u16::MAX));
@@ -22,17 +22,17 @@ impl Confirmations {
         }
     }
 
-    /// A confirmation raised the count that `peer` has in `row`.
+    /// Records that a confirmation request raised the count of `peer` in `row`.
     pub(crate) fn record_unlogged(&mut self, peer: OriginIndex, row: RowRef) {
         self.unlogged.insert((row, peer));
     }
 
-    /// A log has shown the count that `subject` has in `row`. Returns whether it was known by a confirmation alone.
+    /// Records that a log contains the count of `subject` in `row`. Returns whether only a confirmation had reported it.
     pub(crate) fn record_logged(&mut self, subject: OriginIndex, row: RowRef) -> bool {
         !self.unlogged.is_empty() && self.unlogged.remove(&(row, subject))
     }
 
-    /// `peer` is gone: what it counted of these rows is in no log that anybody goes on with.
+    /// Removes and returns the rows whose count the dead `peer` reported only in a confirmation, so that no log contains it.
     pub(crate) fn take_unlogged(&mut self, peer: OriginIndex) -> Vec<RowRef> {
         let gone = |(_, of): &(RowRef, OriginIndex)| *of == peer;
         self.unlogged.extract_if(.., gone).map(|(row, _)| row).collect()

@@ -12,10 +12,10 @@ use weir_rules::UnixMillis;
 /// A heartbeat is valid for this long: less than the time after which a peer writes off this node's leases.
 pub(crate) const STALL_THRESHOLD: Duration = Duration::from_millis(180);
 
-/// The longest time between two turns of the gossip thread: just above the default tick.
+/// The longest time between two iterations of the gossip thread: just above the default tick.
 pub(crate) const BEAT_INTERVAL: Duration = Duration::from_millis(110);
 
-/// See the module.
+/// The heartbeat of the gossip thread, which requests check to detect a stall of their node.
 #[derive(Debug)]
 pub struct Heartbeat {
     valid_until: AtomicU64,
@@ -33,7 +33,7 @@ impl Default for Heartbeat {
 }
 
 impl Heartbeat {
-    /// Returns whether a request may be decided at `now` by the known counts and leases.
+    /// Returns whether the heartbeat is valid at `now`, so that requests may be decided by the known counts and leases.
     #[inline]
     #[must_use]
     pub fn is_good(&self, now: UnixMillis) -> bool {
@@ -45,7 +45,7 @@ impl Heartbeat {
         UnixMillis(self.resumed_at.load(Relaxed))
     }
 
-    /// The counts and leases are current at `now`.
+    /// Renews the heartbeat: the counts and leases are current at `now`.
     pub(crate) fn beat(&self, now: UnixMillis) {
         if !self.is_good(now) {
             self.resumed_at.store(now.0, Relaxed);
@@ -53,7 +53,7 @@ impl Heartbeat {
         self.valid_until.store(now.plus(STALL_THRESHOLD).0, Release);
     }
 
-    /// This node has no peers, until the next beat.
+    /// Keeps the heartbeat valid until the next beat, because this node has no peers.
     pub(crate) fn suspend(&self) {
         self.valid_until.store(u64::MAX, Release);
     }

@@ -1,8 +1,8 @@
 //! Exports rows to a snapshot, and imports them after a restart.
 //!
-//! A snapshot says what replicas counted until it was written, this one and those that it had heard. That is true for
-//! ever, and merging takes the maximum, so it may be read in at any later time, by anybody, however often. It gives no
-//! rights: those of a replica died with it, or went to its heir.
+//! A snapshot holds the counts of this replica, and those received from others, at the time of writing. Counts only grow and
+//! merge by maximum, so any node may import a snapshot at any later time, any number of times. It confers no tokens: those of a
+//! replica were lost with it, or went to its successor.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -15,13 +15,13 @@ use super::status::StateView;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
 
-/// So long after the start, whoever else holds a row has said so, and the rest is this node's to tell.
+/// By this time after the start, peers have reported the rows that they hold, and this node must send the rest.
 const SETTLED_AFTER: Duration = Duration::from_secs(5);
 
-/// Restored rows told at each tick: at the default tick 20,000 a second, a megabyte a second to each peer.
+/// The restored rows sent per tick: at the default tick, 20,000 rows or one megabyte per second to each peer.
 const ADOPTED_PER_TICK: usize = 2_000;
 
-/// See [`super::replication::Replication::kept_rows`].
+/// Exports the rows of a range of table slots for [`super::replication::Replication::kept_rows`].
 pub(crate) fn export_rows(
     parts: StateView<'_>,
     from: u32,
@@ -54,24 +54,24 @@ pub(crate) fn export_rows(
     (rows, next)
 }
 
-/// Rows of a former life that no peer has told of in this one, with the counts that were restored.
+/// The counts restored from a snapshot that no peer has reported since the restart.
 #[derive(Debug, Default)]
 pub(crate) struct RestoredRows {
     counts: HashMap<(RowRef, OriginIndex), u64>,
 }
 
 impl RestoredRows {
-    /// Whether everything was told, or nothing was restored.
+    /// Returns whether no restored count remains to be sent.
     pub(crate) fn is_empty(&self) -> bool {
         self.counts.is_empty()
     }
 
-    /// `count` of `subject` was restored, and was news.
+    /// Records a restored `count` of `subject` that was not known before.
     pub(crate) fn insert(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
         self.counts.insert((row, subject), count);
     }
 
-    /// A peer tells of `count`: what was restored of the row need not be told again.
+    /// Records that a peer reported `count`. A restored count that is not higher no longer needs to be sent.
     pub(crate) fn record_reported(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
         if self.counts.is_empty() {
             return;
@@ -82,8 +82,8 @@ impl RestoredRows {
         }
     }
 
-    /// Some of what nobody has told of once every peer that could has had the time. All of it, at once, where this
-    /// node `leaves`.
+    /// Removes and returns a batch of the unreported counts, once peers have had time to report them. Returns all of them
+    /// immediately if this node `is_leaving`.
     pub(crate) fn take_unreported(
         &mut self,
         is_caught_up: bool,
@@ -104,7 +104,7 @@ impl RestoredRows {
     }
 }
 
-/// Orders rows so that those which share a replica, a rule and a window stand together, as they are written.
+/// Sorts rows by replica, rule and window, which are the groups that they are encoded in.
 pub fn sort_snapshot(rows: &mut [DeltaRow]) {
     let rank =
         |row: &DeltaRow| -> (Option<ReplicaId>, _, _) { (row.subject.clone(), row.key.rule, row.key.window) };
@@ -187,7 +187,7 @@ mod tests {
         count
     }
 
-    /// All know each other, and exchange what they have for `rounds` rounds of a second from `from` on.
+    /// Connects all nodes, and lets them gossip for `rounds` rounds of one second, starting at `from`.
     fn gossip(nodes: &mut [Node], from: u64, rounds: u64) {
         let all: Vec<_> = nodes
             .iter()

@@ -15,28 +15,28 @@ use crate::counters::Counters;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
 
-/// What one peer looks like from here.
+/// The status of one peer, as seen by this node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PeerStatus {
-    /// The peer.
+    /// The peer's replica ID.
     pub replica: ReplicaId,
-    /// Where it is reached; `None` once membership says it is dead.
+    /// The peer's address; `None` once membership reports it dead.
     pub address: Option<SocketAddr>,
-    /// Membership says it is alive.
+    /// Whether membership reports the peer as alive.
     pub live: bool,
-    /// Time since the last frame from it; `None` if there was none.
+    /// The time since the peer's last frame; `None` if none has arrived.
     pub last_heard: Option<Duration>,
-    /// Estimated offset of its wall clock against ours, in milliseconds (positive: its clock is ahead).
+    /// The estimated offset of the peer's wall clock in milliseconds; positive if it is ahead of the local clock.
     pub clock_offset_ms: Option<i64>,
-    /// Rows that carry a count of it.
+    /// The number of rows with a count from the peer.
     pub rows: usize,
-    /// Rows of it that were refused: table full, or a window outside the tolerated skew.
+    /// The number of the peer's rows that were rejected for a full table or excessive clock skew.
     pub refused: u64,
-    /// Up to where its log is held.
+    /// The version up to which this node holds the peer's log.
     pub held: Version,
-    /// Up to where it says it holds our log.
+    /// The version of the local log that the peer has acknowledged.
     pub acknowledged: Version,
-    /// Changes of ours beyond that.
+    /// The number of local log versions that the peer has not acknowledged.
     pub unacknowledged: u64,
 }
 
@@ -45,67 +45,67 @@ pub struct PeerStatus {
 pub struct ReplicationStats {
     /// Frames handled.
     pub frames_received: u64,
-    /// Frames refused by the decoder or by a bound.
+    /// Frames rejected because they did not decode or exceeded a bound.
     pub frames_refused: u64,
     /// Rows merged that raised a count.
     pub rows_merged: u64,
-    /// Rows refused: table full, or a window outside the tolerated skew.
+    /// Rows rejected for a full table or excessive clock skew.
     pub rows_refused: u64,
-    /// Rows given a version and pushed.
+    /// Rows appended to the local log and pushed.
     pub rows_released: u64,
-    /// Rows of dead replicas that were put into our own log, because nobody else may pass them on.
+    /// Rows of dead replicas that were added to the local log, because no other node may relay them.
     pub rows_adopted: u64,
-    /// Pushes made because a row was due.
+    /// Pushes triggered by an urgent row.
     pub pushes_due: u64,
     /// Pushes made by the tick.
     pub pushes_tick: u64,
-    /// Frames sent to repair what a peer lacked.
+    /// Frames sent to supply rows that a peer lacked.
     pub repairs: u64,
     /// Digests sent.
     pub digests: u64,
-    /// Rows held now, of all replicas.
+    /// The current number of rows, from all replicas.
     pub rows: u64,
-    /// The version of the frames sent: the newest that every live peer takes in.
+    /// The version of outgoing frames: the newest that every live peer supports.
     pub frame_version: u8,
 }
 
-/// What a replica claims to hold of one log.
+/// The part of one version log that this replica claims to hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogClaim {
-    /// Whose log.
+    /// The replica that owns the log.
     pub log: ReplicaId,
-    /// Everything up to here is held; of our own log, the newest version given.
+    /// The version up to which the log is held completely; for the local log, the newest version.
     pub confirmed: Version,
-    /// Up to here it is passed on, whole, to whoever lacks it.
+    /// The version up to which the log is relayed completely to peers that lack it.
     pub given: Version,
-    /// Rows stand in the log up to there.
+    /// Whether the log has entries at or below `given`.
     pub has_places: bool,
-    /// The lowest version known to be lost here.
+    /// The lowest version whose row this node has rejected, if any.
     pub hole: Option<Version>,
     /// Rows that carry a count of the log's owner.
     pub rows: usize,
 }
 
-/// How much a core keeps.
+/// The sizes of the replication state of one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateSizes {
-    /// Rows known.
+    /// The number of rows.
     pub rows: usize,
-    /// Windows that rows are listed under.
+    /// The number of windows in the expiry index.
     pub windows: usize,
-    /// Rows listed under a window, vacant places included.
+    /// The number of slots in the expiry index, including vacant ones.
     pub listed: usize,
-    /// Replicas known, this one included.
+    /// The number of known replicas, including this one.
     pub origins: usize,
-    /// Of them, those of which a row carries a count, or in whose log one stands.
+    /// The number of replicas that have a count in a row, or a live row in their log.
     pub origins_with_rows: usize,
     /// Entries of the longest version log.
     pub log_entries: usize,
-    /// Rows of one log that wait beyond its claim, at most.
+    /// The largest number of pending rows above the confirmed version of any log.
     pub pending: usize,
-    /// Stretches of one log received beyond its claim, at most.
+    /// The largest number of received ranges above the confirmed version of any log.
     pub received: usize,
-    /// Rows without a place in a log, or that wait for one in ours.
+    /// Rows without a log position, including those that wait for one in the local log.
     pub unplaced: usize,
     /// Rows that wait to be pushed.
     pub unsent: usize,
@@ -113,7 +113,7 @@ pub struct StateSizes {
     pub outbox: usize,
 }
 
-/// The parts of a core, to be read.
+/// A read-only view of the components of the replication state.
 #[derive(Clone, Copy)]
 pub(crate) struct StateView<'a> {
     pub(crate) counters: &'a Counters,
@@ -124,7 +124,7 @@ pub(crate) struct StateView<'a> {
 }
 
 impl StateView<'_> {
-    /// The peers among `replicas` as seen from here, live first.
+    /// Returns the status of the peers among `replicas`, live ones first.
     pub(crate) fn peers(self, replicas: impl Iterator<Item = OriginIndex>, now: Now) -> Vec<PeerStatus> {
         let newest = self.logs.get(LOCAL).confirmed();
         let peer = |(index, origin): (OriginIndex, &Origin)| PeerStatus {
@@ -146,7 +146,7 @@ impl StateView<'_> {
         peers
     }
 
-    /// The counts of `row` by replica: ours as counted so far, and each peer's as heard.
+    /// Returns the counts of `row` by replica: the current local count, and the last one received for each peer.
     pub(crate) fn counts(self, row: RowRef) -> Vec<(ReplicaId, u64)> {
         let view = self.counters.view(row);
         let own = view.map(|view| (self.origins.me().clone(), view.own));
@@ -159,7 +159,7 @@ impl StateView<'_> {
             .collect()
     }
 
-    /// What each replica is known to have granted of `row`.
+    /// Returns the tokens of `row` that each replica is known to have granted.
     pub(crate) fn granted(self, row: RowRef) -> Vec<(ReplicaId, u64)> {
         let granted = |(index, origin): (OriginIndex, &Origin)| {
             let grants = self.transfers.grants_of(row, index);
@@ -170,7 +170,7 @@ impl StateView<'_> {
         all.filter(|(_, hits)| *hits > 0).collect()
     }
 
-    /// What this replica claims of every log, its own first.
+    /// Returns this replica's claim on each log, the local log first.
     pub(crate) fn claims(self) -> Vec<LogClaim> {
         let claim = |(index, origin): (OriginIndex, &Origin)| {
             let log = self.logs.get(index);
@@ -189,7 +189,7 @@ impl StateView<'_> {
         all.map(claim).collect()
     }
 
-    /// How much this replica keeps of rows, logs and other replicas.
+    /// Returns the sizes of the rows, the logs and the replica registry.
     pub(crate) fn sizes(self) -> StateSizes {
         let (windows, listed) = self.rows.window_sizes();
         let mut sizes = StateSizes {

@@ -13,9 +13,9 @@ use crate::gossip::rows::origin::LOCAL;
 use crate::lease::{Leases, LeaseSupport};
 
 impl Leases {
-    /// The gossip thread has read its socket, or a part of it.
+    /// Handles one iteration of the gossip thread, after it has read all or part of its socket.
     pub(crate) fn handle_iteration(&mut self, known: KnownState<'_>, mut status: GossipStatus, now: Now) -> StallActions {
-        // Peers ignore a node that they consider dead, which would serve alone like one side of a partition.
+        // Peers ignore a node that they consider dead, so that node would serve alone, like one side of a partition.
         status.is_caught_up &= !self.stall.is_running() && self.peers.all_confirmed();
         let was_lagging = self.stall.condition(now.monotonic) == NodeCondition::Lagging;
         let reaction = self.stall.handle_iteration(status, || self.peers.settling_time(), now);
@@ -30,7 +30,7 @@ impl Leases {
             self.health.lags += u64::from(!was_lagging);
             self.health.last_lag = Some(now.wall);
         }
-        // All peers then replace a departing node at once, and none waits for it.
+        // A departing node announces that it lags, so all peers replace it at once and none waits for it.
         let condition = if self.pools.is_leaving {
             NodeCondition::Lagging
         } else {
@@ -51,12 +51,12 @@ impl Leases {
         self.stall.is_behind(now.monotonic)
     }
 
-    /// Returns whether requests may use leases: not right after a stall.
+    /// Returns whether requests may use leases, which they may not right after a stall.
     pub(crate) fn are_usable(&self) -> bool {
         self.stall.is_running()
     }
 
-    /// Returns whether the arbiters need all counts at once, and resets that: they have changed, or this node has begun to lag.
+    /// Returns and clears the flag that all counts must be pushed now, because the arbiters changed or this node began to lag.
     pub(crate) fn take_push_request(&mut self) -> bool {
         std::mem::take(&mut self.needs_push)
     }
@@ -65,7 +65,7 @@ impl Leases {
         self.handovers
     }
 
-    /// Peers may have given this node's leases to others during a stall, and have used another arbiter.
+    /// Drops all leases and ledgers after a stall, during which peers may have reassigned them and used another arbiter.
     fn drop_leases(&mut self, counters: &Counters, now: Now) {
         self.health.stalls += 1;
         self.health.last_stall = Some(now.wall);
@@ -76,7 +76,7 @@ impl Leases {
         self.needs_review = true;
     }
 
-    /// Applies a change of the arbiters, if there is one. Returns whether there is.
+    /// Applies any change of the arbiters, and returns whether there was one.
     pub(crate) fn update_arbiters(&mut self, now: Now) -> bool {
         let arbiters = self.peers.arbiters();
         if *arbiters == self.arbiters {

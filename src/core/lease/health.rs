@@ -11,7 +11,7 @@ use crate::gossip::codec::NodeCondition;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origins;
 
-/// A suspect is reported only after membership, which takes about 3 s, would have declared a crashed node dead.
+/// The delay before a suspected peer is reported. It exceeds the 3 s or so that membership takes to detect a crash.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// An incident stays in `weir status` for this long.
@@ -26,7 +26,7 @@ pub enum LeaseIncident {
     Stall,
     /// This node read its peers' datagrams late.
     Lag,
-    /// This node continued without a silent peer: it wrote off its leases, and replaced it as an arbiter.
+    /// This node wrote off the leases of an unresponsive peer, and replaced that peer as an arbiter.
     Takeover(NodeId),
 }
 
@@ -52,7 +52,7 @@ pub fn lease_incidents(health: &LeaseHealth, counters: &Counters, now: UnixMilli
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LeaseHealth {
-    /// One for each live peer, in the order of their ids.
+    /// The state of the link to each live peer, ordered by ID.
     pub links: Vec<LinkHealth>,
     /// Lease requests sent since the start, retransmissions included.
     pub requests: u64,
@@ -66,28 +66,28 @@ pub struct LeaseHealth {
 }
 
 impl LeaseHealth {
-    /// Returns the stalls after which this node gave up its leases, since the start.
+    /// Returns the number of stalls since the start after which this node gave up its leases.
     #[doc(hidden)]
     #[must_use]
     pub fn stalls(&self) -> u64 {
         self.stalls
     }
 
-    /// Returns the end of the last such stall.
+    /// Returns the end of the last stall after which this node gave up its leases.
     #[doc(hidden)]
     #[must_use]
     pub fn last_stall(&self) -> Option<UnixMillis> {
         self.last_stall
     }
 
-    /// Returns the periods in which this node read its peers' datagrams late, since the start.
+    /// Returns the number of periods since the start in which this node read its peers' datagrams late.
     #[doc(hidden)]
     #[must_use]
     pub fn lags(&self) -> u64 {
         self.lags
     }
 
-    /// Returns the end of the last such period.
+    /// Returns the end of the last period in which this node read its peers' datagrams late.
     #[doc(hidden)]
     #[must_use]
     pub fn last_lag(&self) -> Option<UnixMillis> {
@@ -96,7 +96,8 @@ impl LeaseHealth {
 }
 
 impl Leases {
-    /// Records that `peer` has become a suspect. A peer that has stated a lag reports itself, or is leaving.
+    /// Records an incident for a newly suspected `peer`. A peer that announced a lag is skipped: it reports that itself, or is
+    /// leaving.
     pub(crate) fn record_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
         let is_explained = self.peers.is_lagging()
             || self
@@ -113,7 +114,7 @@ impl Leases {
             let link = self.peers.link(index);
             let state = match link {
                 None => LinkState::Unsupported,
-                // A starved node drops datagrams on any network, and reports itself.
+                // A CPU-starved node drops datagrams on any network, and reports that problem itself.
                 Some(link)
                     if link
                         .slow_at()

@@ -45,16 +45,16 @@ pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
 pub use pool::Permit;
 pub use window::participants::LeaseScope;
 
-/// Exchanges between the holder and the arbiter in this node before frames from peers get their turn.
+/// The maximum exchanges between this node's holder and arbiter before frames from peers are processed again.
 const LOCAL_ROUNDS_MAX: usize = 8;
 
-/// The nodes that understand lease frames.
+/// The set of nodes that support lease frames.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum LeaseSupport {
-    /// Not this node.
+    /// This node does not support leases.
     #[default]
     None,
-    /// This node and all its peers, except for these.
+    /// This node and all its peers support leases, except for the listed replicas.
     AllExcept(BTreeSet<ReplicaId>),
 }
 
@@ -62,24 +62,24 @@ pub(super) enum LeaseSupport {
 #[derive(Default)]
 pub(super) struct Leases {
     support: LeaseSupport,
-    /// The longest wait for a lease. With zero the requests of this node ignore leases, but it still serves its peers.
+    /// The maximum time that a request waits for a lease. If zero, local requests ignore leases, but peers are still served.
     wait_max: Duration,
     peers: Peers,
     stall: StallDetector,
-    /// As of the last review.
+    /// The arbiters as of the last review.
     arbiters: Arbiters,
     needs_push: bool,
     handovers: u64,
-    /// Ledgers collect reports until then, and grant nothing.
+    /// Until this time, ledgers collect reports but grant nothing.
     allocates_from: Duration,
-    /// The last flush has left ledgers unallocated for that reason, or because of a stall.
+    /// Whether the last flush skipped allocation, because of `allocates_from` or a stall.
     is_allocation_paused: bool,
     windows: WindowLeases,
     pools: PoolLeases,
-    /// The arbiters may have changed.
+    /// Whether the arbiters may have changed.
     needs_review: bool,
     has_legacy_peers: bool,
-    /// Without its links and its counts of messages.
+    /// The incident history. The links and message counts are filled in when it is read.
     health: LeaseHealth,
 }
 
@@ -96,7 +96,7 @@ impl Leases {
         }
     }
 
-    /// The live peers have changed.
+    /// Updates the nodes that take part in leases after the live peers have changed.
     pub(super) fn handle_membership(&mut self, known: KnownState<'_>) {
         let takes_part = |id| matches!(&self.support, LeaseSupport::AllExcept(legacy) if !legacy.contains(id));
         let members = known.origins.live().filter(|(_, origin)| takes_part(origin.id()));
@@ -133,7 +133,7 @@ impl Leases {
             });
     }
 
-    /// Handles a frame of the live peer `sender`. The rows that it recalls must exist, if there is room for them.
+    /// Handles a frame from the live peer `sender`. The caller first creates the rows that it recalls, if the table has space.
     pub(super) fn handle_frame(
         &mut self,
         known: KnownState<'_>,
@@ -176,7 +176,7 @@ impl Leases {
         let cx = &mut self.peers.context(known.counters, now);
         match message {
             LeaseMessage::PoolReport(report) => self.pools.handle_report(cx, from, pool, &report),
-            // The arbiter can have given the slots or tokens to others during the stall, so the requests ask again.
+            // The arbiter may have reassigned the slots or tokens during the stall, so they are requested again.
             LeaseMessage::PoolGrant(_) if self.stall.is_draining(now.monotonic) => {}
             LeaseMessage::PoolGrant(grant) => self.pools.handle_grant(cx, pool, &grant),
             LeaseMessage::PoolRecall(recall) => self.pools.handle_recall(cx, from, pool, recall),
@@ -191,7 +191,7 @@ impl Leases {
         }
     }
 
-    /// `row`, which is not bounded, has counted hits here or on a peer.
+    /// Handles new local or remote hits in `row`, which is not in bounded mode.
     pub(super) fn handle_count(
         &mut self,
         counters: &Counters,
@@ -204,25 +204,25 @@ impl Leases {
         self.windows.handle_count(cx, row, view, is_local);
     }
 
-    /// Requests wait for a lease of `row`.
+    /// Handles requests that are waiting for a lease of `row`.
     pub(super) fn handle_demand(&mut self, counters: &Counters, row: RowRef, now: Now) {
         let cx = &mut self.peers.context(counters, now);
         self.windows.handle_demand(cx, row);
     }
 
-    /// Reports the pools that requests wait for.
+    /// Sends reports for the pools that requests are waiting for.
     pub(super) fn handle_pool_changes(&mut self, counters: &Counters, now: Now) {
         let cx = &mut self.peers.context(counters, now);
         self.pools.handle_changes(cx);
     }
 
-    /// This node is shutting down.
+    /// Reports this node's costs and saves its bucket levels before it shuts down.
     pub(super) fn handle_leave(&mut self, counters: &Counters, now: Now) {
         let cx = &mut self.peers.context(counters, now);
         self.pools.handle_leave(cx);
     }
 
-    /// Returns whether the levels that have just been saved must be pushed now, and resets that.
+    /// Returns and clears the flag that the bucket levels just saved must be pushed now.
     pub(super) fn take_urgent_levels(&mut self) -> bool {
         std::mem::take(&mut self.pools.has_urgent_level)
     }
@@ -279,7 +279,7 @@ impl Leases {
         timers.into_iter().flatten().min()
     }
 
-    /// The members, their conditions or the arbiters may have changed.
+    /// Reevaluates all leases after the members, their conditions or the arbiters may have changed.
     fn review_all(&mut self, counters: &Counters, now: Now) {
         self.needs_review = false;
         let arbiters_changed = self.update_arbiters(now);

@@ -4,11 +4,11 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::Hash;
 use std::time::Duration;
 
-/// See the module. Iteration is in key order or has no effect on the outcome, so simulations repeat.
+/// A map with one optional timer per entry. Iteration is in key order or does not affect results, so simulations repeat.
 pub(crate) struct TimedTable<K, V> {
     entries: HashMap<K, Box<TimedEntry<V>>>,
     timers: BTreeSet<(Duration, K)>,
-    /// Every key once, with a time at or before its last use.
+    /// Each key once, with a time at or before its last use.
     by_age: VecDeque<(Duration, K)>,
 }
 
@@ -67,13 +67,13 @@ impl<K: Copy + Ord + Hash, V> TimedTable<K, V> {
         &mut tracked.value
     }
 
-    /// Removes an entry of [`TimedTable::get_or_insert`].
+    /// Removes an entry that [`TimedTable::get_or_insert`] created.
     pub(crate) fn remove(&mut self, key: &K) {
         self.set_timer(*key, None);
         self.entries.remove(key);
     }
 
-    /// Removes the entries whose keys are not to be kept.
+    /// Removes the entries for whose keys `keep` returns false.
     pub(crate) fn retain(&mut self, keep: impl Fn(&K) -> bool) {
         self.entries.retain(|key, _| keep(key));
         self.timers.retain(|(_, key)| keep(key));

@@ -1,7 +1,7 @@
 //! The live nodes, derived from membership reports.
 //!
-//! Pure: sightings and the time come in, one consistent view goes out. The one place that says which
-//! replica is live, and how many share the limits.
+//! Pure: turns member reports and the time into one consistent view. This is the only module that decides which replicas are
+//! live and how many share the limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -15,114 +15,114 @@ use super::mode::{ModeAnnouncement, ModeVersion};
 use crate::bounded::{HandoffRecord, RosterRecord, MemberInfo};
 use crate::replica::{NodeId, ReplicaId};
 
-/// How long a node that vanished still counts as sharing the limits: longer than a restart, so that the
-/// divisor of significance does not jump with every flap.
+/// How long a vanished node still counts as sharing the limits. It is longer than a restart, so that the node count that
+/// divides the significance threshold does not change with every flap.
 const DEAD_GRACE: Duration = Duration::from_secs(10);
-/// How long a replica is remembered after it was first seen dead, though membership may have forgotten it long since: the
-/// admin API lists it, and it is called, for it may only be cut off.
+/// How long a replica is retained after it was first seen dead, even if membership has dropped it. The admin API lists it, and
+/// this node keeps contacting it, because it may only be partitioned.
 const DEAD_RETENTION: Duration = Duration::from_secs(600);
 
-/// One replica as the cluster knows it; the recently dead are listed too.
+/// A replica in the cluster view: live, or recently dead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// The replica.
+    /// The node ID and generation.
     pub replica: ReplicaId,
-    /// Where its gossip socket is reached.
+    /// The replica's gossip address.
     pub address: SocketAddr,
-    /// Whether this is the node that tells.
+    /// Whether this is the local replica.
     pub is_self: bool,
-    /// Whether it is alive, and the newest life of its node.
+    /// Whether the replica is alive and the newest incarnation of its node.
     pub live: bool,
-    /// What it says of itself.
+    /// The metadata that the replica publishes.
     pub attributes: Attributes,
 }
 
 impl Member {
-    /// Whether it is another live node, and does not leave: changes are in force when all of them know.
+    /// Returns whether this is a live peer that is not leaving. A change takes effect once all such peers know it.
     #[must_use]
     pub fn is_staying_peer(&self) -> bool {
         self.live && !self.is_self && self.attributes.presence == Presence::Staying
     }
 }
 
-/// What a node publishes about itself. What is unknown, or not understood, is empty.
+/// The metadata that a node publishes about itself. Missing or unparsable values are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attributes {
-    /// Version of its binary.
+    /// The version of the node's binary.
     pub version: String,
     /// Digest of the configuration that must agree across nodes.
     pub config_digest: String,
-    /// The newest sync mode it knows, and from when on it decides by it.
+    /// The newest sync mode that the node knows, and the time from which it applies that mode.
     pub mode: Option<ModeAnnouncement>,
-    /// Its admin API.
+    /// The address of the node's admin API.
     pub admin: Option<SocketAddr>,
-    /// Its listeners for clients.
+    /// The addresses of the node's client listeners.
     pub listen: Vec<SocketAddr>,
-    /// The newest version of replication frames that it takes in.
+    /// The newest replication frame version that the node accepts.
     pub frame_version: Option<u8>,
-    /// How far it has come in leaving.
+    /// The node's stage in leaving the cluster.
     pub presence: Presence,
-    /// Whom it counts among those who share limits in bounded mode; only where a rule is bounded.
+    /// The replicas among which the node divides bounded limits. Published only if a rule is in bounded mode.
     pub roster: Option<Arc<RosterRecord>>,
-    /// Its will, and whose it has executed.
+    /// The node's token handoff record, and the handoffs of other nodes that it has applied.
     pub estate: Option<Arc<HandoffRecord>>,
-    /// What it knows to be changed of limits.
+    /// The runtime limit changes that the node knows.
     pub limits: Option<Arc<LimitChanges>>,
 }
 
-/// How far a node has come in leaving the cluster.
+/// A node's stage in leaving the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Presence {
-    /// It stays.
+    /// The node is not leaving.
     #[default]
     Staying,
-    /// It flushes its counters and waits for acknowledgements.
+    /// The node is flushing its counters and waiting for acknowledgements.
     Leaving,
-    /// It has said all it had to say, and stops.
+    /// The node has sent its final state and is stopping.
     Left,
 }
 
-/// One replica as membership reports it.
+/// The state of one replica as reported by the membership protocol.
 #[derive(Clone, Debug)]
 pub struct MemberReport {
-    /// The replica.
+    /// The node ID and generation.
     pub replica: ReplicaId,
-    /// Where its gossip socket is reached.
+    /// The replica's gossip address.
     pub address: SocketAddr,
-    /// The failure detector takes it for alive.
+    /// Whether the failure detector considers the replica alive.
     pub live: bool,
-    /// It does not number its datagrams, as nodes of the first release do not.
+    /// Whether the replica sends datagrams without sequence numbers, as nodes of the first release do.
     pub is_unnumbered: bool,
-    /// What it says of itself.
+    /// The metadata that the replica publishes.
     pub attributes: Attributes,
 }
 
-/// The cluster at one moment.
+/// A snapshot of the cluster's membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterView {
-    /// Every known replica, ourselves included, in order of node and generation.
+    /// Every known replica, including the local one, sorted by node and generation.
     pub members: Vec<Member>,
-    /// The other live replicas: whom replication talks to.
+    /// The other live replicas, with which counters are replicated.
     pub peers: Vec<(ReplicaId, SocketAddr)>,
-    /// How many nodes share the limits.
+    /// The number of nodes that share the limits.
     pub replicas: u32,
-    /// The newest mode that anybody publishes.
+    /// The newest sync mode that any member publishes.
     pub mode: Option<ModeVersion>,
-    /// The newest version of replication frames that every live replica takes in.
+    /// The newest replication frame version that every live replica accepts.
     pub frame_version: u8,
-    /// Some live replica does not number its datagrams, so that nobody can tell its recorded ones.
+    /// Whether some live replica sends datagrams without sequence numbers, so that replays of them cannot be detected.
     pub has_unnumbered: bool,
-    /// A newer life of our own node id is alive in the cluster.
+    /// Whether a newer incarnation of this node's ID is alive in the cluster.
     pub superseded: bool,
-    /// Roster and estate records, since the start, that could not be read.
+    /// The number of roster and handoff records that could not be parsed since startup.
     pub malformed_records: u64,
-    /// What live nodes say keeps them from taking requests; nothing where they take some. Nodes of the first release do
-    /// not say.
+    /// The reasons that each live node reports for not accepting requests; none if it accepts some. Nodes of the first release
+    /// do not report them.
     pub lacking: BTreeMap<ReplicaId, Vec<String>>,
 }
 
 impl ClusterView {
-    /// The members as the bounded mode's rules see them.
+    /// Returns the members in the form that bounded mode uses.
     pub fn sights(&self) -> Vec<MemberInfo> {
         let sight = |member: &Member| MemberInfo {
             replica: member.replica.clone(),
@@ -136,7 +136,7 @@ impl ClusterView {
         self.members.iter().map(sight).collect()
     }
 
-    /// Where nodes were that vanished without a word, and have not come back.
+    /// Returns the addresses of nodes that died without announcing their departure and have not come back.
     pub fn missing(&self) -> impl Iterator<Item = SocketAddr> {
         let is_back = |node: &NodeId| {
             self.members
@@ -150,7 +150,7 @@ impl ClusterView {
         .map(|member| member.address)
     }
 
-    /// What other live nodes that stay know to be changed of limits.
+    /// Returns the limit changes of each live peer that is not leaving.
     pub fn limits_of_others(&self) -> impl Iterator<Item = Option<&LimitChanges>> {
         let others = self.members.iter().filter(|member| member.is_staying_peer());
         others.map(|member| member.attributes.limits.as_deref())
@@ -173,18 +173,18 @@ impl Default for ClusterView {
     }
 }
 
-/// Turns sightings into views.
+/// Builds cluster views from member reports, and tracks recently dead replicas.
 pub struct MemberTable {
     local: ReplicaId,
     replicas_min: u32,
-    // When each other node was last live. Forgotten after `DEAD_GRACE`, so it is bounded by membership.
+    // The time at which each peer was last live. Entries expire after `DEAD_GRACE`, so membership bounds the size.
     last_live: BTreeMap<NodeId, Duration>,
-    /// The dead as they were seen last, and when they were seen dead first.
+    /// For each dead replica, the time at which it was first seen dead, and its last report.
     dead: BTreeMap<ReplicaId, (Duration, MemberReport)>,
 }
 
 impl MemberTable {
-    /// The table of `local`, in a cluster of so many nodes at least.
+    /// Returns the table of the `local` replica, for a cluster of at least `replicas_min` nodes.
     #[must_use]
     pub fn new(local: ReplicaId, replicas_min: u32) -> Self {
         Self {
@@ -195,7 +195,7 @@ impl MemberTable {
         }
     }
 
-    /// The cluster as `sightings` show it at the monotonic instant `now`.
+    /// Returns the cluster view for `reports` at the monotonic time `now`.
     pub fn view(&mut self, mut reports: Vec<MemberReport>, now: Duration) -> ClusterView {
         self.retain_dead(&mut reports, now);
         reports.sort_by(|a, b| a.replica.cmp(&b.replica));
@@ -214,13 +214,13 @@ impl MemberTable {
                 view.peers.push((replica.clone(), report.address));
             }
             if live {
-                // The first release announced nothing.
+                // Nodes of the first release publish no frame version.
                 let supported = report.attributes.frame_version.unwrap_or(FRAME_VERSION_MIN);
                 view.frame_version = view.frame_version.min(supported);
                 view.has_unnumbered |= report.is_unnumbered;
             }
             if report.attributes.presence == Presence::Left && !live {
-                // It said goodbye: nothing more is to be expected of it.
+                // The node left gracefully, so it no longer shares the limits.
                 self.last_live.remove(&replica.node);
             }
             view.superseded |= report.live
@@ -247,7 +247,7 @@ impl MemberTable {
         view
     }
 
-    /// Adds the dead that are remembered to those that were seen.
+    /// Records the dead replicas in `reports`, and appends the retained ones that membership no longer reports.
     fn retain_dead(&mut self, reports: &mut Vec<MemberReport>, now: Duration) {
         for report in reports.iter() {
             if report.live {
@@ -270,10 +270,10 @@ impl MemberTable {
     }
 }
 
-/// The newest generation of each node that is alive by the failure detector: of two lives that overlap
-/// for some seconds after a restart, only the newer one counts.
+/// Returns the newest generation of each node that the failure detector considers alive. Two incarnations overlap for some
+/// seconds after a restart, and only the newer one counts.
 fn newest_generations(reports: &[MemberReport]) -> BTreeMap<NodeId, crate::replica::Generation> {
-    // Later entries win, and the sightings are in order of generation.
+    // Later entries win, and the reports are sorted by generation.
     reports
         .iter()
         .filter(|report| report.live)

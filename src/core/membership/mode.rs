@@ -1,7 +1,7 @@
 //! The cluster-wide sync mode as a last-writer-wins register.
 //!
-//! Pure. Every node publishes the newest mode it knows, so the mode outlives the node that set it; and for which
-//! windows it can vouch that it decides by it, which is its own affair.
+//! Pure. Every node publishes the newest mode that it knows, so the mode outlives the node that set it. Each node also
+//! publishes the time from which it has itself applied that mode.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -13,31 +13,31 @@ use weir_rules::{SyncMode, UnixMillis};
 use crate::bounded::AnnouncedMode;
 use crate::decide::Limiter;
 
-/// How long before a switch that involves bounded mode every node has to have heard of it, or windows that
-/// start soon after have no shares: fifty rounds of membership at its default pace.
+/// The delay before a switch to or from bounded mode takes effect: fifty membership rounds at the default interval. Every node
+/// must learn of the switch by then, or the windows that start soon after have no shares.
 pub(super) const SWITCH_DELAY: Duration = Duration::from_secs(5);
 
-/// A sync mode and the Lamport version at which it was set; version 0 is the node's own configuration,
-/// which no other node adopts. The same on every node, whenever it heard.
+/// A sync mode and the Lamport version at which it was set. Version 0 is the node's own configuration, which no other node
+/// adopts. The value is the same on every node, regardless of when it arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ModeVersion {
-    /// How often the mode was set in the cluster's life.
+    /// The number of times that the mode has been set in this cluster.
     pub version: u64,
-    /// The mode.
+    /// The sync mode that was set.
     pub mode: SyncMode,
-    /// Where bounded mode is or was involved, the mode holds for windows that start after this instant; else it
-    /// holds at once, and this is 0.
+    /// If bounded mode is or was involved, the mode applies to windows that start after this time. Otherwise it applies
+    /// immediately, and this is 0.
     pub from: UnixMillis,
-    /// Windows that are in bounded mode because of modes before this one.
+    /// The windows that are in bounded mode because of earlier modes.
     pub bounded: Option<WindowRange>,
 }
 
-/// Windows that start after `from` and not after `until`.
+/// The windows that start after `from` and at or before `until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WindowRange {
-    /// They start later.
+    /// The exclusive lower bound of the window starts.
     pub from: UnixMillis,
-    /// They start no later.
+    /// The inclusive upper bound of the window starts.
     pub until: UnixMillis,
 }
 
@@ -50,7 +50,7 @@ impl WindowRange {
         self.from <= other.from && other.until <= self.until
     }
 
-    /// Both, and what lies between them.
+    /// Returns the smallest range that contains both ranges.
     fn hull(self, other: Self) -> Self {
         Self {
             from: self.from.min(other.from),
@@ -60,10 +60,10 @@ impl WindowRange {
 }
 
 impl ModeVersion {
-    /// Highest version that is believed: exact in JSON, and out of reach unless somebody forges it.
+    /// The highest accepted version. It is exact in JSON, and only a forged record can reach it.
     pub const VERSION_MAX: u64 = 1 << 53;
 
-    /// A mode from the configuration.
+    /// Returns version 0 of the register, with the `mode` from the configuration.
     #[must_use]
     pub fn configured(mode: SyncMode) -> Self {
         Self {
@@ -74,8 +74,8 @@ impl ModeVersion {
         }
     }
 
-    /// The successor that sets `mode` at `now`. To set again what was set changes nothing: the instant from which
-    /// it holds stays what was announced.
+    /// Returns the next version, which sets `mode` at `now`. Setting the same mode again changes nothing, so its announced
+    /// start time stays.
     #[must_use]
     pub fn next(self, mode: SyncMode, now: UnixMillis) -> Self {
         if mode == self.mode && self.version > 0 {
@@ -96,19 +96,18 @@ impl ModeVersion {
         }
     }
 
-    /// Whether this one, heard of from anybody, takes the place of `other`. Of two modes that were set at once
-    /// under the same version the stricter one wins, or the one that was announced for earlier, so that every
-    /// node picks the same whatever it hears first.
+    /// Returns whether this version replaces `other`. Between concurrent writes with the same version, the stricter mode wins,
+    /// and then the earlier start time, so all nodes converge in any delivery order.
     #[must_use]
     pub fn supersedes(self, other: Self) -> bool {
         self.precedence() > other.precedence()
     }
 
-    /// What is to be set, one after the other, where a node that said `former` goes over to this mode at `now`.
+    /// Returns the modes and start times to apply, in order, when a node that announced `previous` adopts this mode at `now`.
     ///
-    /// Who hears late of a switch to bounded mode decides windows that have begun since as bounded: others may
-    /// hold shares of them. Who hears late of the way back keeps bounded mode in what has begun. And who knows
-    /// nothing of bounded windows before this mode, since it started later, learns of them.
+    /// A node that learns late of a switch to bounded mode treats the windows begun since as bounded, because peers may hold
+    /// shares of them. A node that learns late of a switch away from it keeps bounded mode for windows that have begun. A node
+    /// that started after earlier bounded windows applies those too.
     fn transitions(self, previous: ModeAnnouncement, now: UnixMillis) -> Vec<(SyncMode, UnixMillis)> {
         let ModeAnnouncement { set: previous, vouched } = previous;
         let mut steps = Vec::new();
@@ -116,7 +115,7 @@ impl ModeVersion {
             steps.push((SyncMode::Bounded, missed.from));
             if !previous.is_bounded() {
                 let after = if self.is_bounded() { previous.mode } else { self.mode };
-                // What began before it vouched for the other mode may be bounded here, and stays so.
+                // Windows that began before this node committed to the other mode may be bounded here, and stay so.
                 steps.push((after, missed.until.max(vouched)));
             }
         }
@@ -134,7 +133,7 @@ impl ModeVersion {
         self.mode == SyncMode::Bounded
     }
 
-    /// Windows in bounded mode where this mode holds until `until`.
+    /// Returns the windows in bounded mode, assuming that this mode lasts until `until`.
     fn bounded_until(self, until: UnixMillis) -> Option<WindowRange> {
         let current = WindowRange::new(self.from, until).filter(|_| self.is_bounded());
         match (self.bounded, current) {
@@ -143,7 +142,7 @@ impl ModeVersion {
         }
     }
 
-    /// Bounded windows before this mode that a node with `former` in force takes for others.
+    /// Returns the earlier bounded windows if a node in the mode `previous` does not treat all of them as bounded.
     fn bounded_unknown_to(self, previous: Self) -> Option<WindowRange> {
         let announced = self.bounded?;
         match previous.bounded_until(announced.until) {
@@ -173,17 +172,17 @@ impl From<ModeVersion> for AnnouncedMode {
     }
 }
 
-/// What a node says of the newest mode it knows.
+/// A node's published record of the newest sync mode that it knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ModeAnnouncement {
-    /// The mode, as it was set.
+    /// The mode and its version, as they were set.
     pub set: ModeVersion,
-    /// This node decides windows that start after this instant by it; earlier ones it may have decided otherwise.
+    /// The node applies the mode to windows that start after this time. It may have decided earlier ones in another mode.
     pub vouched: UnixMillis,
 }
 
 impl ModeAnnouncement {
-    /// What a node says that starts with `mode`.
+    /// Returns the announcement of a node that starts in `mode`.
     pub fn of(mode: ModeVersion) -> Self {
         Self {
             set: mode,
@@ -191,16 +190,16 @@ impl ModeAnnouncement {
         }
     }
 
-    /// Puts `mode` in force at a node that said this before, and gives what it says from now on.
+    /// Applies `mode` to the `limiter` of the node that made this announcement, and returns its next announcement.
     pub fn adopt(self, mode: ModeVersion, limiter: &Limiter, clock: impl Fn() -> UnixMillis) -> Self {
         for (mode, from) in mode.transitions(self, clock()) {
             limiter.set_mode(mode, from);
         }
-        // The clock is read only now: a window that started before may have been decided by the former mode.
+        // Read the clock again: a window that started before this point may have been decided in the previous mode.
         self.after_switch(mode, clock())
     }
 
-    /// What a node says that said this before, and has put `mode` in force no later than at `now`.
+    /// Returns the announcement that follows this one, once the node has applied `mode` at or before `now`.
     fn after_switch(self, mode: ModeVersion, now: UnixMillis) -> Self {
         let from_now = mode.from.max(now);
         let vouched = match (self.set.is_bounded(), mode.is_bounded()) {
@@ -225,7 +224,7 @@ impl fmt::Display for ModeAnnouncement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { set, vouched } = self;
         write!(f, "{}:{}", set.version, set.mode)?;
-        // The first releases read nothing more, and have to follow a switch between the other two modes.
+        // The first releases parse no further fields, and must still follow a switch between local and gossip mode.
         if set.from.0 > 0 || vouched.0 > 0 || set.bounded.is_some() {
             write!(f, ":{}:{}", set.from.0, vouched.0)?;
         }
@@ -234,7 +233,7 @@ impl fmt::Display for ModeAnnouncement {
     }
 }
 
-/// Not a published mode.
+/// The error for text that is not a valid sync mode record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid sync mode record: expected `VERSION:MODE[:FROM:VOUCHED[:BOUNDED_FROM:BOUNDED_UNTIL]]`")]
 pub struct ParseModeError;
@@ -254,7 +253,7 @@ impl FromStr for ModeAnnouncement {
         let instants: Result<Vec<_>, _> = fields.take(5).map(str::parse).collect();
         let instants = instants.map_err(|_| ParseModeError)?;
         let (from, vouched, bounded) = match *instants.as_slice() {
-            // The first releases knew no bounded mode, and gave no instant.
+            // The first releases had no bounded mode, and published no times.
             [] => (0, 0, None),
             [from, vouched] => (from, vouched, None),
             [from, vouched, after, until] => {

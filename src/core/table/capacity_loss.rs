@@ -1,9 +1,9 @@
-//! Counts the events in which a bound of the node costs accuracy.
+//! Counts the events in which a capacity limit of the node reduces rate limiting accuracy.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// An event in which a bound of the node costs accuracy.
+/// An event in which a capacity limit of the node reduces rate limiting accuracy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CapacityLoss {
@@ -26,7 +26,7 @@ pub enum CapacityLoss {
 }
 
 impl CapacityLoss {
-    /// Every kind.
+    /// All variants.
     pub const ALL: &[Self] = &[
         Self::CounterEvicted,
         Self::CountMerged,
@@ -38,7 +38,7 @@ impl CapacityLoss {
         Self::FrameDropped,
     ];
 
-    /// Returns its name in metrics.
+    /// Returns the metric label of this kind of loss.
     #[must_use]
     pub fn label(self) -> &'static str {
         match self {
@@ -59,7 +59,7 @@ impl CapacityLoss {
 pub struct CapacityLosses([AtomicU64; CapacityLoss::ALL.len()]);
 
 impl CapacityLosses {
-    /// Counts `events` of `loss`.
+    /// Adds `events` to the total of `loss`.
     pub fn add(&self, loss: CapacityLoss, events: u64) {
         self.0[loss as usize].fetch_add(events, Relaxed);
     }
@@ -70,7 +70,7 @@ impl CapacityLosses {
         self.0[loss as usize].load(Relaxed)
     }
 
-    /// Returns the counters that were evicted or refused. Each rise reports a full table.
+    /// Returns the number of counters that were evicted or rejected. An increase indicates a full table.
     #[must_use]
     pub fn lost_counters(&self) -> u64 {
         self.total(CapacityLoss::CounterEvicted) + self.total(CapacityLoss::CounterRejected)

@@ -24,25 +24,25 @@ pub struct CounterTable {
     pub(super) policies: Policies,
     pub(super) tokens: TokenState,
     pub(super) companions: CompanionsInUse,
-    /// The time, as it was last told: rules change without one.
+    /// The last recorded wall-clock time in Unix milliseconds. It dates rule changes, which carry no time.
     time: AtomicU64,
-    /// Whether rows of local mode are replicated, too.
+    /// Whether rows in local mode are replicated too, for auditing.
     audits_local: AtomicBool,
     overflowed: AtomicU64,
-    /// Levels of token buckets that found no room.
+    /// The number of token bucket levels that were not stored because the table was full.
     pub(super) levels_rejected: AtomicU64,
 }
 
-/// Times that a row may vanish under a thread that looks for it before the thread gives up.
+/// The most attempts of an operation whose row is concurrently removed.
 pub(super) const ATTEMPTS_MAX: u32 = 64;
-/// Rows are forgotten by replication when peers can no longer speak of them; where it does not (in local
-/// mode, or without peers), by a sweep this long after their window ended.
+/// The time after the end of a window at which a sweep removes its rows. Normally replication removes them once peers can no
+/// longer send them, but not in local mode or without peers.
 const SWEEP_GRACE: Duration = Duration::from_secs(10);
-/// Slots swept for each new window: some 10 µs, and the whole of a million rows in 512 windows.
+/// The slots swept for each new window. This takes about 10 µs, and covers a million rows in 512 windows.
 const SWEEP_SLOTS: u32 = 4096;
 
 impl CounterTable {
-    /// A table of `rows` rows, at least 64 so that one decision's rows never crowd each other out.
+    /// Returns a table for `rows` rows, but at least 64, so that the rows of one decision never evict each other.
     pub(crate) fn new(rows: u32, watcher: Arc<dyn RowWatcher>) -> Self {
         Self {
             rows: Rows::new(rows, watcher),
@@ -56,20 +56,20 @@ impl CounterTable {
         }
     }
 
-    /// Begins to fetch what a look for the row of `fingerprint` reads first. A decision over several rows
-    /// calls it for all of them, so that it waits for memory once and not once a row.
+    /// Prefetches the memory that a lookup of `fingerprint` reads first. A decision over several rows calls this for all of
+    /// them, so that their cache misses overlap.
     #[inline]
     pub(crate) fn prefetch(&self, fingerprint: u128) {
         self.rows.prefetch(fingerprint);
     }
 
-    /// Offers hits to the row of `ask`; `None` when there is none.
+    /// Tries to admit the hits of `request` in its row. Returns `None` if the row does not exist.
     #[inline(always)]
     pub(crate) fn admit_existing(&self, request: &RowRequest, counting: CountMode) -> Option<(u32, AdmitResult)> {
         self.rows.admit(request, counting)
     }
 
-    /// Offers hits to the row of `ask` in `group`, made if need be.
+    /// Tries to admit the hits of `request` in its row of `group`, creating the row if necessary.
     #[inline]
     pub(crate) fn admit(
         &self,
@@ -94,25 +94,25 @@ impl CounterTable {
         self.rows.row_ref_at(located.slot, fingerprint)
     }
 
-    /// Counts what [`CountMode::Reserve`] reserved in `slot`.
+    /// Counts the `hits` that [`CountMode::Reserve`] reserved in `slot`.
     #[inline]
     pub(crate) fn commit(&self, slot: u32, hits: Hits) -> Counts {
         self.rows.slot(slot).commit(hits)
     }
 
-    /// Gives back what [`CountMode::Reserve`] reserved in `slot`.
+    /// Releases the `hits` that [`CountMode::Reserve`] reserved in `slot`.
     #[inline]
     pub(crate) fn release(&self, slot: u32, hits: Hits) {
         self.rows.slot(slot).release(hits);
     }
 
-    /// Hands `slot` to replication.
+    /// Queues the row in `slot` for replication.
     #[inline]
     pub(crate) fn mark_changed(&self, slot: u32) {
         self.rows.mark_changed(slot);
     }
 
-    /// The row of `fingerprint` and its counts, or the counts it would start with, without rights.
+    /// Returns the row of `fingerprint` and its counts or, if it does not exist, its initial counts without tokens.
     pub(crate) fn peek(&self, group: &Group, fingerprint: u128) -> (Option<RowRef>, Counts) {
         match self.rows.find_with_counts(fingerprint) {
             Some((row, counts)) => (Some(row), counts),
@@ -120,18 +120,18 @@ impl CounterTable {
         }
     }
 
-    /// Notes that a request under a bounded rule found no room to count in.
+    /// Records that a request under a bounded rule could not be counted because the table was full.
     pub(crate) fn record_overflow(&self) {
         self.overflowed.fetch_add(1, Relaxed);
     }
 
-    /// The group of (rule, window), if there is one.
+    /// Returns the group of `rule` and `window`, if it exists.
     pub(crate) fn find_group(&self, rule: RuleId, window: Window) -> Option<Arc<Group>> {
         self.rows.groups().find(rule, window)
     }
 
-    /// The group of (rule, window), made if need be; a new window pays for forgetting old ones. `None`
-    /// at the bound of groups.
+    /// Returns the group of `rule` and `window`, creating it if necessary, which also sweeps rows of ended windows. Returns
+    /// `None` if the maximum number of groups is reached.
     pub(crate) fn group(
         &self,
         rule: RuleId,
@@ -143,7 +143,7 @@ impl CounterTable {
         if let Some(group) = groups.find(rule, window) {
             return Some(group);
         }
-        // A change that follows at once still finds that this window had begun.
+        // A rule change that follows immediately must see that this window has begun.
         self.record_time(now);
         match rule.companion_kind() {
             Some(CompanionKind::Ban) => self.ban_classes().record(window),
@@ -159,7 +159,7 @@ impl CounterTable {
         } else {
             self.sweep_ended(now.minus(SWEEP_GRACE), SWEEP_SLOTS);
             groups.find_or_insert(rule, window, claim, now).or_else(|| {
-                // Room for what is counted now goes before what may be counted in again.
+                // Current windows take priority over ended ones that are retained in case the clock is set back.
                 self.rows.retain_ended(None);
                 self.sweep_ended(now, u32::MAX);
                 groups.purge_all(now);
@@ -172,7 +172,7 @@ impl CounterTable {
         group
     }
 
-    /// The live row of `fingerprint` in `group`, made if need be. `now` says which windows have ended.
+    /// Returns the live row of `fingerprint` in `group`, creating it if necessary. `now` determines which windows have ended.
     #[inline]
     pub(super) fn locate_or_insert(
         &self,
@@ -197,7 +197,7 @@ impl CounterTable {
         })
     }
 
-    /// Brings a row to life with the rights that it begins with.
+    /// Makes a new row live, with its initial tokens.
     fn activate(&self, pending: PendingRow<'_>) -> RowRef {
         let round = self.tokens.round();
         let (group, key) = (pending.group, pending.key);
@@ -207,8 +207,8 @@ impl CounterTable {
         if !share.is_decided {
             self.tokens.record_undecided(row, group.window.start);
         }
-        // `reassess` begins a round and then reads the rows, by list or all of them; this made and listed the
-        // row and reads the round. One of the two sees the other.
+        // `CounterTable::apply_shares` increments the round and then reads the rows; this function has created and listed the
+        // row and now reads the round. At least one of the two sees the other's write.
         if self.tokens.round() != round {
             let again = self.initial_share(group, key).map_or(0, |share| share.hits);
             self.raise_and_wake(row, share.hits, again);
@@ -216,7 +216,7 @@ impl CounterTable {
         row
     }
 
-    /// The share of a row that no entry of the index stands for; `None` when its window is not bounded.
+    /// Returns the share that a new row starts with; `None` if its window is not in bounded mode.
     fn initial_share(&self, group: &Group, key: KeyHash) -> Option<InitialShare> {
         let policy = self.policies.get(group.rule, group.window)?;
         group.set_local(policy.mode == SyncMode::Local);
@@ -230,7 +230,7 @@ impl CounterTable {
         })
     }
 
-    /// Puts `next` in force. Called by one thread at a time.
+    /// Replaces the active schedules with `next`. Only one thread may call this at a time.
     pub(crate) fn set_schedules(&self, next: HashMap<RuleId, Schedule>) {
         let has_refunds = next
             .values()
@@ -253,7 +253,7 @@ impl CounterTable {
         self.policies.matches(rule, |_| true)
     }
 
-    /// Tells the time. Changes count as made when it was last told, so whoever judges windows tells it all the time.
+    /// Records the current time. Schedule changes are dated with it, so a caller that audits windows must call this regularly.
     pub(crate) fn record_time(&self, now: UnixMillis) {
         self.time.store(now.0, Relaxed);
     }
@@ -263,18 +263,18 @@ impl CounterTable {
         UnixMillis(self.time.load(Relaxed))
     }
 
-    /// When the rows of a window cease to matter: with it, or under a rule whose windows slide, with the next one.
+    /// Returns when the rows of `window` expire: at its end or, for sliding windows, at the end of the next one.
     pub(crate) fn expiry(&self, rule: RuleId, window: Window) -> UnixMillis {
         self.policies.expiry(rule, window)
     }
 
-    /// What `window` of `rule` was decided by; where that changed meanwhile, the highest limit and the loosest mode that
-    /// it had. `None` when this node has no such rule.
+    /// Returns the policy that applied to `window` of `rule`: the highest limit and loosest mode if it changed during the
+    /// window. Returns `None` for an unknown rule.
     pub(crate) fn loosest_policy(&self, rule: RuleId, window: Window) -> Option<Policy> {
         self.policies.loosest(rule, window)
     }
 
-    /// Has rows of local mode replicated, so that what all nodes admitted is known. No decision goes by it.
+    /// Enables replication of rows in local mode, so that the cluster-wide total is known. Decisions do not use it.
     pub(crate) fn audit_local(&self) {
         self.audits_local.store(true, Relaxed);
     }
@@ -284,27 +284,27 @@ impl CounterTable {
         self.audits_local.load(Relaxed)
     }
 
-    /// Most rows the table holds.
+    /// Returns the maximum number of rows.
     pub(crate) fn capacity(&self) -> u32 {
         self.rows.capacity()
     }
 
-    /// Rows that live now.
+    /// Returns the number of live rows.
     pub(crate) fn live_rows(&self) -> u32 {
         self.rows.live()
     }
 
-    /// Returns how often the level of a token bucket was evicted, or found no room.
+    /// Returns the number of token bucket levels that were evicted or rejected.
     pub(crate) fn levels_dropped(&self) -> u64 {
         self.rows.levels_evicted() + self.levels_rejected.load(Relaxed)
     }
 
-    /// Returns how often a bound of this node has cost accuracy.
+    /// Returns the counts of events in which a capacity limit reduced accuracy.
     pub(crate) fn losses(&self) -> &CapacityLosses {
         self.rows.losses()
     }
 
-    /// Totals for metrics.
+    /// Returns the table's totals for metrics.
     pub(crate) fn stats(&self) -> CounterStats {
         CounterStats {
             live: self.live_rows(),

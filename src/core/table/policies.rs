@@ -1,7 +1,7 @@
-//! What the rules of this node say about the windows of their periods, and what they said before.
+//! The current and previous schedules of this node's rules, which give the limit and mode of each window.
 //!
-//! Rules and modes change while a window runs, and between its end and the moment that it is judged. So what was in force
-//! before a change is remembered, with the time of the change.
+//! Rules and modes can change during a window, or between its end and its audit. Each replaced schedule is therefore retained,
+//! with the time of the change.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use weir_rules::{CompanionKind, Period, RuleId, UnixMillis, Window};
 
 use super::schedule::{Policy, RowRole, Schedule};
 
-/// By the (rule, period) that they are for.
+/// The schedule of each (rule, period).
 type Schedules = HashMap<RuleId, Schedule>;
-/// What was in force for each (rule, period) until some time, oldest first.
+/// The previous schedules of each (rule, period), oldest first, each with the time at which it was replaced.
 type History = HashMap<RuleId, SmallVec<[(UnixMillis, Schedule); 1]>>;
 
-/// Changes remembered of each (rule, period). Only limits that change all day under windows of a month come to this.
+/// The most changes retained per (rule, period). Only frequent limit changes under month-long windows reach this.
 const CHANGES_MAX: usize = 16;
 
 #[derive(Default)]
@@ -27,7 +27,7 @@ pub(super) struct Policies {
 }
 
 impl Policies {
-    /// Puts `next` in force at `now`, and remembers what it replaces. Called by one thread at a time.
+    /// Activates `next` at `now`, and retains the schedules that it replaces. Only one thread may call this at a time.
     pub(super) fn replace(&self, next: Schedules, now: UnixMillis) {
         let previous = self.current.load();
         let mut history = History::clone(&self.history.load());
@@ -45,7 +45,7 @@ impl Policies {
         self.current.store(Arc::new(next));
     }
 
-    /// What decides `window` of `rule`; `None` when this node has no such rule.
+    /// Returns the policy of `window` of `rule`; `None` for an unknown rule.
     pub(super) fn get(&self, rule: RuleId, window: Window) -> Option<Policy> {
         let current = self.current.load();
         current.get(&rule).map(|schedule| schedule.at(window.start))
@@ -60,8 +60,8 @@ impl Policies {
         self.current.load().get(&rule).map(|schedule| schedule.role)
     }
 
-    /// What `window` of `rule` was decided by; where that changed meanwhile, the highest limit and the loosest mode that
-    /// it had. `None` when this node has no such rule.
+    /// Returns the policy that applied to `window` of `rule`: the highest limit and loosest mode if it changed during the
+    /// window. Returns `None` for an unknown rule.
     pub(super) fn loosest(&self, rule: RuleId, window: Window) -> Option<Policy> {
         let (history, schedules) = (self.history.load(), self.current.load());
         let history = history.get(&rule).into_iter().flatten();
@@ -76,7 +76,7 @@ impl Policies {
         policies.reduce(Policy::loosest)
     }
 
-    /// When the rows of a window cease to matter: with it, or under a rule whose windows slide or are reported, with the next one.
+    /// Returns when the rows of `window` expire: at its end or, for sliding or reported windows, at the end of the next one.
     pub(super) fn expiry(&self, rule: RuleId, window: Window) -> UnixMillis {
         if rule.companion_kind() == Some(CompanionKind::Metered) {
             // Its rule may be gone. The next month or day is at most an eighth longer.
@@ -85,7 +85,7 @@ impl Policies {
         let schedules = self.current.load();
         let next = |period: Period| period.window_at(window.end).end;
         if rule == RuleId::RESETS {
-            // Of whichever rules have this window. What a client counted before it was reset must not come back.
+            // Resets last as long as any rule with this window needs them, so that counts from before a reset never return.
             let sliding = schedules.values().filter_map(Schedule::retained_period);
             let same = sliding.filter(|period| period.window_at(window.start) == window);
             return same.map(next).max().unwrap_or(window.end);
@@ -94,7 +94,7 @@ impl Policies {
         sliding.map_or(window.end, next)
     }
 
-    /// The window before `window`, where that still counts.
+    /// Returns the window before `window`, if `rule` has sliding windows.
     pub(super) fn window_before(&self, rule: RuleId, window: Window) -> Option<Window> {
         let period = self.current.load().get(&rule)?.sliding_period?;
         Some(period.window_before(window))

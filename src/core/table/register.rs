@@ -12,13 +12,13 @@ use weir_rules::{CompanionKind, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, W
 use super::counter_table::CounterTable;
 use super::storage::register_format::{LengthClass, EPOCH_BITS, TIME_BITS, TIME_MAX, VERSION_MAX, level_full_at};
 
-/// The bans of one rule in one window take at most this part of the counter table.
+/// The bans of one rule in one window take at most the table's capacity divided by this.
 const BAN_ROWS_DIVISOR: u32 = 8;
 
 /// The replicated level of a bucket. Its order is the merge rule: the later epoch wins, and within it the emptier bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct BucketLevel {
-    /// About the time of the last reset or new rate, in milliseconds.
+    /// The approximate time of the last reset or rate change, in milliseconds.
     pub(crate) epoch: u64,
     pub(crate) full_at: UnixMillis,
 }
@@ -69,7 +69,7 @@ impl Registers<'_> {
         }
     }
 
-    /// Returns the level of a bucket. Each class is a lower bound of it.
+    /// Returns the level of a bucket: the maximum over all length classes, each of which is a lower bound.
     pub(crate) fn level(self, now: UnixMillis) -> BucketLevel {
         let classes = self.counters.level_classes().in_use(now);
         classes.fold(BucketLevel::default(), |all, class| {

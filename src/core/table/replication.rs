@@ -11,18 +11,17 @@ use super::view::{RowRef, RowView, TableFull};
 use crate::lease::window::size::Lease;
 
 impl CounterTable {
-    /// The next row whose own count changed since it was last taken; each changed row is handed out once.
+    /// Takes the next row whose local count has changed since it was last taken. Each changed row is returned once.
     pub(crate) fn take_changed(&self) -> Option<RowRef> {
         self.rows.take_changed()
     }
 
-    /// Hands out every live row with unpublished hits once more through [`CounterTable::take_changed`]: after
-    /// the mode changed.
+    /// Queues every live row with unpublished hits for [`CounterTable::take_changed`] again, after a mode change.
     pub(crate) fn mark_all_changed(&self) {
         self.rows.mark_all_changed();
     }
 
-    /// A snapshot of `row`, or `None` once it is gone.
+    /// Returns a snapshot of `row`, or `None` if it has been removed.
     pub(crate) fn view(&self, row: RowRef) -> Option<RowView> {
         let RowSnapshot { group, key, counts } = self.rows.read(row)?;
         let (rule, window) = (group.rule, group.window);
@@ -46,19 +45,18 @@ impl CounterTable {
         })
     }
 
-    /// The window of `row`: cheaper than [`CounterTable::view`].
+    /// Returns the window of `row`. This is cheaper than [`CounterTable::view`].
     pub(crate) fn window_of(&self, row: RowRef) -> Option<Window> {
         self.rows.group_of(row).map(|group| group.window)
     }
 
-    /// The live row of `key`.
+    /// Returns the live row of `key`.
     pub(crate) fn find(&self, key: &RowKey) -> Option<RowRef> {
         let group = self.find_group(key.rule, key.window)?;
         self.rows.find(group.fingerprint(key.key))
     }
 
-    /// Begins to fetch what a look for the rows of `keys` reads first, so that whoever looks for all of them
-    /// waits for memory once and not once a row.
+    /// Prefetches the memory that lookups of `keys` read first, so that their cache misses overlap.
     pub(crate) fn prefetch_rows<'a>(&self, keys: impl Iterator<Item = &'a RowKey>) {
         let mut last: Option<(RuleId, Window, Option<Arc<Group>>)> = None;
         for key in keys {
@@ -86,7 +84,7 @@ impl CounterTable {
             let fingerprint = group.fingerprint(key.key);
             match self.locate_or_insert(&group, fingerprint, now) {
                 Ok(located) => {
-                    // Evicted and let again in between: look once more.
+                    // The row may have been evicted and its slot reused in between; then retry.
                     if let Some(row) = self.rows.row_ref_at(located.slot, fingerprint) {
                         return Ok(row);
                     }
@@ -98,7 +96,7 @@ impl CounterTable {
         Err(TableFull)
     }
 
-    /// Stores the sum of the peers' rows, which decisions add to the own count. Never lowers it.
+    /// Stores the sum of the peers' counts, which decisions add to the local count. Never lowers it.
     pub(crate) fn store_peers(&self, row: RowRef, sum: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
             slot.raise_peers(row.epoch, sum);
@@ -112,14 +110,14 @@ impl CounterTable {
         }
     }
 
-    /// Records that peers have been told of `own` hits. Never lowers it.
+    /// Records that `own` local hits have been sent to peers. Never lowers the value.
     pub(crate) fn store_published(&self, row: RowRef, own: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
             slot.raise_published(row.epoch, own);
         }
     }
 
-    /// Lets `row` count at least `own` hits of this node: what it counted in a former life, and told nobody.
+    /// Raises the local count of `row` to at least `own`, for hits that a previous incarnation counted but did not send.
     pub(crate) fn restore_own(&self, row: RowRef, own: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
             slot.raise_own(row.epoch, own);
@@ -146,25 +144,25 @@ impl CounterTable {
             .visit_range(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
     }
 
-    /// Frees the row: its window has ended, with grace. A row that a decision is just counting in stays. In
-    /// bounded mode, no row of a window that ended by then is given rights any more.
+    /// Removes a row whose window and grace period have ended, unless a decision holds a reservation in it. In bounded mode, no
+    /// row of a window that ended by then receives tokens afterward.
     pub(crate) fn forget(&self, row: RowRef) {
         self.rows.forget(row);
     }
 
-    /// Keeps rows of the windows that ended within `ends`, and of no others that are over: the wall clock passed over
-    /// them, and may be set back.
+    /// Retains the rows of windows that ended within `ends`, replacing any earlier range. The wall clock jumped over those
+    /// windows, and may be set back.
     pub(crate) fn retain_ended(&self, ends: Option<Window>) {
         self.rows.retain_ended(ends);
     }
 
-    /// Whether the rows of a window that ended at `end` are kept: see [`CounterTable::retain_ended`].
+    /// Returns whether [`CounterTable::retain_ended`] retains the rows of a window that ended at `end`.
     pub(crate) fn retains_ended(&self, end: UnixMillis) -> bool {
         self.rows.retains_ended(end)
     }
 
-    /// Frees the row of a window that has not begun: it was counted while the wall clock was ahead. One that may have
-    /// rights stays, since its window would have none when it comes. Returns whether it is gone.
+    /// Removes a row of a future window, which was counted while the wall clock was ahead. A row that may have tokens stays,
+    /// because its window would otherwise start without any. Returns whether it was removed.
     pub(crate) fn forget_future(&self, row: RowRef) -> bool {
         let is_removable = self.rows.group_of(row).is_some_and(|group| !group.is_bounded());
         if is_removable {
@@ -173,18 +171,18 @@ impl CounterTable {
         is_removable
     }
 
-    /// Forgets rows among the next `slots_max` slots whose windows ended by `ended_before`. Returns
-    /// how many. For a caller that comes back regularly; each call goes on where the last one stopped.
+    /// Scans the next `slots_max` slots, and removes the rows whose windows ended by `ended_before`. Returns their number. Each
+    /// call continues where the previous one stopped.
     pub(crate) fn sweep_ended(&self, ended_before: UnixMillis, slots_max: u32) -> u32 {
         self.rows.sweep_ended(ended_before, slots_max)
     }
 
-    /// Shows every live row to `visit`, in no particular order. Rows made meanwhile may be missing.
+    /// Calls `visit` for every live row, in no particular order. Rows created concurrently may be missed.
     pub(crate) fn for_each_live(&self, visit: impl FnMut(RowRef, RowView)) {
         let _ = self.visit_range(0, u32::MAX, visit);
     }
 
-    /// Shows the live rows in `slots` slots from `from` on, and returns where to go on; `None` at the end of the
+    /// Calls `visit` for the live rows in `slots` slots starting at `from`. Returns the next slot, or `None` at the end of the
     /// table.
     pub(crate) fn visit_range(
         &self,

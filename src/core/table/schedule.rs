@@ -1,20 +1,20 @@
-//! Which limit and mode a window has.
+//! The limit and sync mode of each window.
 //!
-//! Between `local` and `gossip` a change holds at once, since both decide by the same counts. In bounded mode
-//! rights are dealt out by limit, once per window: where it is involved, a window keeps until it ends what it
-//! started with, and what changes does so between two windows.
+//! A change between `local` and `gossip` applies immediately, because both use the same counts. Bounded mode distributes tokens
+//! once per window, according to the limit. If it is involved, a window keeps its policy until it ends, and changes take effect
+//! at a window boundary.
 
 use std::time::Duration;
 
 use smallvec::SmallVec;
 use weir_rules::{Period, RuleId, SyncMode, UnixMillis};
 
-/// What a rule says about a window.
+/// The limit and sync mode that apply to one window of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// Most hits of each key.
+    /// The most hits per key.
     pub limit: u64,
-    /// How nodes keep it together.
+    /// The sync mode in which nodes enforce the limit.
     pub mode: SyncMode,
 }
 
@@ -22,15 +22,15 @@ pub struct Policy {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Schedule {
     newest: Policy,
-    /// Windows that start later have the newest policy.
+    /// The time after which new windows have the `newest` policy.
     from: UnixMillis,
-    /// What windows that start no later have; oldest first, and at most [`EARLIER_MAX`].
+    /// The policies of windows that start at or before `from`: oldest first, at most [`EARLIER_MAX`].
     earlier: SmallVec<[EarlierPolicy; 1]>,
-    /// The period, where windows slide: each weighs on the next.
+    /// The period, if windows slide, so that each also counts toward the next.
     pub(crate) sliding_period: Option<Period>,
     /// The period, if usage is reported: every count is replicated, and each window is kept until the next one ends.
     pub(crate) report_period: Option<Period>,
-    /// Keys can have another limit than the policy.
+    /// Whether individual keys can have a limit other than the policy's.
     pub(crate) has_key_limits: bool,
     pub(crate) role: RowRole,
 }
@@ -50,25 +50,25 @@ pub(crate) enum RowRole {
     Companion(RuleId),
 }
 
-/// The policy of windows that start at or before `until`, and not at or before that of the one before it.
+/// The policy of windows that start at or before `until`, and after the `until` of the preceding entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct EarlierPolicy {
     policy: Policy,
     until: UnixMillis,
 }
 
-/// Earlier policies kept. They are forgotten with their windows, so only a mode that changes all day under
-/// windows of a year comes to this.
+/// The most earlier policies retained. They expire with their windows, so only frequent mode changes under year-long windows
+/// reach this.
 const EARLIER_MAX: usize = 16;
-/// How long before a change a window may have ended and still be asked for: clocks differ by no more.
+/// The largest assumed clock skew. Policies are retained for windows that ended up to this long before a change.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
 
-/// When a policy comes into force where bounded mode is involved.
+/// The time at which a policy takes effect, if bounded mode is involved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PolicyStart {
-    /// Windows that start later have it.
+    /// The policy applies to windows that start after this time.
     pub(crate) from: UnixMillis,
-    /// All nodes know of it; else those windows have the lower limit, the former or the new one.
+    /// Whether all nodes know the policy. Until then, the lower of the old and new limits applies.
     pub(crate) is_agreed: bool,
 }
 
@@ -100,7 +100,7 @@ impl Policy {
         self.mode == SyncMode::Bounded
     }
 
-    /// The higher limit of two, and the mode that promises less.
+    /// Returns the higher of the two limits, with the mode that has the weaker guarantee.
     pub(crate) fn loosest(self, other: Self) -> Self {
         Self {
             limit: self.limit.max(other.limit),
@@ -115,7 +115,7 @@ impl Schedule {
         self.sliding_period.or(self.report_period)
     }
 
-    /// The policy of a window that starts at `start`.
+    /// Returns the policy of the window that starts at `start`.
     #[inline]
     pub(crate) fn at(&self, start: UnixMillis) -> Policy {
         if start > self.from {
@@ -131,8 +131,8 @@ impl Schedule {
         earlier.map_or(self.newest, |earlier| earlier.policy)
     }
 
-    /// This schedule with `policy` for windows that start after `from`; for all of them where bounded mode is
-    /// not involved. What was planned for later than `from` is off.
+    /// Returns this schedule with `policy` for windows that start after `from`, or for all windows if bounded mode is not
+    /// involved. Changes that were planned for after `from` are cancelled.
     pub(crate) fn change(&self, policy: Policy, from: UnixMillis, period: Period) -> Self {
         if !policy.is_bounded() && !self.newest.is_bounded() {
             return self.change_at_once(policy);
@@ -157,7 +157,7 @@ impl Schedule {
         next
     }
 
-    /// [`Schedule::change`], but where `policy` is what it comes to already.
+    /// Like [`Schedule::change`], but changes nothing if `policy` is already the newest policy.
     pub(crate) fn change_if_different(&self, mut policy: Policy, start: PolicyStart, period: Period) -> Self {
         if !start.is_agreed && policy.is_bounded() {
             policy.limit = policy.limit.min(self.newest.limit);
@@ -178,7 +178,7 @@ impl Schedule {
         next
     }
 
-    /// Whether a window that has not ended by `now`, or one that is to come, is in bounded mode.
+    /// Returns whether any window that is current at `now`, or in the future, is in bounded mode.
     pub(crate) fn is_bounded(&self, now: UnixMillis, period: Period) -> bool {
         let mut after = None;
         let any_earlier = self.earlier.iter().any(|earlier| {
@@ -191,7 +191,7 @@ impl Schedule {
     }
 }
 
-/// Windows of both policies then have this one: a bounded one stays bounded, and its limit is not raised.
+/// Merges two policies into one for the windows of both: a bounded window stays bounded, and its limit is not raised.
 fn stricter(a: Policy, b: Policy) -> Policy {
     match (a.is_bounded(), b.is_bounded()) {
         (true, true) => Policy {

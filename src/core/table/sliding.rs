@@ -71,8 +71,8 @@ pub(crate) struct UsagePair {
     pub(crate) current: WindowUsage,
 }
 
-/// The first moment at which `hits` more fit under `limit`, if nobody else counts any until then. `next` is the window
-/// after `window`.
+/// Returns the earliest time at which `hits` more fit under `limit`, if nothing else is counted until then. `next` is the
+/// window after `window`.
 pub(crate) fn fits_at(limit: u64, hits: u64, usage: UsagePair, window: Window, next: Window) -> UnixMillis {
     let request = SlidingRequest { limit, cost: hits };
     match limit.checked_sub(usage.current.hits.saturating_add(hits)) {
@@ -81,7 +81,7 @@ pub(crate) fn fits_at(limit: u64, hits: u64, usage: UsagePair, window: Window, n
     }
 }
 
-/// The first moment of `window` at which [`carryover`] is at most `room`.
+/// Returns the earliest time in `window` at which [`carryover`] is at most `room`.
 fn decayed_at(previous: WindowUsage, request: SlidingRequest, room: u64, window: Window) -> UnixMillis {
     let length = length(window);
     let span = |hits: u64, of: u64| {
@@ -115,8 +115,8 @@ fn last_hit_unit(window: Window) -> u64 {
 }
 
 impl CounterTable {
-    /// All that is known to be counted for `key` in `group`. A key whose row was evicted counts as much as a new row
-    /// would: it may be denied a little early, never late.
+    /// Returns the known usage of `key` in `group`. A key whose row was evicted has the count that a new row would inherit, so
+    /// it may be denied a little early, but never late.
     pub(crate) fn usage(&self, group: &Group, key: KeyHash, mode: SyncMode) -> WindowUsage {
         let (row, counts) = self.peek(group, group.fingerprint(key));
         let (rule, window) = (group.rule, group.window);
@@ -131,13 +131,13 @@ impl CounterTable {
         }
     }
 
-    /// The row of the same key in the window before, if there is one and the rule's windows slide.
+    /// Returns the row of the same key in the previous window, if it exists and the rule has sliding windows.
     pub(crate) fn find_previous(&self, key: &RowKey) -> Option<RowRef> {
         let window = self.policies.window_before(key.rule, key.window)?;
         self.find(&RowKey { window, ..*key })
     }
 
-    /// All that is known to count against the limit of a row at `now`: where windows slide, the one before weighs on it.
+    /// Returns the known hits that count against a row's limit at `now`, including the previous sliding window's carryover.
     pub(crate) fn weighted_hits(&self, view: &RowView, now: UnixMillis) -> u64 {
         let total = view.own.saturating_add(view.peers);
         let total = self.net_hits(&view.key, total);
@@ -147,12 +147,12 @@ impl CounterTable {
         total.saturating_add(self.carryover(&view.key, now))
     }
 
-    /// Hits of the window before that still count at `now` in the one of `key`: see `sliding`.
+    /// Returns the hits of the previous sliding window that still count at `now` in the window of `key`.
     pub(crate) fn carryover(&self, key: &RowKey, now: UnixMillis) -> u64 {
         self.carryover_for(key, 1, now)
     }
 
-    /// [`CounterTable::carryover`] for a request of this `cost`.
+    /// Like [`CounterTable::carryover`], for a request of the given `cost`.
     pub(crate) fn carryover_for(&self, key: &RowKey, cost: u64, now: UnixMillis) -> u64 {
         let Some(window) = self.policies.window_before(key.rule, key.window) else {
             return 0;

@@ -2,14 +2,14 @@
 
 use weir_rules::{RowKey, SyncMode, UnixMillis};
 
-/// Names a row for as long as it lives: a slot of the table and the epoch of its present tenant. Once
-/// the row is evicted or forgotten, every use of the reference returns `None`.
+/// A reference to a live row: its slot, and the slot's epoch. Once the row is evicted or removed, every use of the reference
+/// returns `None`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RowRef {
-    /// Index of the slot. There are a quarter more than [`crate::counters::Counters::capacity`], so that most rows find theirs
-    /// vacant.
+    /// The index of the slot. There are a quarter more slots than [`crate::counters::Counters::capacity`], so that most rows
+    /// find their home slot vacant.
     pub slot: u32,
-    /// Counts the tenants of the slot.
+    /// The number of rows that the slot has held, which distinguishes this row from later ones.
     pub epoch: u32,
 }
 
@@ -17,42 +17,42 @@ pub struct RowRef {
 pub(crate) trait RowWatcher: Send + Sync {
     /// Returns whether eviction should spare `row`.
     fn is_watched(&self, row: RowRef) -> bool;
-    /// `row` may spend `gained` more hits.
+    /// Reports that `row` may spend `gained` more hits.
     fn allowance_raised(&self, row: RowRef, gained: u64);
 }
 
 /// A snapshot of one row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowView {
-    /// Which counter this is.
+    /// The rule, window and client key of the row.
     pub key: RowKey,
-    /// When it ceases to matter: with its window, or under a rule whose windows slide, with the next one.
+    /// The time at which the row expires: the end of its window or, for sliding windows, of the next one.
     pub until: UnixMillis,
-    /// Hits admitted by this node, and rights it gave away: monotone while the row lives.
+    /// The hits that this node admitted plus the tokens that it granted. It never decreases during the row's lifetime.
     pub own: u64,
     /// Cached sum of the peers' rows, as last stored by replication.
     pub peers: u64,
-    /// In bounded mode, rights that this node gave away and no peer is known to have spent: they are in `own`, and
-    /// admitted by nobody. Zero where `peers` is not.
+    /// In bounded mode, the tokens that this node granted and no peer is known to have spent. They are included in `own`, but
+    /// were not admitted. Zero if `peers` is nonzero.
     pub outstanding: u64,
-    /// Own hits already released to peers, as last stored by replication.
+    /// The local hits already sent to peers, as last stored by replication.
     pub published: u64,
-    /// The limit in force; `None` when this node has no such rule.
+    /// The active limit; `None` if this node has no such rule.
     pub limit: Option<u64>,
-    /// The mode that decides it; `None` when this node has no such rule.
+    /// The sync mode of the row's window; `None` if this node has no such rule.
     pub mode: Option<SyncMode>,
     /// Whether the row is to be replicated now: its rule is in gossip or bounded mode, or unknown here, or local mode is
     /// audited.
     pub replicated: bool,
-    /// Whether its rule is in bounded mode.
+    /// Whether the row's rule is in bounded mode.
     pub bounded: bool,
-    /// The most that `own` may come to in bounded mode: this replica's share and the grants it received. What a
-    /// fallback admitted ([`weir_rules::NoSharePolicy`]) may be more.
+    /// The upper bound of `own` in bounded mode: this replica's share plus the grants that it received. Hits admitted by a
+    /// fallback ([`weir_rules::NoSharePolicy`]) can exceed it.
     pub allowance: u64,
 }
 
 impl RowView {
-    /// Hits that the cluster is known to have admitted.
+    /// Returns the hits that the cluster is known to have admitted.
     #[must_use]
     pub fn total(&self) -> u64 {
         self.own
@@ -60,20 +60,20 @@ impl RowView {
             .saturating_sub(self.outstanding)
     }
 
-    /// Whether it counts beyond its window, in the next one.
+    /// Returns whether the row still counts during the next window.
     #[must_use]
     pub fn slides(&self) -> bool {
         self.until > self.key.window.end
     }
 
-    /// Rights left in bounded mode. What decisions under way have reserved is among them.
+    /// Returns the remaining tokens in bounded mode, including those reserved by unfinished decisions.
     #[must_use]
     pub fn rights(&self) -> u64 {
         self.allowance.saturating_sub(self.own)
     }
 }
 
-/// The table is at its bound and nothing in reach may be evicted.
+/// The table is at capacity, and no eviction candidate may be evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the counter table is full")]
 pub struct TableFull;
@@ -81,15 +81,15 @@ pub struct TableFull;
 /// Totals of the table, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CounterStats {
-    /// Rows that live now.
+    /// The number of live rows.
     pub live: u32,
-    /// (rule, window) pairs that are known now.
+    /// The number of current (rule, window) groups.
     pub groups: u32,
-    /// Rows evicted at the bound since start: their keys may be denied a little early.
+    /// The number of rows evicted from a full table since startup. Their keys may be denied a little early.
     pub evicted: u64,
-    /// New rows refused at the bound since start.
+    /// The number of new rows rejected by a full table since startup.
     pub refused: u64,
-    /// Times since start that a request under a bounded rule found no room to count in. [`weir_rules::Overflow`]
-    /// says what became of it.
+    /// The number of requests under a bounded rule that a full table could not count since startup. [`weir_rules::Overflow`]
+    /// determines their outcome.
     pub overflowed: u64,
 }

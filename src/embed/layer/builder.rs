@@ -20,7 +20,7 @@ use crate::{Error, RateLimiter};
 pub struct LayerBuilder {
     node: Arc<Node>,
     rules: Vec<String>,
-    /// The rule, its key function, and a replacement for its `missing`.
+    /// Each key function, with its rule name and an optional override of the rule's `missing` setting.
     keys: Vec<(String, Extractor<Option<String>>, Option<MissingPolicy>)>,
     trusted_proxies: Vec<String>,
     allowlist: Vec<String>,

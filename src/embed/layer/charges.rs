@@ -100,7 +100,7 @@ impl ChargeExtractor {
         Some(client_ip(peer, &request.headers, &self.trusted_proxies, self.header))
     }
 
-    /// Returns whether `address` is a proxy that stands in for a client whose forwarded address is unreadable.
+    /// Returns whether `address` is a trusted proxy whose forwarded client address is unreadable.
     fn hides_client(&self, address: IpAddr, request: &Parts) -> bool {
         is_trusted(address, &self.trusted_proxies) && hops(&request.headers, self.header).any(|hop| hop.is_none())
     }

@@ -21,7 +21,7 @@ pub struct Rejection<'a> {
 }
 
 impl<'a> Rejection<'a> {
-    /// For a request that `rule` has denied.
+    /// Returns the rejection of a request that `rule` has denied.
     pub(super) fn denied(request: &'a Parts, rule: &'a Rule, decision: Decision) -> Self {
         Self {
             request,
@@ -30,7 +30,7 @@ impl<'a> Rejection<'a> {
         }
     }
 
-    /// For a request that could not be decided.
+    /// Returns the rejection of a request that could not be decided.
     pub(super) fn undecided(request: &'a Parts, status: StatusCode, message: &str) -> Self {
         let answer = DenialResponse {
             status,

@@ -83,7 +83,7 @@ pub struct CompareArgs {
 }
 
 impl CompareArgs {
-    /// The bearer token of the admin API: the flag, or else the environment. An empty one is none.
+    /// Returns the bearer token of the admin API, from the flag or else the environment. An empty token counts as unset.
     #[must_use]
     pub fn token(&self) -> Option<String> {
         let variable = || std::env::var("WEIR_ADMIN_TOKEN").ok();
@@ -144,7 +144,7 @@ mod tests {
     }
 
     impl CompareArgs {
-        /// What `flags` say.
+        /// Parses `flags` as the arguments of `weir compare`.
         pub(crate) fn from_flags(flags: &[&str]) -> Self {
             let matches = command().get_matches_from([&["compare"][..], flags].concat());
             Self::from_arg_matches(&matches).unwrap()

@@ -14,11 +14,11 @@ use crate::compare::report::summary::Comparison;
 use crate::compare::validation::{check, contestants, ineffective_flags};
 use crate::local_cluster::wait_for_interrupt;
 
-/// Compares, and prints the result. All processes that it started are gone when this returns.
+/// Runs the comparison, and prints the result. All child processes have exited when this returns.
 ///
 /// # Errors
-/// The flags ask for what cannot be; a node, a request or a fault did not do what it should; what clients saw and what
-/// the upstream received differ; or it was interrupted.
+/// The flags are inconsistent; a node, request or fault failed; the clients' and the upstream's counts differ; or the run was
+/// interrupted.
 pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     check(args)?;
     let ((modes, omitted), token) = (contestants(args)?, args.token());
@@ -59,7 +59,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
         comparison.table().to_string()
     };
     writeln!(io::stdout(), "{text}")?;
-    // Last, so that a disk which is full by now costs nothing else.
+    // Written last, so that a full disk does not lose the printed result.
     if let Some(path) = &args.report {
         fs::write(path, report::html::html(&comparison)?)
             .with_context(|| format!("failed to write {}", path.display()))?;

@@ -8,23 +8,23 @@ use std::time::Duration;
 
 use weir_core::RuleError;
 
-/// One thing that goes wrong, at times after the start of the run.
+/// A fault to inject. Times are relative to the start of the run.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fault {
-    /// The first half of the nodes and the others do not hear each other.
+    /// A network partition between the two halves of the nodes, during this interval.
     Partition(Range<Duration>),
-    /// A node ends without a word.
+    /// A node is killed without a graceful shutdown.
     Kill {
-        /// Its place, from 1.
+        /// The node's position, starting at 1.
         node: u16,
-        /// When.
+        /// The time of the kill.
         at: Duration,
     },
-    /// So many percent of the datagrams between nodes are lost, all the time.
+    /// This percentage of the datagrams between nodes is dropped throughout the run.
     Loss(f64),
 }
 
-/// Why `faults` cannot happen in a run of `duration` with `nodes` nodes.
+/// Returns the reason if `faults` cannot be injected in a run of `duration` with `nodes` nodes.
 pub(crate) fn find_problem(faults: &[Fault], nodes: u16, duration: Duration) -> Option<String> {
     let mut killed = BTreeSet::new();
     for fault in faults {
@@ -41,7 +41,7 @@ pub(crate) fn find_problem(faults: &[Fault], nodes: u16, duration: Duration) -> 
     (!has_survivor).then(|| "the faults kill every node; at least one must keep running".to_owned())
 }
 
-/// When the nodes are cut into halves, in order: partitions that overlap or touch are one.
+/// Returns the partition intervals in order, with overlapping or adjacent ones merged.
 pub(crate) fn partitions(faults: &[Fault]) -> Vec<Range<Duration>> {
     let all = faults.iter().filter_map(|fault| match fault {
         Fault::Partition(times) => Some(times.clone()),
@@ -59,7 +59,7 @@ pub(crate) fn partitions(faults: &[Fault]) -> Vec<Range<Duration>> {
     merged
 }
 
-/// The share of datagrams that is lost: what one of `faults` lets through meets the next one.
+/// Returns the fraction of datagrams that is dropped, treating the loss faults as independent.
 pub(crate) fn loss_rate(faults: &[Fault]) -> f64 {
     let delivered = faults.iter().map(|fault| match fault {
         Fault::Loss(percent) => 1.0 - percent / 100.0,
@@ -69,7 +69,7 @@ pub(crate) fn loss_rate(faults: &[Fault]) -> f64 {
 }
 
 impl Fault {
-    /// Why it cannot happen, whatever else does.
+    /// Returns the reason if this fault cannot be injected, regardless of other faults.
     fn find_problem(&self, nodes: u16, duration: Duration) -> Option<String> {
         match self {
             Self::Partition(_) | Self::Loss(_) if nodes < 2 => {

@@ -7,19 +7,19 @@ use weir_client::http::clients_for;
 
 use crate::local_cluster::Node;
 
-/// How often it is read.
+/// The sampling interval.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// What all nodes had sent by some time.
+/// The cumulative gossip traffic of all nodes at one time.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct GossipSample {
-    /// After the start of the run.
+    /// The time since the start of the run.
     pub(crate) at: Duration,
     pub(crate) bytes: f64,
     pub(crate) datagrams: f64,
 }
 
-/// Reads until `end`, from `begin` on. A node that is gone counts with what it last said.
+/// Samples the nodes' metrics from `begin` to `end`. An unreachable node counts with its last values.
 pub(crate) async fn collect_samples(nodes: &[Node], begin: Instant, end: Instant) -> anyhow::Result<Vec<GossipSample>> {
     let mut clients = clients_for(nodes.iter().map(|node| &node.admin))?;
     let mut last = vec![(0.0, 0.0); nodes.len()];
@@ -42,7 +42,7 @@ pub(crate) async fn collect_samples(nodes: &[Node], begin: Instant, end: Instant
     Ok(samples)
 }
 
-/// Bytes and datagrams sent, by a node's metrics.
+/// Parses the bytes and datagrams sent from a node's metrics.
 fn parse_sent(metrics: &str) -> Option<(f64, f64)> {
     let value = |name: &str| {
         let line = metrics.lines().find_map(|line| line.strip_prefix(name))?;
@@ -54,7 +54,7 @@ fn parse_sent(metrics: &str) -> Option<(f64, f64)> {
     ))
 }
 
-/// What was sent a second between the first and the last of `samples`.
+/// Returns the increase of `value` per second between the first and the last of `samples`.
 pub(crate) fn per_second(samples: &[GossipSample], value: impl Fn(&GossipSample) -> f64) -> Option<f64> {
     let (first, last) = (samples.first()?, samples.last()?);
     let time = last.at.saturating_sub(first.at);

@@ -20,23 +20,23 @@ use weir_telemetry::clock::wall_clock;
 
 use super::plan::Arrival;
 
-/// What tells clients apart unless the limit goes by something else; the Redis gateway always counts by it.
+/// The header that identifies a client, unless the limit counts by something else. The Redis gateway always counts by it.
 pub(crate) use crate::echo::CLIENT_HEADER;
 
-/// Most connections to one node, besides those that wait for a slow upstream.
+/// The most connections to one node, besides those that wait for a slow upstream.
 const CONNECTIONS_MAX: usize = 128;
 
-/// After so many requests that are due at once, others get to run.
+/// The number of overdue requests to send before yielding to other tasks.
 const YIELD_EVERY: usize = 32;
 
-/// What came of a request.
+/// The timing and outcome of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RequestRecord {
-    /// When it was sent, after the first window began.
+    /// The send time, relative to the start of the first window.
     pub(crate) sent_at: Duration,
     pub(crate) node: usize,
     pub(crate) client: u32,
-    /// The start of the window that it was decided in.
+    /// The start of the window in which the request was decided.
     pub(crate) window: UnixMillis,
     pub(crate) outcome: RequestOutcome,
 }
@@ -45,13 +45,13 @@ pub(crate) struct RequestRecord {
 pub(crate) enum RequestOutcome {
     Admitted,
     Denied,
-    /// Sent, and no answer came: the upstream may have received it.
+    /// The request got no response. The upstream may have received it.
     Unanswered,
-    /// Neither 200 nor 429.
+    /// The response status was neither 200 nor 429.
     Failed(StatusCode),
 }
 
-/// The nodes that are asked, and how clients make themselves known.
+/// Sends scheduled requests to the nodes, with the client identity that the limit counts by.
 #[derive(Clone)]
 pub(crate) struct LoadGenerator {
     pools: Arc<[ConnectionPool]>,
@@ -66,8 +66,8 @@ struct ConnectionPool {
 }
 
 impl LoadGenerator {
-    /// The nodes at `addresses`, whose limit goes `count_by` something, in windows of `period`. Up to `in_flight`
-    /// requests wait for a slow upstream.
+    /// Returns a generator for the nodes at `addresses`, whose limit has the key `count_by` and windows of `period`. Up to
+    /// `in_flight` requests wait for a slow upstream.
     pub(crate) fn new(addresses: Vec<String>, count_by: CountBy, period: Period, in_flight: usize) -> Self {
         let pool = |address| ConnectionPool {
             address,
@@ -81,7 +81,7 @@ impl LoadGenerator {
         }
     }
 
-    /// Connects, so that `requests` at the same moment need not.
+    /// Opens enough connections in advance for `requests` simultaneous requests.
     pub(crate) async fn connect(&self, requests: usize) -> anyhow::Result<()> {
         for pool in &*self.pools {
             for _ in 0..requests.div_ceil(self.pools.len()).min(CONNECTIONS_MAX) {
@@ -93,7 +93,7 @@ impl LoadGenerator {
         Ok(())
     }
 
-    /// Sends all of `arrivals`, counted from `begin`, and waits for their answers.
+    /// Sends `arrivals` at their times relative to `begin`, and waits for the responses.
     pub(crate) async fn send(&self, arrivals: &[Arrival], begin: Instant) -> Vec<RequestRecord> {
         let mut tasks = JoinSet::new();
         for (number, arrival) in arrivals.iter().enumerate() {
@@ -118,7 +118,7 @@ impl LoadGenerator {
             window: UnixMillis(0),
             outcome: RequestOutcome::Unanswered,
         };
-        // As a load balancer does, the next node gets what one refuses to take.
+        // Like a load balancer, try the next node if one refuses the connection.
         for attempt in 0..self.pools.len() {
             exchange.node = (arrival.node + attempt) % self.pools.len();
             match self.pools[exchange.node].get(&path, headers.clone()).await {
@@ -135,7 +135,7 @@ impl LoadGenerator {
         exchange
     }
 
-    /// The node says it; one that does not say is taken to have this clock.
+    /// Returns the window start from the `x-weir-window` header, or else by the local clock.
     fn window(&self, response: &Response) -> UnixMillis {
         let reported = response
             .header("x-weir-window")
@@ -144,14 +144,14 @@ impl LoadGenerator {
     }
 }
 
-/// Whether clients have limits of their own where the limit goes `count_by` that: see [`client_request`].
+/// Returns whether the clients of [`client_request`] get separate limits under the key `count_by`.
 pub(crate) fn separates_clients(count_by: &CountBy) -> bool {
     use weir_core::CountBy::{Cookie, Header, Ip, Path, Query};
     let mut parts = count_by.parts().iter();
     parts.any(|part| matches!(part, Ip | Header(_) | Cookie(_) | Query(_) | Path))
 }
 
-/// The path and headers of a request of `client`, which say who it is in whatever way the limit goes `count_by`.
+/// Returns the path and headers that identify `client` to a limit with the key `count_by`.
 fn client_request(client: u32, count_by: &CountBy) -> (String, HeaderMap) {
     let name = format!("client-{client}");
     let value = HeaderValue::try_from(&name).expect("letters and digits");
@@ -168,7 +168,7 @@ fn client_request(client: u32, count_by: &CountBy) -> (String, HeaderMap) {
                 query.append_pair(parameter, &name);
             }
             CountBy::Ip => {
-                // RFC 2544 set these addresses apart for measurements.
+                // RFC 2544 reserves these addresses for benchmarks.
                 let [_, _, high, low] = client.to_be_bytes();
                 let address = HeaderValue::try_from(format!("198.18.{high}.{low}"));
                 headers.insert("x-forwarded-for", address.expect("digits and dots"));

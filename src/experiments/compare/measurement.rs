@@ -24,53 +24,53 @@ use super::statistics::{Percentiles, AdmissionStats};
 use super::testbed::Testbed;
 use crate::local_cluster::{Processes, Upstream};
 
-/// Before the first window that counts, to connect in.
+/// The time reserved for opening connections before the first measured window.
 const CONNECT_TIME: Duration = Duration::from_millis(300);
-/// After a window's start, since clocks tell it by the millisecond, and are corrected by some while requests are sent.
+/// The delay from a window's start to the first request. Clocks have millisecond resolution, and may be adjusted during a run.
 const START_OFFSET: Duration = Duration::from_millis(10);
 
-/// What the clock may be set forward by meanwhile: half of what `plan` leaves free at the end of a window.
+/// The largest tolerated forward step of the wall clock: half of the margin that `plan` leaves at the end of a window.
 const CLOCK_LEAD_MAX: Duration = Duration::from_millis(20);
-/// How often a run is begun whose windows a moved clock spoils.
+/// The most attempts at a run, which is repeated if the wall clock jumps.
 const TRIES_MAX: usize = 3;
 
-/// What one contestant came to.
+/// The measurements of one mode.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct ModeResult {
     pub(crate) mode: ComparedMode,
     pub(crate) pattern: Pattern,
     pub(crate) nodes: usize,
-    /// Of each client: per window, the rate of a bucket, or the requests in flight.
+    /// The limit per client: hits per window, the rate of a bucket, or requests in flight.
     pub(crate) limit: u64,
     /// The period of `limit`; `null` for a concurrency limit.
     pub(crate) window_s: Option<f64>,
-    /// How many windows count; 0 if the limit has none.
+    /// The number of measured windows; 0 if the limit has none.
     pub(crate) windows: usize,
     pub(crate) clients: u32,
     #[serde(flatten)]
     pub(crate) tally: AdmissionStats,
-    /// Requests that the upstream received in all, in the windows that count and outside; `null` with --target.
+    /// All requests that the upstream received, including those outside the measured windows; `null` with --target.
     pub(crate) upstream_received: Option<u64>,
     /// The most requests of one client in flight at the upstream. Only for a concurrency limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) upstream_peak: Option<u64>,
-    /// Requests that a fault left without an answer.
+    /// The number of requests that got no response because of a fault.
     pub(crate) unanswered: u64,
-    /// How much longer an answer with the limit took than one without it, asked for right beside it: percentiles of the
-    /// difference, where less than nothing is nothing; `null` with --target.
+    /// Percentiles of the latency that the limit adds: the difference between back-to-back requests with and without it, at
+    /// least zero; `null` with --target.
     pub(crate) latency_ms: Option<Percentiles>,
-    /// Answers with the limit.
+    /// Percentiles of the latency of rate-limited requests.
     pub(crate) limited_ms: Option<Percentiles>,
-    /// Answers without it.
+    /// Percentiles of the latency of requests without a limit.
     pub(crate) unlimited_ms: Option<Percentiles>,
-    /// Sent by all nodes while the traffic lasted, membership included; `null` where no nodes of Weir were started.
+    /// The gossip rate of all nodes during the traffic, including membership; `null` if no Weir nodes were started.
     pub(crate) gossip_bytes_per_second: Option<f64>,
     pub(crate) gossip_datagrams_per_second: Option<f64>,
-    /// From a request at one node until another node knows of it, near the limit; `null` where no other node is told.
+    /// The time from a request at one node until another node knows of it, near the limit; `null` if counts are not replicated.
     pub(crate) convergence_ms: Option<Percentiles>,
-    /// What went wrong, as it was seen to happen.
+    /// Descriptions of the observed effects of the injected faults.
     pub(crate) faults: Vec<String>,
-    /// For the pictures.
+    /// The raw data for the charts.
     #[serde(skip)]
     pub(crate) details: ChartData,
 }
@@ -85,7 +85,7 @@ impl ModeResult {
     }
 }
 
-/// What a run's pictures are drawn from.
+/// The raw measurements from which the charts of a run are drawn.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChartData {
     pub(crate) exchanges: Vec<RequestRecord>,
@@ -94,11 +94,11 @@ pub(crate) struct ChartData {
     pub(crate) gossip: Vec<GossipSample>,
 }
 
-/// Runs `contestant` from start to end, and anew if the clock was set meanwhile.
+/// Measures `contestant`, and repeats the run if the wall clock jumped during it.
 ///
 /// # Errors
-/// Nodes do not start or answer something else than 200 and 429, a fault does not happen, the machine is too slow, or its
-/// clock is set again and again.
+/// Nodes fail to start or return a status other than 200 and 429, a fault has no effect, the machine is too slow, or the clock
+/// jumps in every attempt.
 pub(crate) async fn run(
     contestant: ComparedMode,
     args: &CompareArgs,
@@ -115,7 +115,7 @@ pub(crate) async fn run(
     )
 }
 
-/// `None` if the clock was set meanwhile.
+/// Makes one attempt at a run. Returns `None` if the wall clock jumped during it.
 async fn try_run(
     contestant: ComparedMode,
     args: &CompareArgs,
@@ -133,7 +133,7 @@ async fn try_run(
     run
 }
 
-/// From when on windows are decided by `contestant`.
+/// Switches to `contestant` or waits for it if necessary, and returns the time from which new windows use it.
 async fn ready_at(
     contestant: ComparedMode,
     args: &CompareArgs,
@@ -174,7 +174,7 @@ async fn measure(
         None => Latencies::default(),
     };
     let weir_nodes = testbed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
-    // Before the traffic, so that what the nodes tell each other meanwhile is about nothing else.
+    // Measured before the main traffic, so that no other counts are being gossiped.
     let convergence = match contestant {
         ComparedMode::Mode(SyncMode::Gossip | SyncMode::Bounded) | ComparedMode::Eventual
             if weir_nodes.len() > 1 && args.limit.is_window() =>
@@ -210,7 +210,7 @@ async fn measure(
         injecting,
         progress.advance_until(end),
     );
-    // Requests are sent by one clock, and counted in windows of the other.
+    // Requests are scheduled by the monotonic clock, but counted in wall-clock windows.
     let (wall_elapsed, monotonic_elapsed) = (wall_clock().since(first.start), begin.elapsed());
     if !(monotonic_elapsed..=monotonic_elapsed + START_OFFSET + CLOCK_LEAD_MAX).contains(&wall_elapsed) {
         return Ok(None);
@@ -275,7 +275,7 @@ fn traffic(args: &CompareArgs, nodes: usize) -> Traffic {
     }
 }
 
-/// How many requests come at the same moment.
+/// Returns the largest number of simultaneous requests.
 fn largest_burst(arrivals: &[Arrival]) -> usize {
     let same = arrivals.chunk_by(|one, next| one.at == next.at);
     same.map(<[_]>::len).max().unwrap_or(0)
@@ -288,8 +288,8 @@ async fn upstream_requests(upstream: Option<&Upstream>) -> anyhow::Result<Option
     }
 }
 
-/// Holds what clients saw against what the upstream received. Requests that a fault left without an answer were admitted
-/// as far as they arrived. Gives how many had none.
+/// Checks the clients' outcomes against the upstream's request count, and marks as many unanswered requests as admitted as
+/// reached the upstream. Returns the number of unanswered requests.
 fn reconcile(exchanges: &mut [RequestRecord], arrived: Option<u64>, is_faulty: bool) -> anyhow::Result<u64> {
     let failed = exchanges.iter().find_map(|one| match one.outcome {
         RequestOutcome::Failed(status) => Some((one.node, status)),
@@ -324,10 +324,10 @@ fn reconcile(exchanges: &mut [RequestRecord], arrived: Option<u64>, is_faulty: b
     Ok(unanswered)
 }
 
-/// Has each fault happen at its time, and says what was seen of it.
+/// Injects each fault at its time, and returns descriptions of the observed effects.
 ///
 /// # Errors
-/// One did not happen.
+/// A fault failed or had no effect.
 async fn inject_faults(
     args: &CompareArgs,
     nodes: &[String],
@@ -340,7 +340,7 @@ async fn inject_faults(
         Kill(&'a str),
     }
     let mut steps = Vec::new();
-    // Without one, the nodes have nothing to say to each other: they count in Redis.
+    // Without a relay, the nodes count in Redis and do not gossip.
     if relay.is_some() {
         for times in fault::partitions(&args.faults) {
             steps.extend([(times.start, Step::Partition(true)), (times.end, Step::Partition(false))]);

@@ -11,59 +11,59 @@ use rand::rngs::StdRng;
 use serde::{Serialize, Serializer};
 use weir_core::{Period, RuleError, SyncMode, UnixMillis, Window};
 
-/// What is left free at the end of each window, so that the last request is decided in the window that it was sent in.
+/// The idle time at the end of each window, so that the last request is decided in the window in which it was sent.
 const END_MARGIN: Duration = Duration::from_millis(40);
 
-/// Whose decisions are compared.
+/// A mode or reference implementation to compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ComparedMode {
     /// Weir in a sync mode.
     Mode(SyncMode),
     /// A gateway that increments a counter in Redis for each request.
     Redis,
-    /// A cluster that runs already, in whatever mode it is.
+    /// A running cluster, in its current mode.
     AsItIs,
     /// Gossip mode without burst protection: `sync.confirmation_wait: 0s`.
     Eventual,
 }
 
-/// How requests meet the nodes.
+/// The distribution of requests across nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Pattern {
-    /// In turn.
+    /// Round robin.
     Even,
-    /// All go to the first.
+    /// All requests go to the first node.
     One,
-    /// The nth node gets 1/n of what the first gets.
+    /// The nth node gets 1/n of the first node's traffic.
     Zipf,
-    /// In turn, all those of a window as it begins.
+    /// Round robin, with all requests of a window sent at its start.
     Burst,
 }
 
-/// The requests of one run.
+/// The traffic parameters of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Traffic {
     pub(crate) pattern: Pattern,
     pub(crate) nodes: usize,
     pub(crate) clients: u32,
-    /// A second.
+    /// Requests per second.
     pub(crate) rate: u32,
     pub(crate) duration: Duration,
     pub(crate) seed: u64,
 }
 
-/// One request that is to be sent.
+/// One scheduled request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Arrival {
-    /// After the first window began.
+    /// The send time, relative to the start of the first window.
     pub(crate) at: Duration,
     pub(crate) node: usize,
     pub(crate) client: u32,
 }
 
 impl Traffic {
-    /// All requests, in the order in which they are sent, from the start of `first`, a window of `period`.
+    /// Returns all requests in send order, beginning at the start of `first`, a window of `period`.
     pub(crate) fn arrivals(&self, first: Window, period: Period) -> Vec<Arrival> {
         let mut rng = StdRng::seed_from_u64(self.seed);
         let weights = (1..=self.nodes).map(|index| 1.0 / index as f64);
@@ -86,7 +86,7 @@ impl Traffic {
                     Pattern::One => 0,
                     Pattern::Zipf => zipf.sample(&mut rng),
                 };
-                // Each client meets all nodes before the next one has its turn.
+                // Each client sends one request to every node before the next client starts.
                 let round = u32::try_from(number / self.nodes).unwrap_or(u32::MAX);
                 let client = round % self.clients;
                 arrivals.push(Arrival { at, node, client });
@@ -98,7 +98,7 @@ impl Traffic {
     }
 }
 
-/// The windows that count: those that requests fill from their start to their end, or the first if they fill none.
+/// Returns the windows that the traffic covers completely, or only the first if it covers none.
 pub(crate) fn measured_windows(first: Window, period: Period, duration: Duration) -> Vec<Window> {
     let end = first.start.plus(duration);
     let next = |window: &Window| Some(period.window_at(window.end));
@@ -111,7 +111,7 @@ pub(crate) fn measured_windows(first: Window, period: Period, duration: Duration
     windows
 }
 
-/// When a run that begins with a window can begin: the first start of one at or after `ready`.
+/// Returns the first window of `period` that starts at or after `ready`.
 pub(crate) fn first_window(period: Period, ready: UnixMillis) -> Window {
     let current = period.window_at(ready);
     if current.start == ready {

@@ -15,30 +15,31 @@ use weir_telemetry::clock::wall_clock;
 use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::Node;
 
-/// Pairs of requests, with the limit and without, of which the first warm up connections and caches. A slow machine takes
-/// longer to do the fewest.
+/// The most pairs of requests with and without the limit. The first pairs warm up connections and caches. A slow machine
+/// exceeds [`LATENCY_TIME`] to complete [`PAIRS_MIN`].
 const PAIRS_MAX: usize = 1_500;
 const PAIRS_MIN: usize = 150;
 const WARM_UP_PAIRS: usize = 30;
 const LATENCY_TIME: Duration = Duration::from_millis(1_500);
 
-/// The rule that convergence is measured by: near its limit, where counts are sent at once.
+/// The rule for measuring convergence. It is always near its limit, so its counts are sent immediately.
 pub(crate) const PROBE_RULE: &str = "near";
 pub(crate) const PROBE_LIMIT: u64 = 5;
-/// How long that is measured: in gossip mode some hundred times, in bounded mode, where counts are not urgent, some twenty.
+/// The duration of the convergence measurement: some hundred samples in gossip mode, and about twenty in bounded mode, where
+/// counts are not urgent.
 const CONVERGENCE_TIME: Duration = Duration::from_secs(2);
-/// Between two measurements, and from when on a peer is asked less often.
+/// The pause between two convergence samples.
 const PROBE_PAUSE: Duration = Duration::from_millis(10);
 const BUSY_POLL_TIME: Duration = Duration::from_millis(5);
-/// What takes longer counts as long as this.
+/// The cap on one convergence sample.
 const CONVERGENCE_MAX: Duration = Duration::from_secs(2);
 
-/// How long answers took, asked for in pairs.
+/// The latencies of pairs of requests with and without the limit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Latencies {
     pub(crate) limited: Vec<Duration>,
     pub(crate) unlimited: Vec<Duration>,
-    /// How much longer the one with the limit took than the other of its pair; zero where it did not.
+    /// For each pair, the latency that the limit added; zero if the limited request was faster.
     pub(crate) added: Vec<Duration>,
 }
 
@@ -50,8 +51,8 @@ impl Latencies {
     }
 }
 
-/// Asks the nodes in turn for a while, one request after the other: each with a limit and without, one right after the
-/// other, so that both see the machine in the same state. Clients change when their limit is used up.
+/// Sends pairs of requests with and without a limit to the nodes in round robin. The two of a pair are sent back to back, so
+/// that both see the same machine state. The client changes whenever its limit is used up.
 pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<Latencies> {
     let end = Instant::now() + LATENCY_TIME;
     let mut clients = clients_for(nodes)?;
@@ -62,7 +63,7 @@ pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<La
         }
         let client = &mut clients[pair % nodes.len()];
         let name = HeaderValue::try_from(format!("latency-{}", pair as u64 / limit))?;
-        // Who comes second finds warmer caches, so they take turns.
+        // The second request finds warmer caches, so the order alternates.
         let (limited, unlimited) = if (pair / nodes.len()).is_multiple_of(2) {
             let limited = time_request(client, "/latency", &name).await?;
             (limited, time_request(client, "/free", &name).await?)
@@ -70,7 +71,7 @@ pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<La
             let unlimited = time_request(client, "/free", &name).await?;
             (time_request(client, "/latency", &name).await?, unlimited)
         };
-        // In bounded mode the last rights may come too late: a pair of which one was denied says nothing.
+        // In bounded mode the last tokens may arrive too late. A pair with a denied request is discarded.
         if let (Some(limited), Some(unlimited)) = (limited, unlimited)
             && pair >= WARM_UP_PAIRS
         {
@@ -80,7 +81,7 @@ pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<La
     Ok(latencies)
 }
 
-/// How long the answer took, unless the request was denied.
+/// Returns the latency of one request, or `None` if it was denied.
 async fn time_request(client: &mut Client, path: &str, name: &HeaderValue) -> anyhow::Result<Option<Duration>> {
     let headers = HeaderMap::from_iter([(CLIENT_HEADER, name.clone())]);
     let sent = Instant::now();
@@ -93,7 +94,7 @@ async fn time_request(client: &mut Client, path: &str, name: &HeaderValue) -> an
     }
 }
 
-/// Has one node count a hit and asks the next one until it knows, over and over for [`CONVERGENCE_TIME`].
+/// Repeatedly counts a hit on one node and polls the next node until it sees the hit, for [`CONVERGENCE_TIME`].
 pub(crate) async fn convergence(nodes: &[Node], period: Period) -> anyhow::Result<Vec<Duration>> {
     let end = Instant::now() + CONVERGENCE_TIME;
     let services = nodes.iter().map(|node| {
@@ -118,7 +119,7 @@ pub(crate) async fn convergence(nodes: &[Node], period: Period) -> anyhow::Resul
     Ok(times)
 }
 
-/// How long it took; `None` where `window` ended before.
+/// Returns the time until a hit on node `from` is visible on node `to`; `None` if `window` ends first.
 async fn propagation_time(
     clients: &mut [Client],
     [from, to]: [usize; 2],
@@ -145,7 +146,7 @@ async fn propagation_time(
     }
 }
 
-/// What a node says is left for `key` after `hits` more.
+/// Counts `hits` for `key` on a node, and returns the remaining hits that the node reports.
 async fn remaining(client: &mut Client, key: &str, hits: u64) -> Option<u64> {
     let path = format!("/v1/check?rule={PROBE_RULE}&key={key}&hits={hits}");
     let response = client.get(&path).await.ok()?;

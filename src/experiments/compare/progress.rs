@@ -7,14 +7,14 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::{Instant, sleep};
 
-/// How often it moves.
+/// The refresh interval of the progress bar.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// A line on standard error; nothing where that is no terminal.
+/// A progress bar on standard error, hidden unless that is a terminal.
 pub(crate) struct ProgressLine(ProgressBar);
 
 impl ProgressLine {
-    /// For so many runs, of so long each.
+    /// Returns a progress bar for `runs` runs of `duration` each.
     pub(crate) fn new(runs: usize, duration: Duration) -> Self {
         let length = duration.as_millis() as u64 * runs as u64;
         let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr());
@@ -24,12 +24,12 @@ impl ProgressLine {
         Self(bar)
     }
 
-    /// What happens now.
+    /// Shows `message` as the current activity.
     pub(crate) fn set_message(&self, message: &str) {
         self.0.set_message(message.to_owned());
     }
 
-    /// Moves on with the time until `end`.
+    /// Advances the bar in real time until `end`.
     pub(crate) async fn advance_until(&self, end: Instant) {
         let mut last = Instant::now();
         while last < end {
@@ -40,7 +40,7 @@ impl ProgressLine {
         }
     }
 
-    /// Leaves nothing on the terminal.
+    /// Removes the bar from the terminal.
     pub(crate) fn finish(&self) {
         self.0.finish_and_clear();
     }

@@ -1,7 +1,7 @@
 //! A UDP relay for the gossip between nodes, which injects partitions and packet loss.
 //!
-//! Each node advertises a socket of the relay in place of its own. What arrives there goes on to the node, from the
-//! relay's socket of whoever sent it, so that an answer takes the same way back.
+//! Each node advertises a relay socket instead of its own. Datagrams that arrive there are forwarded to the node from the
+//! sender's relay socket, so that replies also pass through the relay.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,25 +16,25 @@ use tokio::task::JoinSet;
 /// Largest payload of a UDP datagram over IPv4.
 const DATAGRAM_BYTES_MAX: usize = 65_507;
 
-/// Runs until it is dropped.
+/// A UDP relay between the nodes, which runs until it is dropped.
 pub(crate) struct Relay {
     links: Arc<Links>,
     _tasks: JoinSet<()>,
 }
 
 struct Links {
-    /// Where each node listens.
+    /// The real gossip address of each node.
     nodes: Vec<SocketAddr>,
-    /// Where the others reach it.
+    /// The relay socket that each node advertises.
     sockets: Vec<UdpSocket>,
     loss: f64,
-    /// The first half does not hear the others, nor they it.
+    /// Whether datagrams between the two halves of the nodes are blocked.
     is_partitioned: AtomicBool,
-    /// The datagrams that were carried, lost and cut.
+    /// The numbers of forwarded, lost and blocked datagrams.
     counts: [AtomicU64; 3],
 }
 
-/// Datagrams that came to the relay, by what became of them.
+/// The numbers of datagrams that the relay forwarded, lost, or blocked in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RelayStats {
     pub(crate) forwarded: u64,
@@ -43,8 +43,8 @@ pub(crate) struct RelayStats {
 }
 
 impl Relay {
-    /// Stands between the nodes that listen on `nodes`, and loses the share `loss` of what they say, as `seed` has it.
-    /// Gives the addresses that they are to advertise, too.
+    /// Starts a relay between `nodes` that drops the fraction `loss` of the datagrams, chosen randomly from `seed`. Also
+    /// returns the addresses that the nodes must advertise.
     pub(crate) async fn start(
         nodes: Vec<SocketAddr>,
         loss: f64,
@@ -73,12 +73,12 @@ impl Relay {
         Ok((Self { links, _tasks: tasks }, advertised))
     }
 
-    /// Cuts the nodes into two halves, or joins them again.
+    /// Starts or ends a partition between the two halves of the nodes.
     pub(crate) fn partition(&self, is_partitioned: bool) {
         self.links.is_partitioned.store(is_partitioned, Relaxed);
     }
 
-    /// What became of the datagrams so far.
+    /// Returns the datagram counts so far.
     pub(crate) fn stats(&self) -> RelayStats {
         let [forwarded, lost, blocked] = self.links.counts.each_ref().map(|count| count.load(Relaxed));
         RelayStats { forwarded, lost, blocked }
@@ -90,7 +90,7 @@ impl Links {
         let [forwarded, lost, blocked] = &self.counts;
         let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
         loop {
-            // A node that is gone makes the kernel report refused datagrams here, which concerns nobody.
+            // The kernel reports an error here for datagrams that a dead node refused. It is harmless.
             let Ok((length, from)) = self.sockets[receiver].recv_from(&mut buffer).await else {
                 continue;
             };
@@ -105,7 +105,7 @@ impl Links {
                 lost
             } else {
                 let sent = self.sockets[sender].send_to(&buffer[..length], self.nodes[receiver]);
-                // What the kernel does not take is lost, as on any network.
+                // A datagram that the kernel rejects counts as lost.
                 if sent.await.is_ok() { forwarded } else { lost }
             };
             counter.fetch_add(1, Relaxed);
@@ -119,7 +119,7 @@ mod tests {
 
     use super::*;
 
-    /// What `to` hears when `from` writes to where `to` is advertised, and from where.
+    /// Sends a datagram from `from` to `advertised`, and returns its source address if `to` receives it.
     async fn send_hello(from: &UdpSocket, advertised: SocketAddr, to: &UdpSocket) -> Option<SocketAddr> {
         from.send_to(b"hello", advertised).await.unwrap();
         let mut buffer = [0; 16];

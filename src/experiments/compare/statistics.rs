@@ -9,34 +9,34 @@ use weir_sim::exact::ExactLimiter;
 
 use super::load_generator::{RequestRecord, RequestOutcome};
 
-/// What was offered and admitted in the windows that count.
+/// The numbers of requests offered and admitted in the measured windows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct AdmissionStats {
     /// Requests sent.
     pub(crate) offered: u64,
-    /// Requests that passed.
+    /// Requests admitted.
     pub(crate) admitted: u64,
-    /// Admitted, divided by what one exact counter would have admitted.
+    /// The admitted requests, divided by the number that one exact counter would have admitted.
     pub(crate) ratio: f64,
-    /// The same for the worst client in its worst window.
+    /// The highest admission ratio of any client in any window.
     pub(crate) worst_window_ratio: f64,
-    /// Admitted beyond the limit, over clients and windows.
+    /// Requests admitted above the limit, summed over clients and windows.
     pub(crate) over_admission: u64,
-    /// Denied although the limit had room.
+    /// Requests denied although the limit was not reached.
     pub(crate) under_admission: u64,
 }
 
-/// Of a client in a window, or in the whole run if the limit has no windows.
+/// The request counts of one client in one window, or in the whole run if the limit has no windows.
 #[derive(Clone, Copy, Default)]
 struct ClientCounts {
     offered: u64,
     admitted: u64,
-    /// Admitted by an exact limiter.
+    /// Requests that an exact limiter would have admitted.
     exact_admitted: u64,
 }
 
 impl AdmissionStats {
-    /// Counts `exchanges` in `windows`, where each client has the limit for itself.
+    /// Counts the `exchanges` that fall into `windows`. `limit` applies to each client separately.
     pub(crate) fn new(exchanges: &[RequestRecord], windows: &[Window], limit: u64) -> Self {
         let mut counts: BTreeMap<(UnixMillis, u32), ClientCounts> = BTreeMap::new();
         let counted = |one: &&RequestRecord| windows.iter().any(|window| window.start == one.window);
@@ -95,12 +95,12 @@ fn ratio(count: u64, total: u64) -> f64 {
 pub(crate) struct Percentiles {
     /// The median.
     pub(crate) p50: f64,
-    /// The 99th.
+    /// The 99th percentile.
     pub(crate) p99: f64,
 }
 
 impl Percentiles {
-    /// Of `times`, which it sorts; `None` when there are none.
+    /// Sorts `times` and returns their percentiles, or `None` if there are no times.
     pub(crate) fn from_times(times: &mut [Duration]) -> Option<Self> {
         times.sort_unstable();
         Some(Self {
@@ -110,7 +110,7 @@ impl Percentiles {
     }
 }
 
-/// The smallest of `sorted` that `percent` of them do not exceed (nearest rank).
+/// Returns the nearest-rank percentile: the smallest value in `sorted` that `percent` percent of the values do not exceed.
 fn percentile(sorted: &[Duration], percent: usize) -> Option<Duration> {
     let rank = (sorted.len() * percent).div_ceil(100).max(1);
     sorted.get(rank - 1).copied()

@@ -13,21 +13,21 @@ use super::relay::Relay;
 use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::{Cluster, GossipPorts, Node, Processes, ClusterSetup, Upstream};
 
-/// Everything that was started for one contestant. Dropping it ends all of it.
+/// The processes and servers started for one mode. Dropping it stops all of them.
 #[derive(Default)]
 pub(crate) struct Testbed {
     pub(crate) processes: Processes,
-    /// Where clients ask.
+    /// The client-facing address of each node.
     pub(crate) addresses: Vec<String>,
-    /// `None` where others run the nodes.
+    /// The upstream of the measured traffic, or `None` for an external cluster.
     pub(crate) upstream: Option<Upstream>,
-    /// `None` unless the nodes are Weir's, and were started here.
+    /// The Weir nodes that this command started, if any.
     pub(crate) cluster: Option<Cluster>,
     pub(crate) relay: Option<Relay>,
 }
 
 impl Testbed {
-    /// Starts nodes that decide as `contestant` does.
+    /// Starts an upstream and the nodes for `contestant`.
     pub(crate) async fn start(contestant: ComparedMode, args: &CompareArgs) -> anyhow::Result<Self> {
         let mut testbed = Self::default();
         let upstream = Upstream::start(&mut testbed.processes).await?;
@@ -51,7 +51,7 @@ impl Testbed {
         Ok(testbed)
     }
 
-    /// Nodes that run already.
+    /// Returns a testbed for nodes that are already running at `targets`.
     pub(crate) fn external(targets: &[String]) -> Self {
         Self {
             addresses: targets.to_vec(),
@@ -59,7 +59,7 @@ impl Testbed {
         }
     }
 
-    /// What the process of each node is called, in the order of `addresses`.
+    /// Returns the process name of each node, in the order of `addresses`.
     pub(crate) fn process_names(&self) -> Vec<String> {
         match &self.cluster {
             Some(cluster) => cluster.nodes.iter().map(Node::process_name).collect(),
@@ -123,11 +123,12 @@ fn gateway_name(number: usize) -> String {
     format!("gateway {number}")
 }
 
-/// The file of every node: the rule that is judged on every path but those of the probes, which have their own.
+/// Returns the configuration file of every node. The measured rule applies to all paths except those of the probes, which have
+/// their own routes.
 fn config(args: &CompareArgs, measured: &Upstream, probed: &Upstream) -> String {
     let (nodes, limit, by, period) = (args.nodes, args.limit, &args.limit_by, args.traffic_period());
     let (measured, probed) = (&measured.address, &probed.address);
-    // Otherwise the probes warm up the connections for the traffic that is judged.
+    // With a single upstream, the probes warm up the connections for the measured traffic.
     let (upstream, more) = if measured == probed {
         ("upstream", String::new())
     } else {

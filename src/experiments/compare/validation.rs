@@ -12,13 +12,14 @@ use super::plan::{ComparedMode, Pattern};
 use crate::compare::args::{CompareArgs, in_flight_max, refill_time};
 use crate::compare::{fault, load_generator};
 
-/// Longest window: each run waits for one to begin, in bounded mode for two.
+/// The longest supported window. Each run waits for one window to start, or for two in bounded mode.
 const WINDOW_MAX: Duration = Duration::from_secs(60);
 
-/// Most requests of a run: what is noted of them has to fit in memory.
+/// The maximum number of requests per run, because their records must fit in memory.
 const REQUESTS_MAX: u64 = 3_000_000;
 
-/// Most requests that wait for a slow upstream. Each takes a connection, and a process often has only 1,024 files.
+/// The maximum number of requests in flight at a slow upstream. Each needs a connection, and the open file limit is often
+/// 1,024.
 const IN_FLIGHT_MAX: u64 = 500;
 
 /// The default of `--modes`.
@@ -28,8 +29,8 @@ pub(super) const DEFAULT_MODES: [ComparedMode; 3] = [
     ComparedMode::Mode(SyncMode::Bounded),
 ];
 
-/// Returns the modes to measure, and the reasons for omitting default modes. A running cluster whose mode nobody may
-/// change is measured once.
+/// Returns the modes to measure, and the reasons for omitting default modes. An external cluster without `--admin` is measured
+/// once, in its current mode.
 pub(super) fn contestants(args: &CompareArgs) -> anyhow::Result<(Vec<ComparedMode>, Vec<String>)> {
     if !args.targets.is_empty() && args.admin.is_none() {
         return Ok((vec![ComparedMode::AsItIs], Vec::new()));
@@ -144,7 +145,7 @@ pub(super) fn check(args: &CompareArgs) -> anyhow::Result<()> {
     args.report.as_deref().map_or(Ok(()), ensure_writable)
 }
 
-/// Fails now if the page could not be written in the end. What is at `path` stays until there is one.
+/// Checks before the run that the report can be written to `path`. Leaves an existing file unchanged.
 fn ensure_writable(path: &Path) -> anyhow::Result<()> {
     let is_new = fs::symlink_metadata(path).is_err();
     let opened = fs::OpenOptions::new().append(true).create(true).open(path);

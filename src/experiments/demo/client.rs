@@ -9,10 +9,10 @@ use weir_client::http::{Client, Response, clients_for};
 use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::Node;
 
-/// What the names of Kong's headers begin with; the window's name follows.
+/// The prefix of Kong's headers for the remaining hits. The window's name follows it.
 const REMAINING_PREFIX: &str = "x-ratelimit-remaining-";
 
-/// One client, which every node counts under the same name. Its connections lead to the nodes in turn.
+/// A client with one identity, whose connections are distributed round-robin across the nodes.
 #[derive(Debug)]
 pub(super) struct DemoClient {
     path: String,
@@ -21,23 +21,23 @@ pub(super) struct DemoClient {
     next_index: usize,
 }
 
-/// What the client read off one answer.
+/// The status and rate limit headers of one response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct NodeResponse {
     /// 200 or 429.
     pub(super) status: StatusCode,
-    /// The node that answered.
+    /// The ID of the node that responded.
     pub(super) node: String,
-    /// The window it counted in: start in Unix milliseconds.
+    /// The start of the window that the request was counted in, in Unix milliseconds.
     pub(super) window_start: String,
     /// The window's name, as in `X-RateLimit-Remaining-Minute`.
     pub(super) window_name: String,
-    /// What is left in that window.
+    /// The hits that remain in the window.
     pub(super) remaining: String,
 }
 
 impl DemoClient {
-    /// A client that is counted as `identity`, and asks for `/path` over so many `connections`.
+    /// Creates a client that is counted as `identity` and requests `/path` over the given number of `connections`.
     pub(super) fn new(
         identity: &str,
         nodes: &[Node],
@@ -53,14 +53,14 @@ impl DemoClient {
         })
     }
 
-    /// Sends one request to the node whose turn it is, and reads the whole answer.
+    /// Sends one request to the next node in round-robin order, and reads the whole response.
     pub(super) async fn send(&mut self) -> anyhow::Result<NodeResponse> {
         let index = self.next_index % self.connections.len();
         self.next_index += 1;
         fetch(&mut self.connections[index], &self.path, &self.headers).await
     }
 
-    /// Opens all connections, then sends one request on each at once, and reads all answers.
+    /// Opens all connections, then sends one request on each concurrently, and reads all responses.
     pub(super) async fn burst(mut self) -> anyhow::Result<Vec<NodeResponse>> {
         for connection in &mut self.connections {
             connection.connect().await?;

@@ -14,21 +14,20 @@ use crate::demo::report::{ModeResult, Report};
 use crate::demo::scenario::{MODES, Pattern, Scenario, config};
 use crate::local_cluster::{Cluster, GossipPorts, Node, Processes, ClusterSetup, Upstream, wait_for_interrupt};
 
-/// Longest the demo takes, whatever happens.
+/// The time limit for the whole demo.
 const DEMO_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// Most requests per mode: at several times what one takes, they fit into the ten seconds of the shortest window that
-/// is chosen here.
+/// The maximum number of requests per mode. They fit into the demo's ten-second window even at several times the usual latency.
 pub(super) const REQUESTS_MAX: u64 = 4_000;
 
-/// A machine that stalls can still carry a run over the end of a window; then it is done again.
+/// The maximum number of attempts per scenario. On a stalled machine, an attempt can cross a window boundary and is repeated.
 const ATTEMPTS_MAX: usize = 3;
 
-/// Runs the demo to its end, or until it is interrupted or its terminal is gone.
+/// Runs the demo until it completes, is interrupted, or loses its terminal.
 ///
 /// # Errors
-/// The limit cannot be shown in time, a child or a request failed, or the demo was interrupted. In every case all
-/// children are gone when this returns.
+/// The limit does not fit the demo's time budget, a child process or a request failed, or the demo was interrupted. All child
+/// processes have exited when this returns.
 pub async fn run(args: &DemoArgs) -> anyhow::Result<()> {
     let plan = DemoPlan::new(args)?;
     let mut report = Report::new(io::stdout(), args.json);
@@ -43,11 +42,11 @@ pub async fn run(args: &DemoArgs) -> anyhow::Result<()> {
     outcome
 }
 
-/// What is going to be shown.
+/// The cluster size and the scenarios of a demo.
 #[derive(Clone, Debug)]
 pub(super) struct DemoPlan {
     nodes: u16,
-    /// In the order in which they are shown.
+    /// The scenarios, in the order in which they run.
     scenarios: Vec<Scenario>,
 }
 
@@ -105,8 +104,7 @@ impl DemoPlan {
 }
 
 impl Scenario {
-    /// Sends all requests within one window, as a client that no node has counted yet, and gives how many were
-    /// admitted.
+    /// Sends all requests within one window, under a new client identity, and returns how many were admitted.
     async fn run(
         self,
         (upstream, cluster): (&Upstream, &Cluster),

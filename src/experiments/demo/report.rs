@@ -15,7 +15,7 @@ use crate::local_cluster::{Cluster, Upstream};
 pub(super) struct ModeResult {
     /// The sync mode.
     pub(super) mode: SyncMode,
-    /// How the requests came.
+    /// The traffic pattern.
     pub(super) pattern: Pattern,
     /// Number of nodes.
     pub(super) nodes: u16,
@@ -27,12 +27,12 @@ pub(super) struct ModeResult {
     pub(super) sent: u64,
     /// Requests that reached the upstream.
     pub(super) admitted: u64,
-    /// `admitted / limit`: 1 where the limit holds for the cluster.
+    /// `admitted / limit`, which is 1 if the cluster enforced the limit exactly.
     pub(super) ratio: f64,
 }
 
 impl ModeResult {
-    /// What `scene` came to on `nodes` nodes.
+    /// Creates the result of running `scene` on `nodes` nodes.
     #[expect(clippy::cast_precision_loss, reason = "both counts are far below 2^52")]
     pub(super) fn new(scenario: &Scenario, nodes: u16, admitted: u64) -> Self {
         let limit = scenario.limit.limit.hits();
@@ -49,7 +49,7 @@ impl ModeResult {
     }
 }
 
-/// Prints for people, or one JSON document for programs.
+/// Prints the demo's output as text, or as one JSON document.
 #[derive(Debug)]
 pub(super) struct Report<W> {
     out: W,
@@ -61,7 +61,7 @@ impl<W: Write> Report<W> {
         Self { out, is_json: json }
     }
 
-    /// The cluster stands.
+    /// Prints the addresses of the upstream and the nodes.
     pub(super) fn print_cluster(&mut self, upstream: &Upstream, cluster: &Cluster) -> io::Result<()> {
         self.print_line(format_args!("upstream http://{}", upstream.address))?;
         for node in &cluster.nodes {
@@ -71,7 +71,7 @@ impl<W: Write> Report<W> {
         self.print_line("\nAll nodes have joined the cluster.")
     }
 
-    /// Requests of `scene` begin.
+    /// Prints the description of `scene` before its requests are sent.
     pub(super) fn print_intro(&mut self, scenario: &Scenario) -> io::Result<()> {
         let behavior = match scenario.mode {
             SyncMode::Local => "each node counts independently",
@@ -86,7 +86,7 @@ impl<W: Write> Report<W> {
         self.print_line(format_args!("\n{mode}: {behavior}.\nThe limit is {limit}; {traffic}."))
     }
 
-    /// A scene is over.
+    /// Prints how many requests of a finished scenario were admitted.
     pub(super) fn print_result(&mut self, run: &ModeResult) -> io::Result<()> {
         let ModeResult { admitted, sent, .. } = run;
         self.print_line(format_args!("{admitted} of {sent} requests were admitted."))?;
@@ -99,7 +99,7 @@ impl<W: Write> Report<W> {
         Ok(())
     }
 
-    /// The `number`th answer came.
+    /// Prints the response to request `number`, counted from 1.
     pub(super) fn print_response(&mut self, number: u64, response: &NodeResponse) -> io::Result<()> {
         if number == 1 {
             let name = &response.window_name;
@@ -109,12 +109,12 @@ impl<W: Write> Report<W> {
         self.print_line(format_args!("{number:>4}  {node:<4}  {status} {remaining:>5}"))
     }
 
-    /// The requests of a mode met the end of a window, so that its limit began anew.
+    /// Prints that the scenario is repeated because its window ended during the run.
     pub(super) fn print_retry(&mut self) -> io::Result<()> {
         self.print_line("The window ended during the run; retrying with a new client.")
     }
 
-    /// All is done.
+    /// Prints the results of all scenarios.
     pub(super) fn print_summary(&mut self, runs: &[ModeResult]) -> io::Result<()> {
         if self.is_json {
             return writeln!(self.out, "{}", serde_json::json!({ "runs": runs }));
@@ -130,7 +130,7 @@ impl<W: Write> Report<W> {
     }
 }
 
-/// What was seen, in a sentence for those who count alone and one for those who count together.
+/// Returns the concluding sentences: one about local counters, and one about shared counters.
 fn conclusion(runs: &[ModeResult]) -> String {
     let max_ratio = |includes: fn(SyncMode) -> bool| {
         let ratios = runs.iter().filter(|run| includes(run.mode)).map(|run| run.ratio);

@@ -11,48 +11,48 @@ use crate::echo::CLIENT_HEADER;
 /// The modes, in the order in which they are shown.
 pub(super) const MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded];
 
-/// Longest window that is waited for.
+/// The longest window whose start the demo waits for.
 const WINDOW_MAX: Duration = Duration::from_secs(10);
 
-/// Most and least hits of the limit that a burst meets, and how many requests it has at most unless that is less: each
-/// has a connection of its own.
+/// The upper bound of the limit in a burst scenario. The limit is chosen so that a burst has at most `BURST_REQUESTS` requests,
+/// unless it would fall below `BURST_LIMIT_MIN`, because each request needs its own connection.
 const BURST_LIMIT_MAX: u64 = 100;
 const BURST_LIMIT_MIN: u64 = 10;
 const BURST_REQUESTS: u64 = 400;
 
-/// What of a window must be left to begin in it, per request and in all: several times what is needed.
+/// The time budget per request. With `TIME_BASE`, it is several times what a scenario needs, and must fit into the rest of a
+/// window.
 const TIME_PER_REQUEST: Duration = Duration::from_millis(2);
 const TIME_BASE: Duration = Duration::from_millis(200);
 
-/// How requests come.
+/// The timing of a scenario's requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Pattern {
-    /// One after the other, over the nodes in turn.
+    /// One request at a time, round-robin across the nodes.
     Sequential,
-    /// All at the same moment, over all nodes.
+    /// All requests at once, across all nodes.
     Burst,
 }
 
-/// One mode with one pattern.
+/// A demo scenario: one sync mode with one traffic pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Scenario {
-    /// How the nodes decide.
+    /// The sync mode of the scenario's rule.
     pub(super) mode: SyncMode,
-    /// How requests come.
+    /// The traffic pattern.
     pub(super) pattern: Pattern,
     /// The limit, for each client.
     pub(super) limit: WindowLimit,
-    /// How many requests: all that nodes which count alone admit, and once the limit on top, so that every mode is
-    /// seen to deny.
+    /// The number of requests to send: (nodes + 1) times the limit, so that even local mode denies some.
     pub(super) requests: u64,
 }
 
 impl Scenario {
-    /// A scene on `nodes` nodes whose sequential clients are to meet `limit`.
+    /// Creates a scenario for `nodes` nodes. `limit` applies to sequential traffic.
     ///
-    /// In bounded mode a node takes its share of a window when that starts, so a long one would keep the audience
-    /// waiting: there, and for bursts, which need a larger limit anyway, windows last ten seconds at most.
+    /// In bounded mode, a node gets its share when a window starts, so a long window would delay the demo. Windows therefore
+    /// last at most ten seconds in bounded mode, and also for bursts, which need a larger limit anyway.
     pub(super) fn new(mode: SyncMode, pattern: Pattern, nodes: u16, limit: WindowLimit) -> Self {
         let copies = u64::from(nodes) + 1;
         let short = match limit.period.nominal() {
@@ -81,7 +81,7 @@ impl Scenario {
         }
     }
 
-    /// The path that is limited so, and the name of its route and rule.
+    /// Returns the name of the scenario's path, route and rule.
     pub(super) fn name(self) -> String {
         let pattern = match self.pattern {
             Pattern::Sequential => "sequential",
@@ -90,12 +90,12 @@ impl Scenario {
         format!("{pattern}-{}", self.mode)
     }
 
-    /// What the requests may take.
+    /// Returns the time budget for sending all requests.
     pub(super) fn time_budget(self) -> Duration {
         TIME_BASE + TIME_PER_REQUEST * u32::try_from(self.requests).unwrap_or(u32::MAX)
     }
 
-    /// Until a window begins, if too little is left of the one in progress.
+    /// Returns the time until the next window if too little of the current one remains, and otherwise zero.
     pub(super) fn start_delay(self, now: UnixMillis) -> Duration {
         let left = self.limit.period.window_at(now).end.since(now);
         if left < self.time_budget() {
@@ -106,10 +106,10 @@ impl Scenario {
     }
 }
 
-/// The configuration file of every node: a route for each scene, with a rule of its own, all to one upstream.
+/// Returns the configuration file of every node: one route and one rule per scenario, and a single upstream.
 pub(super) fn config(scenarios: &[Scenario], upstream: &str, nodes: u16) -> String {
-    // Nodes of one machine have one clock, so the tolerated difference can be small; a share is taken that much later
-    // after a start. No share is taken before all nodes are there.
+    // The nodes share one clock, so the skew, which delays the first share after a start, can be small. `min_roster` prevents
+    // shares until all nodes have joined.
     let mut yaml = format!(
         "bounded: {{skew: 500ms, min_roster: {nodes}}}\nupstreams: [{{name: echo, targets: [\"http://{upstream}\"]}}]\n"
     );

@@ -15,63 +15,63 @@ use weir_client::http::Client;
 
 use super::process::Processes;
 
-/// Longest wait for the cluster to agree on something: gossip needs a few rounds of 100 ms, shares the start of a
-/// window of ten seconds, or of the one after it on a machine that stalls.
+/// The timeout for all nodes to meet a condition. Gossip needs a few rounds of 100 ms. Shares need the start of the next
+/// ten-second window, or of the one after it on a stalled machine.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// How often a node is asked meanwhile.
+/// The interval at which a node is polled during a wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A server that counts what truly arrives.
+/// A `weir echo` process, which counts the requests that pass the gateways.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Upstream {
-    /// `HOST:PORT`.
+    /// The upstream's address as `HOST:PORT`.
     pub(crate) address: String,
 }
 
-/// The nodes, once all of them know each other.
+/// A running cluster whose nodes have all discovered each other.
 #[derive(Debug)]
 pub(crate) struct Cluster {
-    /// In order of their start.
+    /// The nodes, in start order.
     pub(crate) nodes: Vec<Node>,
-    /// What every node is configured with; deleted with this.
+    /// The configuration file of all nodes, which is deleted on drop.
     _config: NamedTempFile,
 }
 
-/// Where a node can be reached.
+/// The ID and addresses of a started node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
-    /// Its name.
+    /// The node ID.
     pub(crate) id: String,
-    /// Where clients connect.
+    /// The address of the proxy listener.
     pub(crate) listen: String,
-    /// The admin API.
+    /// The address of the admin API.
     pub(crate) admin: String,
-    /// The rate limit service, if it runs.
+    /// The address of the rate limit service, if it is enabled.
     pub(crate) ratelimit: Option<String>,
 }
 
-/// How nodes are started.
+/// The settings with which the nodes are started.
 #[derive(Debug)]
 pub(crate) struct ClusterSetup<'a> {
-    /// The configuration file of every node: all but what tells them apart.
+    /// The content of the configuration file that all nodes share.
     pub(crate) config: &'a str,
-    /// More flags of `weir run`.
+    /// Additional flags for `weir run`.
     pub(crate) flags: &'a [&'a str],
-    /// Where each node gossips.
+    /// The gossip port of each node.
     pub(crate) gossip: GossipPorts,
 }
 
-/// A free UDP port for each node, held until the node takes it.
+/// A free UDP port for each node, reserved until that node starts.
 #[derive(Debug)]
 pub(crate) struct GossipPorts {
     sockets: Vec<UdpSocket>,
-    /// Where the others reach each node: its own port, unless told otherwise.
+    /// The gossip address that each node advertises. Defaults to its reserved port.
     pub(crate) advertised: Vec<SocketAddr>,
 }
 
 impl GossipPorts {
-    /// Takes ports for `nodes` nodes.
+    /// Reserves a port for each of `nodes` nodes.
     pub(crate) fn reserve(nodes: u16) -> anyhow::Result<Self> {
         let bind = |_| UdpSocket::bind("127.0.0.1:0");
         let sockets: Vec<_> = (0..nodes).map(bind).collect::<Result<_, _>>()?;
@@ -81,12 +81,12 @@ impl GossipPorts {
 }
 
 impl Upstream {
-    /// Starts one.
+    /// Starts an upstream that responds without delay.
     pub(crate) async fn start(processes: &mut Processes) -> anyhow::Result<Self> {
         Self::start_named(processes, "the upstream", Duration::ZERO).await
     }
 
-    /// Starts one that responds after `delay`, as the process `node_id`.
+    /// Starts an upstream that responds after `delay`, under the process name `node_id`.
     pub(crate) async fn start_named(
         processes: &mut Processes,
         name: &str,
@@ -100,7 +100,7 @@ impl Upstream {
         })
     }
 
-    /// How many requests it has received.
+    /// Returns the number of requests that the upstream has received.
     pub(crate) async fn requests(&self) -> anyhow::Result<u64> {
         self.fetch_count("/_echo/count", "requests").await
     }
@@ -134,7 +134,7 @@ impl Cluster {
             let gossip = [port.local_addr()?, *advertise];
             let mut args = node_args(&node_id(index), gossip, &advertised, cluster._config.path());
             args.extend(setup.flags.iter().map(|flag| (*flag).to_owned()));
-            // Held until now, so that no other node got it.
+            // The port was reserved until now, so that no other node could bind it.
             drop(port);
             let process = process_name(&node_id(index));
             let line = processes.start(&process, &args, "weir: node ").await?;
@@ -151,12 +151,12 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Waits until every node has its share of the windows in progress.
+    /// Waits until every node has its share of the current windows.
     pub(crate) async fn wait_for_shares(&self, processes: &mut Processes) -> anyhow::Result<()> {
         self.wait_for_all(processes, "get a share", Node::has_shares).await
     }
 
-    /// Waits until `holds` for every node.
+    /// Waits until `condition` is true for every node. `goal` describes it in the timeout error.
     async fn wait_for_all(
         &self,
         processes: &mut Processes,
@@ -181,7 +181,7 @@ impl Cluster {
 }
 
 impl Node {
-    /// Reads what follows `weir: node ` in the line that a node prints when it listens.
+    /// Parses a node's startup line, without the prefix `weir: node `.
     fn parse(line: &str) -> Option<Self> {
         let (id, rest) = line.split_once(" listening on ")?;
         let (listen, rest) = rest.split_once(", admin ")?;
@@ -196,7 +196,7 @@ impl Node {
         })
     }
 
-    /// What its process is called.
+    /// Returns the name of the node's process.
     pub(crate) fn process_name(&self) -> String {
         process_name(&self.id)
     }
@@ -219,7 +219,7 @@ impl Node {
     }
 }
 
-/// Every node names all, itself included: none is the one that the others depend on.
+/// Returns the arguments of one node. Its seeds are all nodes, including itself, so that no single node is required.
 fn node_args(
     id: &str,
     [gossip, advertise]: [SocketAddr; 2],
@@ -235,7 +235,7 @@ fn node_args(
     }
     flag("--gossip", gossip.to_string());
     flag("--advertise", advertise.to_string());
-    // One request at a time is on its way; fifty nodes with a thread per core would only crowd it.
+    // Only one request is in flight at a time, and fifty nodes with a thread per core would compete for CPU.
     flag("--workers", "1".to_owned());
     flag("--log", "warn".to_owned());
     for seed in seeds {
@@ -248,7 +248,7 @@ fn process_name(id: &str) -> String {
     format!("node {id}")
 }
 
-/// `a`, `b`, … `z`, `a1`, `b1`, …
+/// Returns the ID of the node at `index`: `a`, `b`, … `z`, `a1`, `b1`, …
 fn node_id(index: u16) -> String {
     let letter = char::from(b'a' + u8::try_from(index % 26).expect("below 26"));
     match index / 26 {
@@ -257,7 +257,7 @@ fn node_id(index: u16) -> String {
     }
 }
 
-/// `host:port` of what a child announced with or without a scheme.
+/// Returns the `host:port` of an address that a child printed, with or without a scheme.
 fn authority(address: &str) -> &str {
     let address = address.trim();
     address.strip_prefix("http://").unwrap_or(address)

@@ -11,14 +11,13 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, BufReader};
 use tokio::process::{Child, Command};
 use tokio::sync::mpsc;
 
-/// Longest wait for a child to say that it listens: starting takes milliseconds, on a loaded machine a
-/// second or two.
+/// The timeout for a child to report that it listens. Startup takes milliseconds, or up to two seconds on a loaded machine.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Lines kept of what each child wrote, to be shown if the command fails.
+/// The number of output lines retained per child, for error messages.
 const LOG_LINES_MAX: usize = 30;
 
-/// Every child of a command. They are killed by handle, at the latest when this is dropped.
+/// The child processes of a command. They are killed by handle, at the latest on drop.
 #[derive(Debug, Default)]
 pub(crate) struct Processes {
     children: Vec<Process>,
@@ -34,8 +33,8 @@ struct Process {
 type OutputTail = Arc<Mutex<VecDeque<String>>>;
 
 impl Processes {
-    /// Starts this very executable with `args`, and waits for the line of its output that begins with
-    /// `announcement`: what follows on that line.
+    /// Starts the current executable with `args`, waits for an output line that starts with `ready_prefix`, and returns the
+    /// rest of that line.
     pub(crate) async fn start(
         &mut self,
         name: &str,
@@ -74,7 +73,7 @@ impl Processes {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .kill_on_drop(true);
-        // The flags say it all: no setting meant for another node may reach these.
+        // Only flags configure the children. Environment variables meant for another node must not reach them.
         for (variable, _) in std::env::vars_os() {
             let name = variable.to_string_lossy();
             if name.starts_with("WEIR_") || name.starts_with("POD_") {
@@ -102,7 +101,7 @@ impl Processes {
         Ok((log, lines))
     }
 
-    /// Fails if a child has ended: nobody told it to.
+    /// Returns an error if a child has exited unexpectedly.
     pub(crate) fn check_running(&mut self) -> anyhow::Result<()> {
         for process in &mut self.children {
             if let Some(status) = process.child.try_wait()? {
@@ -112,10 +111,10 @@ impl Processes {
         Ok(())
     }
 
-    /// Kills the child `name`, as a crash would, and waits until it is gone. From then on nobody misses it.
+    /// Kills the child `name` to simulate a crash, waits for it to exit, and stops tracking it.
     ///
     /// # Errors
-    /// There is none, or it had ended before.
+    /// There is no such child, or it had already exited.
     pub(crate) async fn crash(&mut self, name: &str) -> anyhow::Result<()> {
         let index = self.children.iter().position(|process| process.name == name);
         let index = index.with_context(|| format!("{name} is not running"))?;
@@ -127,9 +126,9 @@ impl Processes {
         killed.with_context(|| format!("failed to kill {name}"))
     }
 
-    /// Kills every child and waits until it is gone.
+    /// Kills every child and waits for it to exit.
     pub(crate) async fn kill_all(&mut self) {
-        // Both fail only for a child that has ended by itself.
+        // Both calls fail only for a child that has already exited.
         for process in &mut self.children {
             let _ = process.child.start_kill();
         }
@@ -139,8 +138,8 @@ impl Processes {
     }
 }
 
-/// Has the kernel kill the child of `command` when the thread that starts it ends: the first one of a command, which runs
-/// everything. So no child outlives a command that was killed.
+/// Makes the kernel kill the child of `command` when the spawning thread exits. That is the command's main thread, so no child
+/// outlives a killed command.
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "std has no way to ask the kernel for it")]
 fn kill_on_parent_exit(command: &mut Command) {
@@ -149,23 +148,23 @@ fn kill_on_parent_exit(command: &mut Command) {
         libc::c_ulong::from(libc::SIGKILL.unsigned_abs()),
     );
     let set_signal = move || {
-        // SAFETY: it takes a number, and touches no memory.
+        // SAFETY: this `prctl` call takes an integer and accesses no memory.
         let status = unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, signal) };
         if status != 0 {
             return Err(std::io::Error::last_os_error());
         }
-        // It may have ended before the kernel was asked.
+        // The parent may have exited before the `prctl` call.
         if std::os::unix::process::parent_id() != parent {
             return Err(std::io::ErrorKind::BrokenPipe.into());
         }
         Ok(())
     };
-    // SAFETY: between fork and exec it makes two system calls, and neither allocates nor locks.
+    // SAFETY: between fork and exec, the closure makes two system calls, and neither allocates nor locks.
     unsafe { command.pre_exec(set_signal) };
 }
 
-/// Reads `stream` to its end, so that the child never blocks on it: keeps the last lines, and passes
-/// each on to `listener` as long as one listens.
+/// Reads `stream` to its end, so that the child never blocks on it. Retains the last lines in `log`, and sends each line to
+/// `listener` until that channel closes.
 async fn capture_output(stream: impl AsyncRead + Unpin, log: OutputTail, mut listener: Option<mpsc::Sender<String>>) {
     let mut lines = BufReader::new(stream).lines();
     while let Ok(Some(line)) = lines.next_line().await {

@@ -2,10 +2,10 @@
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Waits for a request to stop: a signal, or that the terminal is gone.
+/// Waits for SIGINT, SIGTERM, SIGQUIT or SIGHUP (unless it is ignored), and returns the error to exit with.
 pub(crate) async fn wait_for_interrupt() -> anyhow::Error {
     let wait = async {
-        // Looked at before it is listened to, which takes the place of what was.
+        // Checked first, because installing a handler replaces the inherited disposition.
         let is_nohup = ignores_hangup();
         let mut terminate = signal(SignalKind::terminate())?;
         let mut quit = signal(SignalKind::quit())?;
@@ -33,11 +33,11 @@ pub(crate) async fn wait_for_interrupt() -> anyhow::Error {
     }
 }
 
-/// Whether this process is to outlive its terminal: `nohup` has it ignore that signal.
+/// Returns whether this process ignores SIGHUP, as it does under `nohup`.
 #[expect(unsafe_code, reason = "std has no way to ask")]
 fn ignores_hangup() -> bool {
     let mut action = std::mem::MaybeUninit::<libc::sigaction>::uninit();
-    // SAFETY: without a new action the call only writes the present one to `action`, and has done so if it answers 0.
+    // SAFETY: without a new action, the call only writes the current one to `action`, and has done so if it returns 0.
     unsafe {
         libc::sigaction(libc::SIGHUP, std::ptr::null(), action.as_mut_ptr()) == 0
             && action.assume_init().sa_sigaction == libc::SIG_IGN

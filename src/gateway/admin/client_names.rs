@@ -49,7 +49,7 @@ pub(crate) fn for_each_identity(config: &Config, rule: &Rule, name: &str, mut vi
     }
 }
 
-/// Returns `text` in the form that requests have for `part`.
+/// Normalizes `text` to the form in which requests are counted for `part`.
 fn normalized(config: &Config, part: &KeyPart, text: &str) -> Option<String> {
     Some(match part {
         KeyPart::Basic(CountBy::Path) => RequestPath::try_new(text, config.routing.escaped_slashes)
@@ -104,7 +104,7 @@ fn candidates<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str
     )
 }
 
-/// Adds the address by which a request counts if it lacks the key.
+/// Adds the fallback `address`, by which a request is counted if it lacks the key. It comes first if `is_likely`.
 fn with_fallback<'a>(
     rule: &Rule,
     mut primary: Vec<Identity<'a>>,
@@ -117,7 +117,7 @@ fn with_fallback<'a>(
     primary
 }
 
-/// Reads an address, or the network that `weir limits top` shows for it.
+/// Parses an address, or the network that `weir limits top` shows for it.
 fn parse_address(text: &str) -> Option<IpAddr> {
     text.split('/').next()?.parse().ok()
 }

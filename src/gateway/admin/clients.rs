@@ -111,7 +111,7 @@ impl ClientAdmin for NodeParts {
 }
 
 impl NodeParts {
-    /// Returns the places of `rule` and, unless it is a tier, of its tiers.
+    /// Returns `rule` and, unless it is a tier, its tiers, each with its rule index.
     fn with_tiers(&self, rule: &Rule) -> Vec<(usize, Rule)> {
         let rules = self.limiter.rules();
         let members = rules
@@ -159,7 +159,7 @@ impl NodeParts {
         }
     }
 
-    /// Resolves a name as the rate limit service does, which explains why one is invalid.
+    /// Resolves a client name as the rate limit service does, whose errors explain why a name is invalid.
     fn key_from_service(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, AdminError> {
         let clients = ClientLookup {
             limiter: &self.limiter,
@@ -186,7 +186,7 @@ impl NodeParts {
             .filter(|it| clients.has_usage(*it, key, now))
             .collect();
         let mut windows = Vec::new();
-        // Without known usage, a peer may still hold back a small count.
+        // Even without known usage, a peer may have a small count that it has not sent yet.
         for index in if counted.is_empty() {
             vec![rule_index]
         } else {
@@ -256,7 +256,7 @@ impl NodeParts {
         Ok(view)
     }
 
-    /// Peers get a change in any case. Waiting for it to be sent lets the caller use any node right away.
+    /// Sends a change to the peers now. They receive it in any case, but waiting lets the caller use any node right away.
     async fn flush_to_peers(&self) {
         self.snapshot_writer.iter().for_each(|keeper| keeper.write_soon());
         let _ = tokio::time::timeout(SEND_TIMEOUT, self.cluster.flusher().request()).await;

@@ -3,11 +3,11 @@
 use weir_admin::audit::PeakUsage;
 use weir_telemetry::metrics::{Metric, gauge};
 
-/// One reading.
+/// The values of these metrics for one scrape.
 pub(crate) struct LimitStats {
-    /// The mode in force was set while the cluster ran, and is another than the configured one.
+    /// Whether the active sync mode was set at runtime and differs from the configured one.
     pub(crate) is_mode_overridden: bool,
-    /// The fullest client of each rule and period.
+    /// The highest usage of any client, for each rule and period.
     pub(crate) fullest: Vec<PeakUsage>,
     /// Live peers whose application or rate limit service uses a rule with a concurrency limit.
     pub(crate) peers_not_enforcing: u64,

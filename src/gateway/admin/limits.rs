@@ -10,7 +10,7 @@ use super::node::NodeParts;
 use super::unavailable;
 
 impl NodeParts {
-    /// Every rule in force, and changes that wait for one of their name.
+    /// Returns a view of every active rule, and of each runtime override whose rule is not configured on this node.
     pub(crate) fn rule_views(&self) -> Vec<RuleView> {
         let rules = self.limiter.rules();
         let changes = self.cluster.limit_changes();
@@ -25,7 +25,7 @@ impl NodeParts {
         active.chain(unconfigured).collect()
     }
 
-    /// What was set of a rule that the configuration of this node does not have; nothing once it was taken back.
+    /// Returns the view of an override whose rule is not configured on this node. `change` is `None` after its removal.
     fn unconfigured_view(&self, name: &str, change: Option<&LimitChange>) -> RuleView {
         RuleView {
             name: name.to_owned(),
@@ -50,7 +50,7 @@ impl NodeParts {
     }
 
     fn rule_view(&self, rule: &Rule) -> RuleView {
-        // Read before the changes: where all members know of one, it says from when on it holds.
+        // Read before the changes: once all members know a change, it includes its effective time.
         let members = self.cluster.members();
         let changes = self.cluster.limit_changes();
         let change = changes.get(&rule.name);
@@ -87,7 +87,7 @@ impl NodeParts {
         }
     }
 
-    /// Whether a window in progress began before the change holds.
+    /// Returns whether a current window of `rule` started before `change` took effect.
     fn is_pending(&self, rule: &Rule, change: &LimitChange) -> bool {
         let now = self.now();
         let mut windows = rule.counted_windows().map(|window| window.period.window_at(now));
@@ -107,7 +107,7 @@ impl NodeParts {
         })
     }
 
-    /// What `PUT`, `PATCH` and `DELETE /v1/limits/RULE` do.
+    /// Handles `PUT`, `PATCH` and `DELETE /v1/limits/RULE`.
     pub(crate) async fn change_limits(
         &self,
         name: &str,
@@ -138,7 +138,7 @@ impl NodeParts {
         }
     }
 
-    /// The windows that `change` gives `rule`; `None` for those that the configuration does.
+    /// Returns the windows of `rule` after `change`, or `None` if it restores the configured ones.
     fn override_windows(&self, rule: &Rule, change: LimitsChange) -> Result<Option<Windows>, AdminError> {
         let counts_money = self.money_rules().contains(&rule.name);
         let in_hits = |texts: &[String]| {
@@ -152,7 +152,7 @@ impl NodeParts {
         })
     }
 
-    /// The windows that the rule `name` would have after `change`.
+    /// Returns the windows that the rule `name` would have after `change`.
     pub(crate) fn changed_windows(
         &self,
         name: &str,
@@ -171,29 +171,29 @@ impl NodeParts {
         checked.map_err(AdminError::Invalid)
     }
 
-    /// Rules whose limits were changed in the running cluster.
+    /// Returns the number of rules with a runtime override.
     pub(crate) fn changed_rule_count(&self) -> u64 {
         let changes = self.cluster.limit_changes();
         let changed = changes.iter().filter(|(_, change)| change.windows.is_some());
         changed.count() as u64
     }
 
-    /// What was changed in the running cluster, beside the configuration.
+    /// Returns the rules with a runtime override, as a JSON array.
     pub(crate) fn live_limits(&self) -> serde_json::Value {
         self.changed_rule_views()
             .map(|rule| serde_json::json!(rule))
             .collect()
     }
 
-    /// The same for each rule.
+    /// Returns a view of each rule with a runtime override.
     pub(crate) fn changed_rule_views(&self) -> impl Iterator<Item = RuleView> {
-        // A view looks at all members, and there may be thousands of rules.
+        // Building a view scans all members, and there may be thousands of rules.
         let views = (self.changed_rule_count() > 0).then(|| self.rule_views());
         views.into_iter().flatten().filter(|rule| rule.change.is_some())
     }
 }
 
-/// Live nodes that do not publish `change` of `rule`.
+/// Returns the IDs of the live peers that have not published `change` of `rule`.
 fn unaware_nodes(members: &[Member], rule: &str, change: &LimitChange) -> Vec<String> {
     let knows = |member: &Member| {
         let published = member.attributes.limits.as_deref();
@@ -204,7 +204,8 @@ fn unaware_nodes(members: &[Member], rule: &str, change: &LimitChange) -> Vec<St
     behind.map(|member| member.replica.node.to_string()).collect()
 }
 
-/// The windows of `rule` with each of `windows` in place of the limit of the same kind and, for windows, the same length.
+/// Returns the limits of `rule`, with `windows` merged in. Each replaces the limit of the same kind and, for windows, the same
+/// length.
 fn amend_windows(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, AdminError> {
     let mut merged = window_strings(&rule.windows);
     for text in windows {

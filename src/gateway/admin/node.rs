@@ -1,4 +1,4 @@
-//! Presents the parts of this node to the admin API.
+//! Implements the admin API's `Node` trait for a running gateway.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -40,10 +40,10 @@ use crate::config::reload_stats::ReloadStats;
 use crate::kubernetes::KubernetesStatus;
 use crate::signing_keys::KeyWait;
 
-/// A change of readiness is published within this time.
+/// The interval at which a change of readiness is published.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The observable parts of a running node.
+/// Handles to the parts of a running node, for the admin API.
 pub(crate) struct NodeParts {
     pub(crate) config: Arc<ArcSwap<DeferredArc<Config>>>,
     pub(crate) reloads: Arc<ReloadStats>,
@@ -71,7 +71,7 @@ impl Node for NodeParts {
         &self.limiter
     }
 
-    /// Listeners are up and the configuration is loaded before anybody can ask.
+    /// Returns the reasons why this node is not ready. Listeners and configuration are ready before the admin API starts.
     fn missing(&self) -> Vec<String> {
         let draining = self.is_draining.load(Ordering::Acquire).then_some("stopping");
         let missing = self.unready_reasons().into_iter().flatten().chain(draining);
@@ -320,7 +320,7 @@ fn mode_view(set: ModeVersion) -> ModeView {
     }
 }
 
-/// Publishes this node's readiness to its peers, for as long as it is polled.
+/// Publishes this node's readiness to its peers until the future is dropped.
 pub(crate) async fn publish_readiness(node: Arc<NodeParts>) {
     let mut published = None;
     let mut ticks = tokio::time::interval(READINESS_INTERVAL);

@@ -16,13 +16,13 @@ use weir_telemetry::metrics::{Metric, gauge};
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause is this many times as long as the scan, which limits scanning to 2% of a core.
 const PAUSE_FACTOR: u32 = 50;
-/// Bounds the effect of a clock step or a suspended process.
+/// The longest pause between two scans, which bounds the effect of a clock step or a suspended process.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// A number for each rule that has a limit of some kind.
+/// Pairs of a rule name and a count.
 type RuleCounts = Vec<(String, u64)>;
 
-/// The results of the last scans.
+/// The used concurrency slots, queued requests and active bans per rule, as of the last scans.
 #[derive(Default)]
 pub(crate) struct Occupancy {
     slots: ArcSwap<RuleCounts>,
@@ -52,9 +52,9 @@ impl Occupancy {
         ),
     ];
 
-    /// Keeps the numbers current for as long as it is polled.
+    /// Updates the counts periodically until the future is dropped.
     pub(crate) async fn sample(self: Arc<Self>, limiter: Arc<Limiter>) {
-        // Separately, so that a large counter table does not delay the numbers of requests.
+        // Two separate scans, so that a large counter table does not delay the request counts.
         tokio::join!(
             self.scan_periodically(&limiter, |it, limiter, _| it.count_requests(limiter)),
             self.scan_periodically(&limiter, Self::count_bans),
@@ -96,7 +96,7 @@ impl Occupancy {
     }
 }
 
-/// Returns the name and a zero for each rule with a limit that `is_wanted`, by the rule's place.
+/// Returns a name and a zero count for each rule with a limit that satisfies `is_wanted`, keyed by rule index.
 fn zero_counts(limiter: &Limiter, is_wanted: fn(LimitKind) -> bool) -> HashMap<usize, (String, u64)> {
     let rules = limiter.rules();
     let wanted = rules

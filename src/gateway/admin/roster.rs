@@ -6,7 +6,7 @@ use weir_cluster::{ClusterError, ClusterHandle};
 use weir_core::bounded::{EscrowStatus, ForgetError, MemberStatus, PeriodStatus, HandoffStatus};
 use weir_core::replica::{NodeId, ReplicaId};
 
-/// What `GET /v1/roster` answers.
+/// Returns the response to `GET /v1/roster`.
 pub(crate) fn view(status: &EscrowStatus) -> RosterView {
     RosterView {
         bounded: status.involved,
@@ -17,7 +17,7 @@ pub(crate) fn view(status: &EscrowStatus) -> RosterView {
     }
 }
 
-/// What `POST /v1/roster/forget` does.
+/// Handles `POST /v1/roster/forget`.
 pub(crate) async fn forget(cluster: &ClusterHandle, node: NodeId) -> Result<ForgetView, AdminError> {
     match cluster.forget(node).await {
         Ok(gone) => Ok(ForgetView {

@@ -1,4 +1,4 @@
-//! Snapshots of long windows while a node runs, and a last one when it stops.
+//! Writes periodic snapshots of long windows while a node runs, and a final one when it stops.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -11,17 +11,17 @@ use weir_telemetry::clock::wall_clock;
 
 use super::node::NodeParts;
 
-/// Longest wait for the last one: a million counts take a second, and whoever stops a node gives it some ten.
+/// The timeout for the final snapshot. A million counts take a second, and supervisors allow about ten seconds for a stop.
 const FINAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The task that writes them.
+/// The background task that writes periodic snapshots.
 pub(crate) struct SnapshotTask {
     writer: Arc<SnapshotWriter>,
     task: JoinHandle<()>,
 }
 
 impl SnapshotTask {
-    /// Begins, if `node` has snapshots. The rules decide which counts are saved, so it waits for them.
+    /// Starts the task if `node` has snapshots enabled. It first waits for the rules, which decide which counts are saved.
     pub(crate) fn start(node: &Arc<NodeParts>) -> Option<Self> {
         let interval = node.config.load().limits.snapshot.as_ref()?.interval;
         let writer = node.snapshot_writer.clone()?;
@@ -33,7 +33,7 @@ impl SnapshotTask {
         Some(Self { writer, task })
     }
 
-    /// Writes the last one. Nothing is counted any more, and the gossip thread still runs.
+    /// Writes the final snapshot. Call it after counting has stopped, while the gossip thread still runs.
     pub(crate) async fn stop(self) {
         let last = self.writer.save(wall_clock(), true);
         if tokio::time::timeout(FINAL_TIMEOUT, last).await.is_err() {
@@ -42,7 +42,7 @@ impl SnapshotTask {
     }
 }
 
-/// Nothing of a node that is dropped goes on.
+/// Aborts the task, so that it does not outlive the node.
 impl Drop for SnapshotTask {
     fn drop(&mut self) {
         self.task.abort();
@@ -50,7 +50,7 @@ impl Drop for SnapshotTask {
 }
 
 impl NodeParts {
-    /// Writes a snapshot, if this node has any, so that a change of a rule is on disk before it is confirmed.
+    /// Writes a snapshot, if snapshots are enabled, so that a rule change is on disk before it is confirmed.
     pub(crate) async fn save_snapshot(&self) -> Result<(), AdminError> {
         let Some(writer) = self.snapshot_writer.clone() else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Keeps the history of this node up to date, and finds the gaps of a usage report in it.
+//! Maintains this node's usage history, and finds the gaps that make a usage report incomplete.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,9 +13,9 @@ use weir_telemetry::problem::{Problem, join_names};
 use super::node::NodeParts;
 use crate::kubernetes::KubernetesStatus;
 
-/// Peers learn of a gap within this time. Membership remembers a dead node for much longer.
+/// The interval between history updates, within which peers learn of a gap. Membership remembers a dead node for much longer.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval until the node has its rules, because its predecessor may be about to leave.
+/// The polling interval until the node has its rules. It is short because the node's predecessor may be about to leave.
 const STARTUP_INTERVAL: Duration = Duration::from_millis(50);
 
 impl NodeParts {
@@ -31,7 +31,7 @@ impl NodeParts {
         }
     }
 
-    /// Updates the history for as long as it is polled.
+    /// Updates the usage history periodically until the future is dropped.
     pub(crate) async fn maintain_history(self: Arc<Self>) {
         self.wait_for_rules().await;
         self.limiter.counters().keep_ended(None);
@@ -41,7 +41,7 @@ impl NodeParts {
         }
     }
 
-    /// Records the windows that the current rules report.
+    /// Records the IDs of the windows for which the current rules report usage.
     pub(crate) fn record_meters(&self) {
         let (rules, clients) = (self.limiter.rules(), self.limiter.clients());
         let meters = rules
@@ -56,7 +56,7 @@ impl NodeParts {
         }
     }
 
-    /// Waits for the counts of the peers, and returns the reasons for which those of `rule` in `windows` may be incomplete.
+    /// Waits for the peers' counts, and returns the reasons why the counts of `rule` in `windows` may be incomplete.
     pub(crate) async fn find_gaps(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness {
         let mut gaps = Vec::new();
         match self.update_history(true).await {
@@ -91,7 +91,8 @@ impl NodeParts {
         }
     }
 
-    /// Returns the peers whose counts have not arrived, or `None` if this node is not a full member.
+    /// Exchanges the history with the peers. Returns those whose counts have not arrived, or `None` if this node is not a full
+    /// member.
     async fn update_history(&self, for_report: bool) -> Option<Vec<ReplicaId>> {
         if !self.cluster.ready() || !self.has_rules() {
             return None;

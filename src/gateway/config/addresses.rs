@@ -1,4 +1,4 @@
-//! The addresses that a node has bound, and the configuration that shows them.
+//! The addresses that a node has bound, and the configuration that includes them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -6,24 +6,25 @@ use std::sync::Arc;
 use weir_config::Config;
 use weir_node::memory::deferred_drop::DeferredArc;
 
-/// The configuration in force, with the addresses where the node really listens.
+/// The active configuration, with the bound addresses instead of the configured ones.
 pub(crate) type BoundConfig = DeferredArc<Config>;
 
-/// Where a node really listens: with port 0 in the configuration, the port that the system chose.
+/// The addresses that a node has bound. For a configured port 0, they have the port that the system chose.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Addresses {
-    /// For clients, in the order of the configuration. Changes with a reload.
+    /// The proxy listeners, in configuration order. A reload can change them.
     pub listen: Vec<SocketAddr>,
-    /// The admin API.
+    /// The address of the admin API.
     pub admin: SocketAddr,
-    /// Gossip.
+    /// The gossip address.
     pub gossip: SocketAddr,
-    /// The rate limit service, if it is on.
+    /// The address of the rate limit service, if it is enabled.
     pub ratelimit: Option<SocketAddr>,
 }
 
 impl Addresses {
-    /// `config`, with these in place of those that it asks for. It is copied only where they differ: it may have thousands of upstreams.
+    /// Returns `config` with the bound addresses instead of the configured ones. Clones it only if they differ, because it may
+    /// have thousands of upstreams.
     pub(crate) fn apply_to(&self, config: &Arc<Config>) -> BoundConfig {
         let configured = config.listen.iter().map(|listener| &listener.address);
         if configured.eq(&self.listen)

@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest as _, Sha256};
 use weir_config::CONSUMERS_FILE_BYTES_MAX;
 
-/// Some files as they were at one moment: the SHA-256 of each, `None` where it could not be read.
+/// The SHA-256 digests of a set of files at one moment, with `None` for each unreadable file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileDigests(BTreeMap<PathBuf, Option<[u8; 32]>>);
 
 impl FileDigests {
-    /// Looks at `files`; blocks. Of what is no plain file, such as a pipe, nothing is read.
+    /// Hashes `files`; blocks. Anything but a regular file, such as a pipe, is not read.
     #[must_use]
     pub fn at(files: impl IntoIterator<Item = PathBuf>) -> Self {
         let digests = files.into_iter().map(|file| {
@@ -31,7 +31,7 @@ impl FileDigests {
     }
 }
 
-/// Of a file that is too large, as much as would be refused.
+/// Returns the SHA-256 of a file. Reads at most one byte more than the file size limit.
 fn digest(path: &Path) -> io::Result<[u8; 32]> {
     // Opening a pipe would wait for its writer.
     if !std::fs::metadata(path)?.is_file() {
@@ -46,16 +46,17 @@ fn digest(path: &Path) -> io::Result<[u8; 32]> {
     Ok(hasher.finalize().into())
 }
 
-/// The files that are followed.
+/// Detects changes in a set of files by comparing their digests.
 pub(crate) struct FileWatcher {
-    /// As they were when they were read for what is in force, or for what was refused last.
+    /// The digests at the last load, whether its configuration was applied or rejected.
     loaded: FileDigests,
-    /// What the last look found instead.
+    /// The digests of the last poll, if they differed from `loaded`.
     pending: Option<FileDigests>,
 }
 
 impl FileWatcher {
-    /// Follows `paths`, some of which were looked at `before` they were read; the others are as they are now. Blocks.
+    /// Starts watching `paths`; blocks. `before` has digests from before the files were loaded. Files that it lacks are hashed
+    /// now.
     pub(crate) fn new(before: &FileDigests, paths: Vec<PathBuf>) -> Self {
         let mut loaded = FileDigests::at(paths);
         for (path, digest) in &mut loaded.0 {
@@ -73,7 +74,7 @@ impl FileWatcher {
         self.loaded.paths().cloned().collect()
     }
 
-    /// Whether what the files are `now` is to be taken up.
+    /// Returns whether the `current` digests differ from the loaded ones and match the previous poll.
     pub(crate) fn is_settled_change(&mut self, current: FileDigests) -> bool {
         if current == self.loaded {
             self.pending = None;
@@ -100,7 +101,7 @@ mod tests {
             std::fs::write(self.path(name), text).unwrap();
         }
 
-        /// As the kubelet changes a mounted ConfigMap: a symlink to another folder takes the place of the former.
+        /// Replaces `link` with a symlink to `target`, as the kubelet does to update a mounted ConfigMap.
         fn swap(&self, link: &str, target: &str) {
             let temporary = self.path("next");
             std::os::unix::fs::symlink(target, &temporary).unwrap();

@@ -6,14 +6,14 @@ use weir_config::{Config, ConfigErrors};
 
 use crate::config::file_watch::FileDigests;
 
-/// Reads the configuration again. May block.
+/// A function that loads the configuration. It may block.
 pub type ConfigLoader = Arc<dyn Fn() -> Result<Config, ConfigErrors> + Send + Sync>;
 
-/// Where the configuration of a node comes from.
+/// The source of a node's configuration.
 #[derive(Clone)]
 pub struct ConfigSource {
-    /// Reads it anew, from all of its sources.
+    /// Loads the configuration again from all of its sources.
     pub load: ConfigLoader,
-    /// Its file, if it has one, as it was before it was read for the start.
+    /// The digests of the configuration files, if any, taken before the initial load.
     pub file: FileDigests,
 }

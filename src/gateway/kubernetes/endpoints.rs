@@ -11,7 +11,7 @@ use weir_config::Config;
 use weir_kubernetes::{Objects, endpoints_with};
 use weir_proxy::ServiceAddresses;
 
-/// The applied configurations whose targets are kept: the active one, and its predecessor for requests in flight.
+/// The number of applied configurations whose targets are retained: the active one, and its predecessor for requests in flight.
 const APPLIED_RETAINED: usize = 2;
 
 type Targets = Arc<BTreeSet<String>>;
@@ -59,17 +59,17 @@ impl EndpointPublisher {
         });
     }
 
-    /// Notes a configuration that the next reload may load.
+    /// Records the targets of a configuration that the next reload may load.
     pub(super) fn record_translated(&self, config: &Config) {
         self.in_use().translated = targets(config);
     }
 
-    /// Notes the configuration that a reload has loaded.
+    /// Records the targets of the configuration that a reload has loaded.
     pub(super) fn record_loading(&self, config: &Config) {
         self.in_use().loading = targets(config);
     }
 
-    /// Notes that the loaded configuration is now active.
+    /// Records that the loaded configuration is now active.
     pub(super) fn record_applied(&self) {
         let mut in_use = self.in_use();
         let loaded = Arc::clone(&in_use.loading);

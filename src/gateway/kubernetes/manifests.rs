@@ -3,7 +3,7 @@
 use weir_config::Config;
 use weir_kubernetes::{ManifestReport, Manifests};
 
-/// Judges `manifests` as a node with `config` would serve them. Unless `kubernetes.take_over` is set, it adopts the objects of
+/// Checks `manifests` as a node with `config` would serve them. Unless `kubernetes.take_over` is set, it adopts the objects of
 /// both ingress-nginx and Kong.
 #[must_use]
 pub fn check_manifests(manifests: Manifests, config: &Config) -> ManifestReport {

@@ -35,30 +35,30 @@ use endpoints::EndpointPublisher;
 use options::options;
 use reload_failures::ReloadBlockers;
 
-/// What is known of the objects.
+/// The configuration translated from Kubernetes resources, and the state needed to merge it into reloads.
 pub(super) struct KubernetesState {
-    /// What they ask for; `None` before they were heard of.
+    /// The configuration translated from the resources, or `None` before they have arrived.
     translated: ArcSwapOption<Config>,
-    /// The active configuration of the node's own file, without the objects.
+    /// The active configuration of the node's own file, without the Kubernetes resources.
     file: ArcSwap<Config>,
-    /// The file that the reload in progress uses, and whether it includes the objects.
+    /// The file configuration of the reload in progress, and whether that reload includes the resources.
     loading: ArcSwapOption<(Arc<Config>, bool)>,
-    /// The settings that the ConfigMap of ingress-nginx had last.
+    /// The last settings from the ingress-nginx ConfigMap.
     nginx_settings: ArcSwapOption<String>,
     changed: Notify,
     endpoints: EndpointPublisher,
     blockers: ReloadBlockers,
-    /// What they ask for has been put in force once.
+    /// Whether a translated configuration has been applied at least once.
     is_applied: AtomicBool,
 }
 
-/// The objects, and the thread that follows them.
+/// The Kubernetes controller thread, and the state that it updates.
 pub(super) struct KubernetesWatcher {
     objects: Arc<KubernetesState>,
     handle: Handle,
 }
 
-/// What the admin API shows of the objects.
+/// The Kubernetes state and metrics that the admin API reports.
 pub(super) struct KubernetesStatus {
     objects: Arc<KubernetesState>,
     metrics: Arc<ApiserverMetrics>,
@@ -69,7 +69,7 @@ impl KubernetesStatus {
         scrape.add(ApiserverMetrics::METRICS, &self.metrics)
     }
 
-    /// The problems that `weir status` reports.
+    /// Returns the problems that `weir status` reports.
     pub(super) fn problems(&self) -> impl Iterator<Item = Problem> + use<> {
         let forbidden = self.metrics.forbidden().join(", ");
         let forbidden = (!forbidden.is_empty()).then_some(Problem::KubernetesForbidden { name: forbidden });
@@ -86,25 +86,25 @@ impl KubernetesStatus {
         });
         forbidden.into_iter().chain(unenforced)
     }
-    /// Whether what they ask for is served.
+    /// Returns whether a translated configuration has been applied at least once.
     pub(super) fn is_applied(&self) -> bool {
         self.objects.is_applied.load(Ordering::Acquire)
     }
 }
 
 impl KubernetesState {
-    /// Ends when they ask for something else than before.
+    /// Waits until the translated configuration changes.
     pub(super) async fn changed(&self) {
         self.changed.notified().await;
     }
 
-    /// What `load` reads, and beside it what the objects ask for.
+    /// Returns a loader that calls `load` and merges the translated configuration into the result.
     pub(super) fn merged_loader(self: &Arc<Self>, load: &ConfigLoader) -> ConfigLoader {
         let (objects, load) = (Arc::clone(self), Arc::clone(load));
         Arc::new(move || objects.merge_with(Arc::new(load()?)))
     }
 
-    /// The file's active configuration, combined with the objects.
+    /// Returns a loader that merges the translated configuration into the active file configuration, without reading the file.
     pub(super) fn cached_file_loader(self: &Arc<Self>) -> ConfigLoader {
         let objects = Arc::clone(self);
         Arc::new(move || objects.merge_with(objects.file.load_full()))
@@ -124,7 +124,7 @@ impl KubernetesState {
         config.merge(translated)
     }
 
-    /// Notes that the configuration that was loaded last is now active.
+    /// Records that the last loaded configuration is now active.
     pub(super) fn record_applied(&self) {
         if let Some((file, has_objects)) = self.loading.swap(None).as_deref() {
             self.file.store(Arc::clone(file));
@@ -155,7 +155,7 @@ impl KubernetesState {
         for note in &answer.notes {
             weir_telemetry::log::warn!("{note}");
         }
-        // Nobody needs it beside the configuration that it becomes.
+        // Moved out of the reply, because only the stored copy is needed.
         if let Some(config) = answer.configuration.take()
             && self.translated.load().as_deref() != Some(&config)
         {
@@ -170,10 +170,10 @@ impl KubernetesState {
 }
 
 impl KubernetesWatcher {
-    /// Begins to follow the objects of the cluster that this node is in, as `config` says.
+    /// Starts watching the resources of this node's Kubernetes cluster, with the settings in `config`.
     ///
     /// # Errors
-    /// There is no way to its API server.
+    /// Access to the API server cannot be set up.
     pub(super) async fn start(config: &Config, limiter: Arc<Limiter>) -> anyhow::Result<Self> {
         let kubernetes = &config.kubernetes;
         let access = ClientConfig::infer()
@@ -223,12 +223,12 @@ impl KubernetesWatcher {
         Arc::clone(&self.objects)
     }
 
-    /// Where the pods are behind `service:` targets.
+    /// Subscribes to the pod addresses behind `service:` targets.
     pub(super) fn addresses(&self) -> watch::Receiver<ServiceAddresses> {
         self.objects.endpoints.subscribe()
     }
 
-    /// What the admin API shows.
+    /// Returns the status handle for the admin API.
     pub(super) fn status(&self) -> KubernetesStatus {
         KubernetesStatus {
             objects: Arc::clone(&self.objects),
@@ -236,26 +236,26 @@ impl KubernetesWatcher {
         }
     }
 
-    /// Translates the objects again if that can avoid the `error` of a reload.
+    /// Records a rejected reload, and translates the resources again if that can avoid its `error`.
     pub(super) fn record_rejection(&self, error: &ReloadError) {
         if self.objects.blockers.record(error) {
             self.handle.refresh();
         }
     }
 
-    /// Translates the objects again if an obstacle is gone.
+    /// Translates the resources again if a condition that blocked a reload is gone.
     pub(super) fn recheck_blockers(&self) {
         if self.objects.blockers.recheck() {
             self.handle.refresh();
         }
     }
 
-    /// Has another node write from now on.
+    /// Gives up the leader lease, so that another node writes to the API server.
     pub(super) fn resign(&self) {
         self.handle.resign();
     }
 
-    /// Has another node write at once what this one wrote, and ends.
+    /// Gives up the leader lease, so that another node takes over at once, and stops the controller.
     pub(super) async fn stop(self) {
         self.handle.stop().await;
     }

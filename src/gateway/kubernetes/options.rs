@@ -7,7 +7,8 @@ use weir_config::Config;
 use weir_config::request::path::EscapedSlashes;
 use weir_kubernetes::{Name, NginxConfigMap, ReservedNames};
 
-/// What the objects are read with. Gateways listen on the same addresses of the pod as the file's first listener.
+/// Returns the options for translating Kubernetes resources. Gateways listen on the same IP address as the file's first
+/// listener.
 pub(crate) fn options(node: &Config, namespace: &str) -> weir_kubernetes::ControllerOptions {
     let config = &node.kubernetes;
     let address = node.listen.first().map(|listener| listener.address.ip());
@@ -58,7 +59,7 @@ pub(crate) fn options(node: &Config, namespace: &str) -> weir_kubernetes::Contro
     }
 }
 
-/// The names that `file` uses, which objects must not take.
+/// Returns the names that `file` uses, which Kubernetes resources must not use.
 fn reserved_names(file: &Config) -> ReservedNames {
     let listeners = file.listen.iter().filter_map(|one| one.name.clone());
     let upstreams = file.upstreams.iter().map(|one| one.name.clone());
@@ -71,7 +72,7 @@ fn reserved_names(file: &Config) -> ReservedNames {
     ])
 }
 
-/// The TCP ports that `file` uses, which Gateways must not take.
+/// Returns the TCP ports that `file` uses, which Gateways must not use.
 fn reserved_ports(file: &Config) -> BTreeSet<u16> {
     let listeners = file.listen.iter().map(|listener| listener.address);
     let all = listeners.chain([file.admin.listen]).chain(file.ratelimit.listen);

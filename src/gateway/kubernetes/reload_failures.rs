@@ -1,7 +1,7 @@
-//! Conditions of this node that would make the proxy refuse the configuration from Kubernetes resources.
+//! Conditions of this node that would make the proxy reject the configuration from Kubernetes resources.
 //!
-//! The proxy accepts a configuration only as a whole. The translation is therefore told about each condition, and confines it to
-//! the resources that it affects.
+//! The proxy accepts a configuration only as a whole. Each condition is therefore passed to the translation, which confines it
+//! to the affected resources.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ impl ReloadBlockers {
         }
     }
 
-    /// Records the cause of a refused reload. Returns whether a new translation can avoid it.
+    /// Records the cause of a rejected reload. Returns whether a new translation can avoid it.
     pub(super) fn record(&self, error: &ReloadError) -> bool {
         match error {
             ReloadError::Listen { address, error } if error.kind() == std::io::ErrorKind::AddrInUse => {
@@ -51,7 +51,7 @@ impl ReloadBlockers {
         }
     }
 
-    /// Adds the causes of refused reloads to `options`.
+    /// Adds the causes of rejected reloads to `options`.
     pub(super) fn apply_to(&self, options: &mut Options) {
         let state = self.state();
         options

@@ -1,4 +1,4 @@
-//! Chooses the addresses and the cluster ID that the environment of envoyproxy/ratelimit does not provide.
+//! Chooses the addresses and the cluster ID, for which envoyproxy/ratelimit has no environment variables.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use weir_ratelimit_service::standalone::{Environment, Sockets};
 use super::peer_service::PeerSearch;
 use super::pod::Pod;
 
-/// The longest cluster ID.
+/// The maximum length of a cluster ID.
 const ID_BYTES_MAX: usize = 64;
 
 /// The settings that the operator has given. The others are chosen automatically.
@@ -31,9 +31,9 @@ pub struct ExplicitSettings {
 }
 
 impl ExplicitSettings {
-    /// Completes `config`, and returns the search for peers, unless seeds or a setting replace it.
+    /// Fills in the automatic settings of `config`. Returns the search for peers, unless seeds or a setting replace it.
     ///
-    /// The original uses neither of Weir's ports, so a port that is taken is replaced by a free one.
+    /// envoyproxy/ratelimit uses neither the admin nor the gossip port, so a port that is in use is replaced by a free one.
     pub(super) async fn apply(
         &self,
         config: &mut Config,
@@ -83,7 +83,7 @@ pub(super) fn read_pod() -> Pod {
     )
 }
 
-/// Gossips on the same interfaces as the service listens on.
+/// Sets the gossip address to the service's `ip`, and chooses the address to advertise if that is unspecified.
 async fn choose_gossip_address(config: &mut Config, ip: IpAddr) {
     config.cluster.gossip.set_ip(ip);
     if UdpSocket::bind(config.cluster.gossip).is_err() {
@@ -108,7 +108,8 @@ async fn choose_gossip_address(config: &mut Config, ip: IpAddr) {
     config.cluster.advertise = Some(SocketAddr::new(local, config.cluster.gossip.port()));
 }
 
-/// Includes the Kubernetes namespace. Pod addresses are reused, and different deployments must not merge.
+/// Returns the cluster ID for `name`. It includes the Kubernetes namespace, because pod addresses are reused and different
+/// deployments must not merge.
 fn cluster_id(pod: &Pod, name: &str) -> String {
     let id = pod.qualified(name);
     if id.len() <= ID_BYTES_MAX {

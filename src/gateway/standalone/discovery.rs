@@ -13,14 +13,15 @@ use weir_telemetry::problem::Problem::PeerServiceNotFound;
 
 use super::peer_service::{self, PeerSearch};
 
-/// Calls before the start. While the image is first rolled out, most of them reach the old container.
+/// The number of discovery calls before the start. During the first rollout of the image, most of them reach the old container.
 const INITIAL_CALLS: usize = 16;
-/// Calls of each later round. They merge replicas that started at the same time.
+/// The number of discovery calls in each later round. These calls merge replicas that started at the same time.
 const CALLS_PER_ROUND: usize = 4;
-/// Replicas that start together enter the Service at different times, so the first minute has frequent rounds.
+/// The number and interval of the frequent rounds in the first minute. Replicas that start together enter the Service at
+/// different times.
 const EARLY_ROUNDS: (usize, Duration) = (120, Duration::from_millis(500));
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
-/// A replica with another key stays reported for this many rounds, because not every round reaches it.
+/// The number of rounds for which a replica with another gossip key stays reported, because not every round reaches it.
 const MISMATCH_ROUNDS: u32 = 6;
 /// A replica that answers discovery for this long without becoming a peer is reported. Exceeds the default drain delay.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(15);
@@ -45,7 +46,7 @@ pub(super) async fn initial_seeds(service: &Arc<Standalone>, search: Option<&Pee
 struct PeerServices {
     search: PeerSearch,
     verified: Vec<String>,
-    /// The time of their last reply, or of the start.
+    /// The time of the last accepted reply, or of the start.
     last_reply_at: Instant,
 }
 
@@ -62,7 +63,8 @@ impl PeerServices {
         }
     }
 
-    /// Returns the replies of one round. Searches while there is no Service, and reports if that lasts.
+    /// Runs one discovery round and returns its replies. Searches for a Service while none is verified, and reports a problem
+    /// if none is found in time.
     async fn poll(&mut self, service: &Arc<Standalone>, cluster: &ClusterHandle) -> Vec<PeerList> {
         let local = cluster.gossip_address();
         let candidates = match self.verified.is_empty() {

@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 struct KeyRotation(Vec<(GossipKey, Duration)>);
 
 impl KeyRotation {
-    /// Takes the current `key`, and returns the keyring at `now`.
+    /// Records the current `key`, and returns the keyring at `now`, with the encryption key first.
     fn update(&mut self, key: GossipKey, now: Duration) -> Vec<GossipKey> {
         match self.0.iter().position(|(known, _)| *known == key) {
             // After a reverted change, the keys that followed this one are withdrawn.

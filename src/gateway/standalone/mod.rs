@@ -139,7 +139,7 @@ fn choose_key(
 }
 
 impl Gateway {
-    /// Starts to answer on `sockets`, and prints the addresses.
+    /// Starts the rate limit service on `sockets`, and prints the addresses.
     fn serve_standalone(
         &mut self,
         service: &Arc<Standalone>,
@@ -186,7 +186,7 @@ impl Gateway {
     }
 }
 
-/// The node, as the service sees it.
+/// The adapter through which the rate limit service reads this node's readiness, peers and problems.
 struct Replica {
     node: Arc<crate::admin::node::NodeParts>,
     workload: String,

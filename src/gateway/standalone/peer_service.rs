@@ -14,26 +14,26 @@ use weir_ratelimit_service::standalone::{PeerList, Standalone};
 
 use super::pod::Pod;
 
-/// Longest wait for a name. Cluster DNS answers in milliseconds, and a lookup delays the start.
+/// The timeout of a DNS lookup. Cluster DNS responds in milliseconds, and a lookup delays the start.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The places to look for peers. The default has none.
+/// The Services at which to look for peers. The default has none.
 #[derive(Debug, Default)]
 pub(super) struct PeerSearch {
-    /// Each is `HOST:PORT`.
+    /// The Service addresses to try, each as `HOST:PORT`.
     candidates: Vec<String>,
-    /// The candidates need no verification.
+    /// Whether the candidates are accepted without verification.
     is_verified: bool,
     /// The candidate that is accepted for replies without a workload, which version 0.3.0 sends.
     conventional: Option<String>,
-    /// The conventional Service may be this pod's, so that it may have peers of version 0.3.0.
+    /// Whether the Service with the conventional name may select this pod, which could then have peers of version 0.3.0.
     may_be_conventional: bool,
     /// The pod and its gRPC port, for a search in reverse DNS.
     pod: Option<(Arc<Pod>, u16)>,
 }
 
 impl PeerSearch {
-    /// Uses `address` and no other.
+    /// Returns a search that uses only `address`, without verification.
     pub(super) fn fixed(address: String) -> Self {
         Self {
             candidates: vec![address],
@@ -67,7 +67,7 @@ impl PeerSearch {
         }
     }
 
-    /// Returns the workload of a pod that is behind another Service than the conventional one.
+    /// Returns this pod's workload name, unless the pod may be behind the Service with the conventional name.
     pub(super) fn unconventional_workload(&self) -> Option<&str> {
         let (pod, _) = self.pod.as_ref().filter(|_| !self.may_be_conventional)?;
         pod.workload.as_deref()
@@ -77,7 +77,7 @@ impl PeerSearch {
         &self.candidates
     }
 
-    /// Returns the candidates, and the Services that cluster DNS lists for `own`. It lists only ready pods.
+    /// Returns the candidates, plus the Services that reverse DNS lists for the `local` address. It lists only ready pods.
     pub(super) async fn all_candidates(&self, local: IpAddr) -> Vec<String> {
         let mut candidates = self.candidates.clone();
         if let Some((pod, grpc_port)) = self.pod.as_ref().filter(|(pod, _)| pod.namespace.is_some()) {
@@ -91,7 +91,7 @@ impl PeerSearch {
         candidates
     }
 
-    /// Returns whether `replies` show that `candidate` leads to this deployment. `own` is this replica's gossip address.
+    /// Returns whether `replies` show that `candidate` leads to this deployment. `local` is this replica's gossip address.
     pub(super) fn accepts(&self, candidate: &str, replies: &[PeerList], local: Option<SocketAddr>) -> bool {
         let workload = self.pod.as_ref().map(|(pod, _)| pod.workload_id());
         let is_related = |reply: &PeerList| match reply.workload() {

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-/// Most Services to call. A namespace has a few with matching names, and each call opens a connection.
+/// The maximum number of Services to call. A namespace has a few with matching names, and each call opens a connection.
 const CANDIDATES_MAX: usize = 8;
-/// A longer pod name is truncated before its random suffix.
+/// The maximum length of a generated pod name. Kubernetes truncates a longer one before its random suffix.
 const NAME_BYTES_MAX: usize = 63;
 /// The characters of a generated name suffix (`k8s.io/apimachinery/pkg/util/rand`).
 const SUFFIX_ALPHABET: &str = "bcdfghjklmnpqrstvwxz2456789";
 /// The characters of a pod template hash: decimal digits, mapped into `SUFFIX_ALPHABET`.
 const HASH_ALPHABET: &str = "456789bcdf";
 
-/// The default stands for a process outside Kubernetes.
+/// The namespace, workload and environment of this pod. The default represents a process outside Kubernetes.
 #[derive(Debug, Default)]
 pub(super) struct Pod {
     pub(super) namespace: Option<String>,
@@ -22,7 +22,7 @@ pub(super) struct Pod {
 }
 
 impl Pod {
-    /// `resolv_conf` and `hosts` are the contents of the files in `/etc`.
+    /// Derives the pod's identity. `resolv_conf` and `hosts` are the contents of the files in `/etc`.
     pub(super) fn new(
         host_name: &str,
         resolv_conf: &str,
@@ -52,7 +52,7 @@ impl Pod {
         }
     }
 
-    /// Returns the value that exactly the pods of this workload share, or an empty one if the workload is unknown.
+    /// Returns an ID that is unique to this pod's workload, or an empty string if the workload is unknown.
     pub(super) fn workload_id(&self) -> String {
         let id = self.workload.as_ref().map(|name| self.qualified(name));
         id.unwrap_or_default()

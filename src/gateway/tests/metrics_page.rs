@@ -16,7 +16,7 @@ const FILE: &str = "docs/metrics.md";
 const BEGIN: &str = "<!-- metrics -->\n";
 const END: &str = "<!-- end -->";
 
-/// Set by `scripts/reference`.
+/// The environment variable that makes the test rewrite the page. `scripts/reference` sets it.
 const WRITE_VARIABLE: &str = "WEIR_WRITE_REFERENCE";
 
 #[test]
@@ -35,7 +35,7 @@ fn the_page_lists_every_metric_as_it_is_exposed() {
     }
 }
 
-/// Of the metrics in the text of a scrape, those that the page lacks.
+/// Returns the metrics in `scrape` that the page does not list.
 pub(super) fn undocumented_metrics(scrape: &str) -> Vec<&str> {
     let page = read();
     let types = scrape.lines().filter_map(|line| line.strip_prefix("# TYPE "));

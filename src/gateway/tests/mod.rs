@@ -24,7 +24,7 @@ use weir_config::{Config, Layer, Origin, HostInfo};
 
 use super::*;
 
-/// Longest wait for a condition; only a failure takes that long.
+/// The timeout for a condition, which only a failing test reaches.
 const DEADLINE: Duration = Duration::from_secs(20);
 
 fn block_on(test: impl Future<Output = ()>) {
@@ -32,7 +32,7 @@ fn block_on(test: impl Future<Output = ()>) {
     runtime.unwrap().block_on(test);
 }
 
-/// The configuration of a node on free ports, and `more`: flags of `weir run`, each with a value.
+/// Returns the configuration of a node on free ports. `more` has additional flags of `weir run`, each with a value.
 fn config(node: &str, upstream: SocketAddr, more: &[&str]) -> Config {
     let flag = |flag| Origin::Flag { flag, variable: "" };
     let mut layer = Layer::default();
@@ -64,7 +64,7 @@ fn config(node: &str, upstream: SocketAddr, more: &[&str]) -> Config {
     Config::resolve(layer, &HostInfo::default()).unwrap()
 }
 
-/// An upstream that counts its requests, and answers each once `gate` lets it.
+/// An upstream that counts its requests, and delays each response until `gate` is notified.
 #[derive(Default)]
 struct Upstream {
     requests: AtomicU64,
@@ -121,7 +121,7 @@ async fn json<T: serde::de::DeserializeOwned>(address: SocketAddr, path: &str) -
         .unwrap()
 }
 
-/// Looks again and again until `holds`.
+/// Polls until `condition` is true, and panics after [`DEADLINE`].
 async fn eventually(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let polling = async {
         while !condition().await {
@@ -520,7 +520,7 @@ fn the_rate_limit_service_of_a_gateway_follows_its_configuration_and_is_measured
     });
 }
 
-/// What this thread has had of a processor so far.
+/// Returns the CPU time that this thread has used.
 fn thread_cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     Duration::try_from(time).unwrap()

@@ -1,8 +1,8 @@
-//! Varies the flags of a query, so that a name server's cache does not answer it.
+//! Varies the flags of a query, so that it misses a name server's cache.
 //!
-//! CoreDNS keeps an answer by the name in lower case, the type, and two flags of the question that are about DNSSEC: DO
-//! (RFC 3225) and CD (RFC 4035, section 3.2.2). So neither another spelling nor another port gets past what it has kept,
-//! and these flags do. Where nothing is signed, as in a cluster, they change nothing else.
+//! CoreDNS caches a response by the lowercase name, the type, and two DNSSEC flags of the query: DO (RFC 3225) and CD (RFC
+//! 4035, section 3.2.2). Changing the spelling or the source port therefore does not bypass its cache, but changing these flags
+//! does. In an unsigned zone, such as a cluster's, they have no other effect.
 
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -16,14 +16,14 @@ use hickory_resolver::{ConnectionProvider, PoolContext};
 
 use super::CacheBypassFlags;
 
-/// Connects to name servers, and puts all questions to them in one guise.
+/// A connection provider that sets the same cache bypass flags on every query.
 #[derive(Clone, Default)]
 pub(super) struct CacheBypassProvider {
     runtime: TokioRuntimeProvider,
     flags: CacheBypassFlags,
 }
 
-/// A connection to a name server.
+/// A connection to a name server that sets cache bypass flags on each query.
 #[derive(Clone)]
 pub(super) struct CacheBypassConnection<C> {
     connection: C,
@@ -33,7 +33,7 @@ pub(super) struct CacheBypassConnection<C> {
 type InnerConnection = <TokioRuntimeProvider as ConnectionProvider>::Conn;
 
 impl CacheBypassProvider {
-    /// One for this guise.
+    /// Creates a provider that sets `flags`.
     pub(super) fn new(flags: CacheBypassFlags) -> Self {
         Self {
             runtime: TokioRuntimeProvider::default(),

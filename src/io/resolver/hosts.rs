@@ -10,7 +10,7 @@ use std::net::IpAddr;
 pub(super) struct Hosts(HashMap<String, Vec<IpAddr>>);
 
 impl Hosts {
-    /// Skips invalid lines.
+    /// Parses a hosts file, and skips invalid lines.
     pub(super) fn parse(text: &str) -> Self {
         let mut hosts = Self::default();
         for line in text.lines() {

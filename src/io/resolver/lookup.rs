@@ -8,13 +8,13 @@ use thiserror::Error;
 /// Overrides the `timeout` and `attempts` options of `/etc/resolv.conf`.
 #[derive(Clone, Copy, Debug)]
 pub struct RetryPolicy {
-    /// For each query to one name server.
+    /// The timeout of each query to one name server.
     pub timeout: Duration,
-    /// Rounds through all name servers.
+    /// The number of rounds through all name servers.
     pub attempts: usize,
 }
 
-/// A variant of a DNS query. All variants have the same answer, but caches store them separately.
+/// The DNSSEC flags of a DNS query. All combinations get the same response, but caches store them separately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct CacheBypassFlags {
     pub(super) dnssec_ok: bool,
@@ -22,8 +22,8 @@ pub struct CacheBypassFlags {
 }
 
 impl CacheBypassFlags {
-    /// All of them, the usual one first. Some versions of CoreDNS answer a question without DO by what they know from one
-    /// with it, but never the other way round: so the one without comes first.
+    /// All combinations, starting with the default. Some versions of CoreDNS answer a query without DO from a cached response
+    /// with DO, but never the reverse, so the variant without DO comes first.
     pub const ALL: [Self; 4] = [
         Self::new(false, false),
         Self::new(true, false),
@@ -42,11 +42,11 @@ impl CacheBypassFlags {
 /// The result of an address lookup.
 #[derive(Debug)]
 pub struct ResolvedAddresses {
-    /// At least one.
+    /// The resolved addresses. Never empty.
     pub addresses: Vec<IpAddr>,
     /// The time to live. Zero for `/etc/hosts`, which can change at any time.
     pub ttl: Duration,
-    /// Set if the query for one address family failed, so that its previous addresses were kept.
+    /// The error if the query for one address family failed, in which case that family's previous addresses were retained.
     pub error: Option<String>,
 }
 
@@ -61,25 +61,26 @@ pub enum ResolveError {
     Failed(String),
 }
 
-/// The servers of a service.
+/// The result of an SRV lookup.
 #[derive(Debug)]
 pub struct SrvTargets {
-    /// Empty if no target has an address or, without `error`, if the service is declared unavailable (the target `.`).
+    /// The targets with addresses. Empty if none has one or, without `error`, if the service is declared unavailable (the
+    /// target `.`).
     pub targets: Vec<SrvTarget>,
     /// The shortest time to live of the records and their addresses.
     pub ttl: Duration,
-    /// Set if the lookup of a target failed or was empty, so that its previous addresses were kept.
+    /// The error if the lookup of a target failed or was empty, in which case its previous addresses were retained.
     pub error: Option<ResolveError>,
 }
 
 /// One SRV record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SrvTarget {
-    /// In lowercase.
+    /// The target's host name, in lowercase.
     pub host: String,
-    /// At least one, with the record's port.
+    /// The target's addresses, with the record's port. Never empty.
     pub addresses: Vec<SocketAddr>,
-    /// Lower values are preferred.
+    /// The SRV priority. Lower values are preferred.
     pub priority: u16,
     /// The relative share among targets of the same priority.
     pub weight: u16,

@@ -62,7 +62,7 @@ impl NameServers {
         self.resolver_with(CacheBypassFlags::default())
     }
 
-    /// Returns a resolver that sets the query flags of `cache_bypass`.
+    /// Returns a resolver that sets `flags` on its queries.
     pub fn resolver_with(&mut self, flags: CacheBypassFlags) -> Resolver {
         if self.system.take_if(|system| system.has_changed()).is_some() {
             self.resolvers.clear();

@@ -23,7 +23,7 @@ type Client = hickory_resolver::Resolver<CacheBypassProvider>;
 #[derive(Clone, Debug)]
 pub struct Resolver {
     system: Arc<SystemConfig>,
-    /// An error does not affect names in `/etc/hosts`.
+    /// The name servers, or the error from setting them up, which does not affect names in `/etc/hosts`.
     servers: Arc<Result<Servers, String>>,
 }
 
@@ -37,13 +37,13 @@ struct Servers {
 
 /// Why a name server returned no records for one name.
 pub(super) enum QueryError {
-    /// There are none. Other servers are not asked.
+    /// The name has no such records. Other servers are not queried.
     NoRecords,
-    /// One address family has none, and the query for the other failed. Other servers are not asked.
+    /// One address family has no records, and the query for the other failed. Other servers are not queried.
     Incomplete(NetError),
-    /// It responded with an error, such as SERVFAIL or REFUSED.
+    /// The server responded with an error, such as SERVFAIL or REFUSED.
     Rejected(NetError),
-    /// It did not respond.
+    /// The server did not respond.
     Unreachable(NetError),
 }
 
@@ -170,7 +170,7 @@ impl Servers {
         })
     }
 
-    /// The fully qualified names to try for `name`, in order.
+    /// Returns the fully qualified names to try for `name`, in order.
     fn candidates(&self, name: &Name) -> Vec<Name> {
         let mut absolute = name.clone();
         absolute.set_fqdn(true);

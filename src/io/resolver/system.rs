@@ -33,10 +33,10 @@ pub(super) struct ResolvConf {
 }
 
 impl SystemConfig {
-    /// A missing file is treated as empty.
+    /// Reads both files. A missing file is treated as empty.
     pub(super) fn read() -> Self {
         let text = |path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
-        // Before the content, so that no change is missed.
+        // Taken before the content is read, so that no change is missed.
         let versions = versions();
         Self {
             versions,

@@ -11,7 +11,7 @@ use crate::input::{Encoding, Diagnostics, Record};
 use crate::model::{Entity, Model};
 use crate::section::OptionalKeys as _;
 
-/// Digits of the SHA-1 that Kong keeps of a password.
+/// The number of hexadecimal digits in the SHA-1 hash that Kong stores for a password.
 const PASSWORD_HASH_CHARS: usize = 40;
 
 /// Kong's `DAO_MAX_TTL`: the longest lifetime of a key, in seconds.
@@ -29,7 +29,7 @@ const UNSUPPORTED_CREDENTIALS: [&str; 5] = [
     "oauth2_tokens",
 ];
 
-/// The consumers of `model`, in the order of the file. Their keys and passwords become hashes.
+/// Translates the consumers of `model`, in file order, and hashes their keys and passwords.
 pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
     let mut items = Vec::new();
     let lacks_id = |consumer: &&Entity<'_>| !consumer.record.has("id");
@@ -78,7 +78,7 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
     items
 }
 
-/// The hashes of a consumer's keys, with their expiry.
+/// Returns the hashes of a consumer's API keys, with their expiry.
 fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
     let nested = consumer.record.records("keyauth_credentials");
     let mut hashes = Vec::new();
@@ -109,7 +109,8 @@ fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Ve
     hashes
 }
 
-/// Returns the `hash` of `credential`. If that comes from a variable, a file refers to it, so that a new value revokes the old one.
+/// Returns an item with the `hash` of `credential`. If the credential comes from a variable, a written file refers to that
+/// variable, so that a new value revokes the old one.
 fn hash_item(origin: &Origin, hash: CredentialHash, credential: &str, notes: &Diagnostics) -> Item {
     let secret = notes.substitutions.secret(credential, Encoding::Plain);
     Item::text(origin, hash).with_references(Secret::literal("plain:").concat(secret))
@@ -137,8 +138,7 @@ fn expiry(key: &Record<'_>) -> Option<UnixMillis> {
     seconds.map(|seconds| UnixMillis(seconds.min(EXPIRY_SECONDS_MAX) * 1000))
 }
 
-/// The usernames of a consumer with the hashes of their passwords, as far as the file has these and not what Kong makes of
-/// them.
+/// Returns a consumer's usernames with their password hashes. Skips passwords that Kong has already hashed.
 fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<(&'a str, Item)> {
     let nested = consumer.record.records("basicauth_credentials");
     let mut hashes = Vec::new();
@@ -151,7 +151,7 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) 
             let problem = "the credential has no username or password";
             notes.error(&credential.location, problem, "set `username` and `password`");
         }
-        // One that is not filled in was told of.
+        // An unresolved placeholder has already been reported.
         let [Some(username), Some(password)] = given else {
             continue;
         };

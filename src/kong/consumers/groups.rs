@@ -4,7 +4,7 @@
 use crate::input::Record;
 use crate::model::{Entity, Model, Plugin, may_deny};
 
-/// Weir's name of the group at `group`, which limits are for.
+/// Returns Weir's name for the Kong consumer group at index `group`.
 pub(crate) fn consumer_group_name(model: &Model<'_>, group: usize) -> String {
     let name = model.groups[group].name;
     if acl_groups(model).contains(&name) {
@@ -14,7 +14,7 @@ pub(crate) fn consumer_group_name(model: &Model<'_>, group: usize) -> String {
     }
 }
 
-/// All groups that the consumer at `consumer` is in, wherever the file says so.
+/// Returns the names of all consumer groups and ACL groups of the consumer at index `consumer`.
 pub(crate) fn consumer_groups(model: &Model<'_>, consumer: usize) -> Vec<String> {
     let names = memberships(model, consumer)
         .into_iter()
@@ -35,7 +35,7 @@ pub(crate) fn consumer_groups(model: &Model<'_>, consumer: usize) -> Vec<String>
     groups
 }
 
-/// The places of the groups that limits are for, of those that the consumer at `consumer` is in.
+/// Returns the indices of the consumer groups that contain the consumer at index `consumer`.
 pub(crate) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
     let entity = &model.consumers[consumer];
     let named = entity.record.references("groups");
@@ -51,7 +51,7 @@ pub(crate) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
     (0..model.groups.len()).filter(is_in).collect()
 }
 
-/// The names of all groups, those without consumers among them.
+/// Returns the names of all groups, including those without consumers.
 pub(crate) fn all_names(model: &Model<'_>) -> Vec<String> {
     let names = (0..model.groups.len()).map(|group| consumer_group_name(model, group));
     let mut all: Vec<String> = names.chain(acl_groups(model).into_iter().map(header_safe_name)).collect();
@@ -60,7 +60,8 @@ pub(crate) fn all_names(model: &Model<'_>) -> Vec<String> {
     all
 }
 
-/// The name of a group of `acl`, which tells names apart by spaces at their ends. No header field can have these.
+/// Replaces leading and trailing whitespace in an ACL group name with `_`. Kong treats it as significant, but a header value
+/// cannot carry it.
 pub(crate) fn header_safe_name(name: &str) -> String {
     let inner = name.trim();
     let leading = name.len() - name.trim_start().len();
@@ -68,7 +69,7 @@ pub(crate) fn header_safe_name(name: &str) -> String {
     format!("{}{inner}{}", "_".repeat(leading), "_".repeat(trailing))
 }
 
-/// All names that `acl` knows groups by.
+/// Returns all group names that ACL entries and `acl` plugins use.
 fn acl_groups<'a>(model: &Model<'a>) -> Vec<&'a str> {
     let of_consumers = model
         .consumers
@@ -82,7 +83,7 @@ fn acl_groups<'a>(model: &Model<'a>) -> Vec<&'a str> {
     names
 }
 
-/// Those of `records` that stand beside their `consumer`.
+/// Returns the top-level `records` that refer to `consumer`.
 pub(crate) fn records_of<'r, 'a>(
     records: &'r [Record<'a>],
     consumer: &'r Entity<'a>,
@@ -91,7 +92,7 @@ pub(crate) fn records_of<'r, 'a>(
     records.iter().filter(refers_to)
 }
 
-/// A plugin for this consumer, or a group of its, that may keep it out.
+/// Returns a plugin that may deny access and is scoped to this consumer or one of its groups.
 pub(crate) fn blocking_plugin<'m, 'a>(model: &'m Model<'a>, consumer: usize) -> Option<&'m Plugin<'a>> {
     let groups = memberships(model, consumer);
     model.plugins.iter().find(|plugin| {

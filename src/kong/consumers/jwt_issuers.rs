@@ -11,7 +11,7 @@ use crate::model::{Entity, Model};
 /// The prefix of an encoded `secret` in Weir.
 const BASE64_PREFIX: &str = "base64:";
 
-/// Who signs tokens for `consumer`.
+/// Translates the JWT credentials of `consumer` into token issuers.
 pub(crate) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
     let nested = consumer.record.records("jwt_secrets");
     let all = nested.iter().chain(records_of(&model.issuers, consumer));
@@ -63,7 +63,7 @@ fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostics) -> Op
     Some(item)
 }
 
-/// `secret` as the plugins read it: whether it is base64 is for them to say.
+/// Returns `secret` in each form that the `jwt` plugins use, according to their `secret_is_base64`.
 fn secrets(model: &Model<'_>, secret: &str, notes: &Diagnostics) -> Vec<Secret> {
     let plugins = model.plugins.iter().filter(|plugin| plugin.kind == "jwt");
     let mut encoded: Vec<bool> = plugins

@@ -8,11 +8,11 @@ use crate::routes::{RouteDraft, Handling, drafts};
 use crate::summary::RouteOutline;
 use crate::upstreams::{ServiceTarget, services};
 
-/// What the parts share.
+/// The Kong model with its translated services and routes, shared by all conversion steps.
 pub(crate) struct Converter<'m, 'a> {
     pub(super) model: &'m Model<'a>,
     pub(super) notes: &'m Diagnostics,
-    /// In the order of the model.
+    /// The translated services, in the order of the model.
     pub(super) services: Vec<ServiceTarget>,
     pub(super) drafts: Vec<RouteDraft>,
 }
@@ -33,7 +33,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         }
     }
 
-    /// Each of Kong's routes that Weir takes over, with what says something of it.
+    /// Returns a summary entry for each converted Kong route, with the keys that configure it.
     pub(crate) fn outlines(&self) -> Vec<RouteOutline> {
         let mut outlines: Vec<RouteOutline> = Vec::new();
         let mut by_route = HashMap::new();
@@ -45,7 +45,7 @@ impl<'m, 'a> Converter<'m, 'a> {
             let closed_by = self.closed_route(draft).map(|closure| closure.remedy);
             let index = *by_route.entry(draft.route).or_insert(outlines.len());
             match outlines.get_mut(index) {
-                // One that is closed for some requests is one to look at.
+                // A route that is closed for some requests is reported as closed.
                 Some(outline) => outline.closed_by = outline.closed_by.take().or(closed_by),
                 None => {
                     let places = self.config_keys(draft.route);
@@ -56,7 +56,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         outlines
     }
 
-    /// The keys of what the file says of the route at `route`.
+    /// Returns the key paths of the route at index `route`, and of its service, upstream and plugins.
     fn config_keys(&self, route: usize) -> Vec<String> {
         let model = self.model;
         let mut keys = vec![model.routes[route].entity.record.location.key.to_string()];
@@ -71,13 +71,13 @@ impl<'m, 'a> Converter<'m, 'a> {
         keys
     }
 
-    /// The plugins that ask who calls the route at `route`.
+    /// Returns the authentication plugins of the route at index `route`.
     pub(crate) fn auth_plugins(&self, route: usize) -> Vec<&'m Plugin<'a>> {
         let of_kind = |kind: &&str| self.model.plugin_for(kind, route);
         AUTH_PLUGINS.iter().filter_map(of_kind).collect()
     }
 
-    /// The plugin that changes the requests of the route at `route`.
+    /// Returns the `request-transformer` plugin of the route at index `route`.
     pub(crate) fn transformer(&self, route: usize) -> Option<&'m Plugin<'a>> {
         self.model.plugin_for("request-transformer", route)
     }

@@ -11,7 +11,7 @@ use crate::section::OptionalKeys as _;
 use crate::upstreams::ServiceTarget;
 
 impl Converter<'_, '_> {
-    /// The configuration, for a file called `name` that begins at `origin`.
+    /// Builds the Weir configuration for the Kong file `name`, whose root is at `origin`.
     pub(crate) fn document(&self, name: &str, origin: &Origin, policies: PolicyMapping) -> Item {
         let mut document = Item::section(origin);
         let name = name.rsplit('/').next().unwrap_or(name);
@@ -56,7 +56,7 @@ impl Converter<'_, '_> {
         document
     }
 
-    /// Kong's log is a plugin of routes and services, Weir's is one for all requests.
+    /// Translates the first `file-log` plugin. Kong logs per route or service, but Weir has one access log for all requests.
     fn put_access_log(&self, document: &mut Item) {
         let Some(plugin) = self.model.plugins.iter().find(|plugin| plugin.kind == "file-log") else {
             return;

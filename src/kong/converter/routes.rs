@@ -12,7 +12,7 @@ use crate::section::OptionalKeys as _;
 use crate::upstreams::ServiceTarget;
 
 impl<'a> Converter<'_, 'a> {
-    /// What plugins say that are for everything.
+    /// Translates the global plugins into the `all_routes` section.
     pub(super) fn all_routes(&self, origin: &Origin) -> Item {
         let mut all = Item::section(origin);
         let plugins = self.model.plugins.iter();
@@ -38,7 +38,7 @@ impl<'a> Converter<'_, 'a> {
         all
     }
 
-    /// One route, beside what is said of `all`.
+    /// Translates one route. `all` is the `all_routes` section, whose settings the route inherits.
     pub(super) fn route(&self, draft: &RouteDraft, all: &Item) -> Item {
         let mut item = draft.to_item();
         if let Handling::ToHttps(status) = draft.handling {
@@ -77,14 +77,14 @@ impl<'a> Converter<'_, 'a> {
         item
     }
 
-    /// What the route answers by itself.
+    /// Returns the route's fixed response, or `None` if it forwards requests.
     pub(super) fn direct_response(&self, draft: &RouteDraft) -> Option<Item> {
         if let Some(ClosedRoute { origin, reason: why, .. }) = self.closed_route(draft) {
             let mut response = error_reply(origin, 503, "This route is closed");
             response.comment(format!("Closed: {why}."));
             return Some(response);
         }
-        // Nobody asks, so nobody is in a group.
+        // Without authentication, no request belongs to a group.
         let acl = self.model.plugin_for("acl", draft.route);
         if let Some(acl) = acl.filter(|_| self.auth_plugins(draft.route).is_empty()) {
             let problem = "the route has no authentication plugin, so no request belongs to an ACL group";
@@ -96,7 +96,7 @@ impl<'a> Converter<'_, 'a> {
         if let Some(response) = termination.and_then(plugins::termination) {
             return Some(response);
         }
-        // In Kong's words.
+        // These are Kong's error messages.
         let route = &self.model.routes[draft.route];
         let message = match route.service.map(|service| &self.services[service]) {
             Some(ServiceTarget::Available(_)) => return None,
@@ -154,7 +154,7 @@ impl<'a> Converter<'_, 'a> {
             rewrite = template;
             host.into_iter().for_each(|host| rewrite.put("host", host));
         }
-        // It takes the place of the one for everything, whatever that changes.
+        // A scoped transformer replaces the global one entirely.
         if transformer.is_some_and(|plugin| !plugin.scope.is_global()) {
             for key in ["request_headers", "request_query"] {
                 if all.get(key).is_some() && item.get(key).is_none() {
@@ -191,7 +191,7 @@ impl<'a> Converter<'_, 'a> {
     }
 }
 
-/// Turns off what `all` routes have: Kong answers this before any plugin looks at a request.
+/// Disables the settings inherited from `all`, for a response that Kong sends before any plugin runs.
 fn disable_global_plugins(item: &mut Item, all: &Item) {
     for key in ["auth", "cors", "ip_restriction", "body_bytes_max"] {
         if all.get(key).is_some() {
@@ -200,7 +200,7 @@ fn disable_global_plugins(item: &mut Item, all: &Item) {
     }
 }
 
-/// The route of a file that has none.
+/// Returns the 404 route for a configuration without routes.
 pub(super) fn fallback_route(origin: &Origin, all: &Item) -> Item {
     let mut item = Item::section(origin);
     item.set("name", "none");
@@ -212,7 +212,7 @@ pub(super) fn fallback_route(origin: &Origin, all: &Item) -> Item {
     item
 }
 
-/// What a route says where it has nothing of `key`, whatever all routes have.
+/// Returns the value that disables `key` on a route, overriding `all_routes`.
 fn disabled_value(key: &str) -> &'static str {
     if key == "body_bytes_max" {
         "unlimited"

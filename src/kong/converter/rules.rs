@@ -11,10 +11,11 @@ use crate::names::UniqueNames;
 use crate::plugins::rate_limiting::{self, PolicyMapping, Rule};
 use crate::routes::{RouteDraft, Handling};
 
-/// The requests that have a limit: of which consumers, and for which draft.
+/// The traffic that already has a limit, as ((consumer, group), route name) pairs.
 type Coverage<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
 
-/// Adds what `plugins` limit of `drafts` to `taken`; `false` if that was all there. They are for the same consumers.
+/// Adds the traffic that `plugins` limit on `drafts` to `covered`. Returns `false` if all of it was already covered. All
+/// `plugins` apply to the same consumers.
 fn add_coverage<'s>(covered: &mut Coverage<'s>, plugins: &[&Plugin<'_>], drafts: &[&'s RouteDraft]) -> bool {
     let everybody = Scope::default().audience();
     let audience = plugins
@@ -31,7 +32,7 @@ fn add_coverage<'s>(covered: &mut Coverage<'s>, plugins: &[&Plugin<'_>], drafts:
 }
 
 impl<'a> Converter<'_, 'a> {
-    /// Writes the rules, and the sync mode of all of them or of each.
+    /// Writes the rules, with one global sync mode or one per rule.
     pub(super) fn put_rules(&self, document: &mut Item, policies: PolicyMapping) {
         let mut names = UniqueNames::default();
         let rules = LIMIT_PLUGINS.into_iter().flat_map(|kind| self.rules(kind, &mut names));
@@ -52,8 +53,8 @@ impl<'a> Converter<'_, 'a> {
         document.put("rules", rules);
     }
 
-    /// The rules that plugins of `kind` are. Kong runs one of them for each request; where some are for consumers, the
-    /// order says which.
+    /// Translates the plugins of `kind` into rules. Kong runs only one of them per request, so if some are scoped to consumers,
+    /// the rules are ordered by precedence.
     fn rules(&self, kind: &'static str, names: &mut UniqueNames) -> Vec<Rule> {
         let model = self.model;
         let mut plugins: Vec<_> = model
@@ -63,7 +64,7 @@ impl<'a> Converter<'_, 'a> {
             .collect();
         let competes = plugins.iter().any(|plugin| plugin.scope.is_consumer_scoped());
         if competes {
-            // Of a consumer's groups Kong asks in the order of their names.
+            // Kong tries a consumer's groups in name order.
             let group = |scope: Scope| scope.group.map(|index| model.groups[index].name);
             plugins.sort_by_key(|plugin| (Reverse(plugin.scope.precedence()), group(plugin.scope)));
         }
@@ -98,7 +99,7 @@ impl<'a> Converter<'_, 'a> {
         rules
     }
 
-    /// Whether the limit of `plugin` may be the one for requests of `draft`.
+    /// Returns whether the limit of `plugin` can apply to requests of `draft`.
     fn applies_to(&self, plugin: &Plugin<'_>, draft: &RouteDraft) -> bool {
         let scope = plugin.scope;
         // This runs for each pair of a plugin and a route, so the cheap checks come first.
@@ -116,7 +117,8 @@ impl<'a> Converter<'_, 'a> {
         found.is_some_and(|found| found.location == plugin.location)
     }
 
-    /// Says which requests the rule is for that `plugins` are; `false` if there are none, or nearer limits take them all.
+    /// Sets the scope of the `rule` for `plugins`. Returns `false` if it matches no route, or if more specific limits cover all
+    /// of its requests.
     fn put_scope<'s>(&'s self, plugins: &[&Plugin<'_>], covered: &mut Coverage<'s>, rule: &mut Item) -> bool {
         let is_matched = |draft: &&RouteDraft| plugins.iter().any(|plugin| self.applies_to(plugin, draft));
         let matched: Vec<_> = self.drafts.iter().filter(is_matched).collect();

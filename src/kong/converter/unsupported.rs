@@ -7,12 +7,12 @@ use crate::model::{LIMIT_PLUGINS, Support, Scope, support};
 use crate::routes::{RouteDraft, Handling, path_template};
 use crate::upstreams::ServiceTarget;
 
-/// What keeps a route closed.
+/// The reason why a route returns 503 instead of forwarding, and the remedy.
 pub(crate) struct ClosedRoute<'m> {
     pub(crate) origin: &'m Origin,
-    /// As a comment above its answer.
+    /// The reason, written as a comment above the route's response.
     pub(crate) reason: String,
-    /// What opens it, for the summary.
+    /// The action that reopens the route, for the summary.
     pub(crate) remedy: String,
 }
 
@@ -47,7 +47,7 @@ fn closing_reason(kind: &str, part: Support) -> Option<String> {
 }
 
 impl<'m> Converter<'m, '_> {
-    /// Why nobody may call the route of `draft`, if Weir cannot do of it what Kong does.
+    /// Returns why the route of `draft` must return 503, if Weir cannot reproduce Kong's behavior for it.
     pub(crate) fn closed_route(&self, draft: &RouteDraft) -> Option<ClosedRoute<'m>> {
         let model = self.model;
         for plugin in model.plugins_for(draft.route) {
@@ -80,7 +80,7 @@ impl<'m> Converter<'m, '_> {
         })
     }
 
-    /// Says of every plugin that is not converted what that means.
+    /// Reports each plugin that is not converted, with the consequence.
     pub(super) fn report_plugins(&self) {
         let is_enabled = |scope: Scope| {
             let of_route = scope.route.and_then(|route| self.model.routes[route].service);

@@ -7,12 +7,12 @@ use weir_config::{Location, ConfigError, ConfigErrors, ErrorCollector};
 
 use super::substitutions::Substitutions;
 
-/// What a conversion has to say.
+/// The errors and findings of a conversion.
 #[derive(Default)]
 pub(crate) struct Diagnostics {
     errors: ErrorCollector,
     findings: RefCell<Vec<ConfigError>>,
-    /// The keys of findings that change nothing for a request.
+    /// The keys of findings that do not affect requests.
     harmless: RefCell<HashSet<String>>,
     /// The values that come from variables, if these are to remain references.
     pub(crate) substitutions: Substitutions,
@@ -26,12 +26,12 @@ impl Diagnostics {
         }
     }
 
-    /// What is at `at` makes no sense to Kong either.
+    /// Records an error: the value at `at` is invalid for Kong too.
     pub(crate) fn error(&self, at: &Location, problem: impl Into<String>, remedy: impl Into<String>) {
         self.errors.error(at, problem, remedy);
     }
 
-    /// What is at `at` has no equivalent; `instead` says what happens.
+    /// Records a finding: the setting at `at` has no equivalent, and `instead` describes Weir's behavior.
     pub(crate) fn warn(&self, at: &Location, problem: impl Into<String>, instead: impl Into<String>) {
         self.findings.borrow_mut().push(ConfigError {
             origin: at.origin.clone(),
@@ -41,19 +41,19 @@ impl Diagnostics {
         });
     }
 
-    /// The same, where it changes nothing for a request.
+    /// Records a finding about a difference that does not affect requests.
     pub(crate) fn warn_harmless(&self, at: &Location, problem: impl Into<String>, instead: impl Into<String>) {
         self.harmless.borrow_mut().insert(at.key.to_string());
         self.warn(at, problem, instead);
     }
 
-    /// The findings in the order of the file, and which of them concern requests, or the errors if there are any.
+    /// Returns the findings in file order and whether each affects requests, or the errors if there are any.
     pub(crate) fn finish(self) -> Result<(Vec<ConfigError>, Vec<bool>), ConfigErrors> {
         if let Some(errors) = self.errors.into_errors() {
             return Err(errors);
         }
         let mut findings = self.findings.into_inner();
-        // A record that is read twice is told of once.
+        // A record that is read twice is reported once.
         let rank = |a: &ConfigError, b: &ConfigError| {
             (&a.origin, &a.key, &a.problem).cmp(&(&b.origin, &b.key, &b.problem))
         };

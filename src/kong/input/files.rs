@@ -2,7 +2,7 @@
 
 use weir_config::{Bounds, ConfigError, ConfigErrors, MapEntry, Node, Value, parse, parse_documents};
 
-/// Largest of Kong's files: an export has every field of every record, and five hundred routes take more than a megabyte.
+/// The maximum size of a Kong file. An export has every field of every record, so 500 routes take more than a megabyte.
 pub const KONG_FILE_BYTES_MAX: usize = 32 << 20;
 
 pub(crate) const PARSE_LIMITS: Bounds = Bounds {
@@ -10,13 +10,13 @@ pub(crate) const PARSE_LIMITS: Bounds = Bounds {
     nodes: 2_000_000,
 };
 
-/// What every file of Kong's has.
+/// The key that identifies a Kong configuration.
 const VERSION_KEY: &str = "_format_version";
 
-/// What `sources` say together: their lists one after the other.
+/// Parses `sources` and merges them into one tree, concatenating their lists.
 ///
 /// # Errors
-/// One is no YAML, or two say different things of the whole.
+/// A file is not YAML, or two files have conflicting top-level values.
 pub(crate) fn merge_files(sources: &[KongFile]) -> Result<Node, ConfigErrors> {
     let mut root: Option<Node> = None;
     for source in sources {
@@ -31,7 +31,7 @@ pub(crate) fn merge_files(sources: &[KongFile]) -> Result<Node, ConfigErrors> {
         for document in parsed? {
             nodes.push(extract_config(document.root, &source.name)?);
         }
-        // Manifests have other objects beside the one that holds the file.
+        // Manifests contain other objects besides the one with the Kong configuration.
         let is_kong_config = |node: &Node| get(node, VERSION_KEY).is_some();
         if nodes.iter().any(is_kong_config) {
             nodes.retain(is_kong_config);
@@ -51,8 +51,8 @@ pub(crate) fn merge_files(sources: &[KongFile]) -> Result<Node, ConfigErrors> {
     }
 }
 
-/// The configuration in a file that has it inside: Kong's Ingress Controller dumps it under `config`, where the admin API
-/// answers it as a text, and a `ConfigMap` has it as one of its texts.
+/// Extracts an embedded Kong configuration. Kong's Ingress Controller dumps it under `config`, the admin API returns it there
+/// as a string, and a `ConfigMap` has it under `data`.
 fn extract_config(node: Node, name: &str) -> Result<Node, ConfigErrors> {
     if get(&node, VERSION_KEY).is_some() {
         return Ok(node);
@@ -115,11 +115,11 @@ fn merge_nodes(mut base: Node, next: Node) -> Result<Node, ConfigErrors> {
     Ok(base)
 }
 
-/// A file of Kong's: what errors call it, and its text.
+/// The name and content of a Kong configuration file.
 #[derive(Clone, Debug)]
 pub struct KongFile {
-    /// Its name.
+    /// The file name, for errors and findings.
     pub name: String,
-    /// What it holds.
+    /// The content of the file.
     pub text: String,
 }

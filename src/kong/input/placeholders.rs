@@ -13,13 +13,13 @@ use weir_config::{MapEntry, Node, Origin, Value, parse, shown};
 use super::files::PARSE_LIMITS;
 use super::substitutions::{VariableSpan, Substitutions, Variables};
 
-/// Begins the text of a value that is not known.
+/// The prefix that marks a value with an unresolved placeholder.
 const UNRESOLVED_MARKER: char = '\0';
 
-/// Begins a vault reference that cannot be resolved, whatever the environment has.
+/// The prefix that marks a vault reference that must not be resolved, even if its variable is set.
 const FORBIDDEN_MARKER: &str = "\0\0";
 
-/// Keys whose texts are programs, or bodies of responses, and may have any signs.
+/// The keys whose values are code or response bodies, in which placeholders are not replaced.
 const VERBATIM_KEYS: [&str; 14] = [
     "access",
     "body",
@@ -37,7 +37,7 @@ const VERBATIM_KEYS: [&str; 14] = [
     "ws_handshake",
 ];
 
-/// `${{ env "NAME" }}`, `{vault://env/NAME}`, `${NAME}` with or without `:-OTHERWISE`, `$NAME`.
+/// Matches `${{ env "NAME" }}`, `{vault://env/NAME}`, `${NAME}` with an optional `:-DEFAULT`, and `$NAME`.
 static VARIABLE_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r#"(?x)
         \$\{\{ [\ \t]* env [\ \t]+ ["'](?<deck>[A-Za-z_][A-Za-z0-9_]*)["'] [\ \t]* \}\}
@@ -47,13 +47,14 @@ static VARIABLE_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(pattern).expect("a valid pattern")
 });
 
-/// What else is filled in by others.
+/// Matches the placeholders of other template tools, which Weir cannot resolve.
 static TEMPLATE_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r"\$\{\{|\{vault://[^}]*\}|\{\{[^}]*\}\}|<%=?[^%]*%>|(?-u:\b)__[A-Z][A-Z0-9_]*__(?-u:\b)";
     Regex::new(pattern).expect("a valid pattern")
 });
 
-/// Fills in what `variables` has in every text of `node`. What is not there is marked, and told of by who reads it.
+/// Replaces the placeholders in all values under `root` with `variables`. Unresolved values are marked, and reported when they
+/// are read.
 pub(crate) fn substitute(root: &mut Node, variables: Variables<'_>) -> Substitutions {
     let mut substitutions = Substitutions::default();
     for_each_text(root, &mut |node, text| {
@@ -92,7 +93,7 @@ pub(crate) fn forbid_vaults(root: &mut Node) {
     });
 }
 
-/// Visits each single value that can have placeholders.
+/// Visits each scalar value that can have placeholders.
 fn for_each_text(node: &mut Node, visit: &mut dyn FnMut(&mut Node, &Arc<str>)) {
     match &mut node.value {
         Value::Null => {}
@@ -129,14 +130,14 @@ fn spans(text: &str, variables: Variables<'_>) -> Vec<VariableSpan> {
     spans.collect()
 }
 
-/// The list that `text` is: `envsubst` fills in what YAML reads afterwards, so a variable may hold one.
+/// Parses `text` as a YAML list. `envsubst` runs before YAML parsing, so a variable may contain a list.
 fn parse_list(text: &str) -> Option<Value> {
     let is_list = text.starts_with('[') && text.ends_with(']');
     let parsed = is_list.then(|| parse("", text, PARSE_LIMITS).ok())??;
     Some(parsed.value).filter(|value| matches!(value, Value::List(_)))
 }
 
-/// `lookup_value` with all that it holds at `origin`.
+/// Sets the origin of everything in `lookup_value` to `origin`.
 fn with_origin(origin: &Origin, value: Value) -> Value {
     let moved = |node: Node| Node {
         value: with_origin(origin, node.value),
@@ -156,7 +157,7 @@ fn with_origin(origin: &Origin, value: Value) -> Value {
     }
 }
 
-/// Sections of these names have settings of their own.
+/// Returns whether `node` contains no mapping. A mapping under a verbatim key has settings, whose placeholders are replaced.
 fn is_text(node: &Node) -> bool {
     match &node.value {
         Value::Map(_) => false,
@@ -165,7 +166,7 @@ fn is_text(node: &Node) -> bool {
     }
 }
 
-/// The variable that `found` names, and what else helps where it is not set.
+/// Returns the variable name in the placeholder `found`, and the alternative remedy if it is not set.
 fn parse_variable(found: &Captures<'_>) -> (String, &'static str) {
     let named = |kind| found.name(kind).map(|name| name.as_str());
     if let Some(name) = named("vault") {
@@ -182,7 +183,8 @@ fn parse_variable(found: &Captures<'_>) -> (String, &'static str) {
     (name.to_owned(), "run the file through `envsubst` first")
 }
 
-/// What stands for `found`: `:-` has something else for a variable that is empty, `-` for one that is not set.
+/// Returns the value of the placeholder `found`. A `-` default applies to an unset variable, and a `:-` default also to an
+/// empty one.
 fn lookup_value(found: &Captures<'_>, variables: Variables<'_>) -> Option<String> {
     let otherwise = found.name("otherwise").map(|otherwise| otherwise.as_str());
     let is_usable = |value: &String| !value.is_empty() || otherwise.is_none() || !found[0].contains(":-");
@@ -190,12 +192,12 @@ fn lookup_value(found: &Captures<'_>, variables: Variables<'_>) -> Option<String
     set.or(otherwise.map(str::to_owned))
 }
 
-/// `None` where there is nothing to fill in.
+/// Returns `text` with its variables replaced, or marked if some are unresolved. Returns `None` if it is unchanged.
 fn expand(text: &str, variables: Variables<'_>) -> Option<String> {
     if !text.contains(['$', '{', '<']) && !text.contains("__") {
         return None;
     }
-    // What is left besides variables: a space keeps apart what stood around them.
+    // Resolved variables become a space, so that the surrounding text cannot join into a new placeholder.
     let left = VARIABLE_PATTERN.replace_all(text, |found: &Captures<'_>| match lookup_value(found, variables) {
         Some(_) => " ".to_owned(),
         None => found[0].to_owned(),
@@ -209,7 +211,7 @@ fn expand(text: &str, variables: Variables<'_>) -> Option<String> {
     (whole != text).then(|| whole.into_owned())
 }
 
-/// What is missing of `text`, as its problem and its remedy; `None` where it is whole.
+/// Returns the problem and the remedy if `text` has an unresolved placeholder.
 pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
     if let Some(reference) = text.strip_prefix(FORBIDDEN_MARKER) {
         return Some((

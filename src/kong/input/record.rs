@@ -10,7 +10,7 @@ use weir_config::{Location, MapEntry, KeyPath, Node, Value, did_you_mean, shown}
 use super::diagnostics::Diagnostics;
 use super::placeholders::unresolved_error;
 
-/// Fields that name, date or group a record, and change nothing about what it does.
+/// The fields that name, date or tag a record, and do not affect its behavior.
 const METADATA_FIELDS: [&str; 8] = [
     "id",
     "ws_id",
@@ -22,7 +22,7 @@ const METADATA_FIELDS: [&str; 8] = [
     "instance_name",
 ];
 
-/// What is under `key`; null is nothing.
+/// Returns the entry for `key`. A null value counts as absent.
 fn find<'a>(entries: &'a [MapEntry], key: &str) -> Option<&'a MapEntry> {
     let is = |entry: &&MapEntry| *entry.key == *key && entry.node.value != Value::Null;
     entries.iter().find(is)
@@ -36,18 +36,18 @@ fn elements(node: &Node) -> &[Node] {
     }
 }
 
-/// One record of the file.
+/// A YAML mapping in a Kong file, which tracks the fields that were read.
 pub(crate) struct Record<'a> {
-    /// Where it is.
+    /// The record's origin and key path.
     pub(crate) location: Location,
     entries: &'a [MapEntry],
-    /// What holds where it says nothing.
+    /// The fallback values for absent fields.
     defaults: Option<Defaults<'a>>,
     read_keys: RefCell<Vec<&'a str>>,
     pub(crate) notes: &'a Diagnostics,
 }
 
-/// What the file says once for all records of a kind.
+/// The default field values for all records of one kind.
 #[derive(Clone)]
 pub(crate) struct Defaults<'a> {
     location: Location,
@@ -66,7 +66,7 @@ impl Defaults<'_> {
 }
 
 impl<'a> Record<'a> {
-    /// Opens `node`; what is no record is reported, and read as an empty one.
+    /// Creates a record from `node`. A scalar or a list is reported as an error, and read as an empty record.
     pub(crate) fn new(node: &'a Node, key: KeyPath, notes: &'a Diagnostics) -> Self {
         let at = node.at(key);
         let entries = match &node.value {
@@ -78,7 +78,7 @@ impl<'a> Record<'a> {
                 &[]
             }
         };
-        // Kong's reader goes by the last, decK refuses it. Nobody has to choose where both say the same.
+        // Kong uses the last duplicate key, and decK rejects duplicates. Equal values are unambiguous, so they are accepted.
         let mut seen = HashMap::new();
         let conflicts = |entry: &&'a MapEntry| match seen.insert(&*entry.key, &entry.node.value) {
             Some(previous) => *previous != entry.node.value,
@@ -98,7 +98,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// The same, for which `defaults` hold where it says nothing.
+    /// Returns this record with `defaults` for its absent fields.
     pub(crate) fn with_defaults(self, defaults: &Defaults<'a>) -> Self {
         Self {
             defaults: Some(defaults.clone()),
@@ -106,7 +106,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// What it says, as defaults for other records.
+    /// Returns this record's fields as defaults for other records.
     pub(crate) fn to_defaults(&self) -> Defaults<'a> {
         Defaults {
             location: self.location.clone(),
@@ -114,13 +114,13 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// What is under `key`, or holds there by default; null is nothing.
+    /// Returns the entry for `key`, or its default. A null value counts as absent.
     fn entry(&self, key: &str) -> Option<&'a MapEntry> {
         let explicit = find(self.entries, key);
         explicit.or_else(|| find(self.defaults.as_ref()?.entries, key))
     }
 
-    /// Where `key` is, or would be.
+    /// Returns the location of `key`, with the record's origin if the key is absent.
     pub(crate) fn location_of(&self, key: &str) -> Location {
         let origin = self.entry(key).map_or(&self.location.origin, |entry| &entry.key_origin);
         Location {
@@ -144,23 +144,23 @@ impl<'a> Record<'a> {
         self.node(key).map_or(&[], elements)
     }
 
-    /// What is under `key`; nothing where it is null.
+    /// Marks `key` as read, and returns its value unless that is null.
     fn node(&self, key: &'static str) -> Option<&'a Node> {
         self.read_keys.borrow_mut().push(key);
         self.entry(key).map(|entry| &entry.node)
     }
 
-    /// Whether something other than null is under `key`, which stays unread.
+    /// Returns whether `key` has a non-null value, without marking it as read.
     pub(crate) fn has(&self, key: &str) -> bool {
         find(self.entries, key).is_some()
     }
 
-    /// Whether anything is said under `key`.
+    /// Marks `key` as read, and returns whether it has a value other than null or an empty list.
     pub(crate) fn is_set(&self, key: &'static str) -> bool {
         self.node(key).is_some_and(|node| !node.is_empty_list())
     }
 
-    /// A single value.
+    /// Returns the scalar value of `key`.
     pub(crate) fn text(&self, key: &'static str) -> Option<&'a str> {
         let node = self.node(key)?;
         self.scalar(node, &self.location_of(key))
@@ -180,7 +180,7 @@ impl<'a> Record<'a> {
             },
             _ => {
                 let problem = format!("expected a single value, found {}", node.kind());
-                // `- X-A: b` is one where a header field was meant.
+                // YAML parses an unquoted header such as `- X-A: b` as a mapping.
                 let remedy = match &node.value {
                     Value::Map(entries) if entries.len() == 1 => {
                         "quote the value, because it contains a colon"
@@ -193,7 +193,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// A value of some type, such as a number; `what` names it in errors.
+    /// Parses the value of `key`, such as a number. `type_name` describes it in errors.
     pub(crate) fn parse<T: FromStr>(&self, key: &'static str, type_name: &str) -> Option<T> {
         let text = self.text(key)?;
         let parsed = text.parse().ok();
@@ -204,12 +204,12 @@ impl<'a> Record<'a> {
         parsed
     }
 
-    /// `true` or `false`, in any of the words that Kong's reader of YAML takes.
+    /// Returns the boolean value of `key`, or `default`. Accepts the same spellings as Kong's YAML parser.
     pub(crate) fn flag(&self, key: &'static str, default: bool) -> bool {
         self.optional_flag(key).unwrap_or(default)
     }
 
-    /// The same, without a default.
+    /// Returns the boolean value of `key`, or `None` if it is absent or invalid.
     pub(crate) fn optional_flag(&self, key: &'static str) -> Option<bool> {
         let text = self.text(key)?;
         match text.to_ascii_lowercase().as_str() {
@@ -223,7 +223,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// A list of single values, or one alone.
+    /// Returns the scalars in the list under `key`. A single scalar counts as a list of one.
     pub(crate) fn texts(&self, key: &'static str) -> Vec<&'a str> {
         self.scalars(self.nodes(key), &self.location_of(key))
     }
@@ -232,7 +232,8 @@ impl<'a> Record<'a> {
         nodes.iter().filter_map(|node| self.scalar(node, at)).collect()
     }
 
-    /// The same, without those in which something is not filled in; `instead` says what happens then.
+    /// Like [`Self::texts`], but skips values with unresolved placeholders and reports a finding for each. `instead` describes
+    /// the consequence.
     pub(crate) fn resolved_texts(&self, key: &'static str, instead: &str) -> Vec<&'a str> {
         let nodes = self.nodes(key);
         let known = nodes.iter().filter_map(|node| match &node.value {
@@ -247,7 +248,7 @@ impl<'a> Record<'a> {
         known.collect()
     }
 
-    /// The record under `key`; an empty one if there is none.
+    /// Returns the record under `key`, or an empty one if there is none.
     pub(crate) fn record(&self, key: &'static str) -> Record<'a> {
         let path = self.location.child(key).key;
         let Some(node) = self.node(key) else {
@@ -266,7 +267,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// The records of the list `key`.
+    /// Returns the records in the list under `key`.
     pub(crate) fn records(&self, key: &'static str) -> Vec<Record<'a>> {
         let path = self.location.child(key).key;
         let Some(node) = self.node(key) else {
@@ -284,7 +285,7 @@ impl<'a> Record<'a> {
             .collect()
     }
 
-    /// The names of a record whose keys are data, each with the texts under it.
+    /// Returns each key of the mapping under `key`, with its scalar values.
     pub(crate) fn text_map(&self, key: &'static str) -> Vec<(&'a str, Vec<&'a str>)> {
         let record = self.record(key);
         let texts = |entry: &'a MapEntry| self.scalars(elements(&entry.node), &record.location);
@@ -292,7 +293,7 @@ impl<'a> Record<'a> {
         entries.iter().map(|entry| (&*entry.key, texts(entry))).collect()
     }
 
-    /// What another record is named by: its name or id, alone or in a record of its own.
+    /// Returns the name or ID by which `key` refers to another record, given as a scalar or in a nested record.
     pub(crate) fn reference(&self, key: &'static str) -> Option<&'a str> {
         let is_record = |entry: &&MapEntry| *entry.key == *key && matches!(entry.node.value, Value::Map(_));
         if self.entries.iter().any(|entry| is_record(&entry)) {
@@ -301,12 +302,12 @@ impl<'a> Record<'a> {
         self.text(key)
     }
 
-    /// Reads fields that say how Kong does what Weir does anyway, and need no word.
+    /// Marks `keys` as read without a finding, because they do not change Weir's behavior.
     pub(crate) fn ignore(&self, keys: &[&'static str]) {
         self.read_keys.borrow_mut().extend(keys);
     }
 
-    /// Reads the fields under which a file keeps what others refer to by YAML's aliases.
+    /// Marks the fields that only hold YAML anchors as read.
     pub(crate) fn ignore_anchors(&self) {
         let entries: &'a [MapEntry] = self.entries;
         let names = entries.iter().map(|entry| &*entry.key);
@@ -314,7 +315,7 @@ impl<'a> Record<'a> {
         self.read_keys.borrow_mut().extend(anchors);
     }
 
-    /// The names or ids of a list whose elements are texts, or records that have them.
+    /// Returns the names or IDs in the list under `key`, whose elements are scalars or records.
     pub(crate) fn references(&self, key: &'static str) -> Vec<&'a str> {
         let nodes = self.nodes(key);
         let path = self.location.child(key).key;
@@ -325,13 +326,13 @@ impl<'a> Record<'a> {
         nodes.iter().enumerate().filter_map(reference).collect()
     }
 
-    /// What others know it by.
+    /// Returns the name or ID by which other records refer to this one.
     fn name(&self) -> Option<&'a str> {
         let names = ["name", "username", "custom_id", "id"].into_iter();
         names.filter_map(|key| self.text(key)).next()
     }
 
-    /// Fields of Kong's that Weir has nothing for, and that keep nobody out.
+    /// Reports those of `keys` that are set as unsupported and ignored. Use it only for fields that do not restrict access.
     pub(crate) fn warn_unsupported(&self, keys: &[&'static str]) {
         for key in keys {
             if self.is_set(key) {
@@ -340,7 +341,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// Refuses what nobody asked for, as Kong does: what was meant by it may keep callers out.
+    /// Reports each unread field as an error, as Kong does, because a misspelled field may have been meant to restrict access.
     pub(crate) fn reject_unknown(&self) {
         for (at, name) in self.unread_fields() {
             let known = self.read_keys.borrow();
@@ -353,7 +354,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// What nobody asked for, and where.
+    /// Returns the location and name of each field that was not read.
     fn unread_fields(&self) -> Vec<(Location, Arc<str>)> {
         let known = self.read_keys.borrow();
         let is_unread = |entry: &&MapEntry| {

@@ -1,7 +1,8 @@
-//! Tracks the values that come from environment variables, so that a converted file refers to secrets instead of containing them.
+//! Tracks the values that come from environment variables, so that a converted file refers to secrets instead of containing
+//! them.
 //!
-//! The converter borrows slices of the filled texts. The address of a slice identifies its text, even if two variables have the
-//! same value.
+//! The converter borrows slices of the expanded texts. The memory address of a slice identifies its text, even if two variables
+//! have the same value.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -13,12 +14,12 @@ use base64::engine::general_purpose::STANDARD;
 use weir_config::document::Secret;
 use weir_config::{Location, ConfigError, Template};
 
-/// The filled texts of a file. If it is empty, all text is literal.
+/// The texts of a file in which variables were expanded. If there are none, all text is literal.
 #[derive(Default)]
 pub(crate) struct Substitutions {
-    /// By the address of the text.
+    /// The expanded texts, keyed by memory address.
     texts: BTreeMap<usize, ExpandedText>,
-    /// The variables of the file, and the derived ones.
+    /// The names of the file's variables and of the derived variables.
     names: RefCell<HashSet<String>>,
     /// The name of each derived variable, by its source variable and its value.
     derived: RefCell<HashMap<(String, String), String>>,
@@ -28,7 +29,7 @@ pub(crate) struct Substitutions {
 struct ExpandedText {
     text: Arc<str>,
     spans: Vec<VariableSpan>,
-    /// Set once the converter has read the text.
+    /// The location of the text, set once the converter has read it.
     read_at: RefCell<Option<Location>>,
 }
 
@@ -94,7 +95,7 @@ impl Substitutions {
         self.texts.insert(text.as_ptr().addr(), expanded);
     }
 
-    /// Returns the filled text that `slice` borrows from, and its range in that text.
+    /// Returns the expanded text that `slice` borrows from, and its range in that text.
     fn find(&self, slice: &str) -> Option<(&ExpandedText, Range<usize>)> {
         let address = slice.as_ptr().addr();
         let (base, expanded) = self.texts.range(..=address).next_back()?;
@@ -117,8 +118,8 @@ impl Substitutions {
         }
     }
 
-    /// Returns `slice` in `encoding`, with its variables. A reference cannot cut or encode a value, so a slice that needs that is
-    /// read from a new variable, and reported.
+    /// Returns `slice` in `encoding`, with references to its variables. A reference cannot truncate or encode a value, so a
+    /// slice that needs either is read from a new variable, and reported.
     pub(crate) fn secret(&self, slice: &str, encoding: Encoding) -> Secret {
         self.conceal(slice);
         let encoded = encoding.encode(slice);
@@ -194,7 +195,7 @@ impl Substitutions {
         }
     }
 
-    /// Returns the spans that the converter has read, with their text and its place.
+    /// Returns the spans that the converter has read, each with its text and location.
     fn read_spans(&self) -> impl Iterator<Item = (&ExpandedText, Location, &VariableSpan)> {
         let spans = self
             .texts
@@ -214,8 +215,9 @@ impl Substitutions {
         &names(referenced) - &names(needed)
     }
 
-    /// Reports the variables that do not remain references, and returns all findings. `wrong` receives the place, problem and
-    /// remedy for each value that must not be written: that of a vault, and a stand-in for one that `variables` lacks.
+    /// Reports the variables that do not remain references, and returns all findings. `on_error` receives the location, problem
+    /// and remedy for each value that must not be written: a vault secret, or the dummy value of a variable that `variables`
+    /// lacks.
     pub(crate) fn finish(
         &self,
         variables: Variables<'_>,

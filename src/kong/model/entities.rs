@@ -1,4 +1,5 @@
-//! Collects services, routes, upstreams, consumers and plugins from all places in the file, and finds the plugins of a route.
+//! Collects the services, routes, upstreams, consumers and plugins of a Kong file, nested or top-level, and finds the plugins
+//! of a route.
 
 use std::collections::HashMap;
 
@@ -12,7 +13,7 @@ use super::schema::{
 };
 use crate::input::{Defaults, Diagnostics, Record};
 
-/// Plugins that say what others do in the same words, and more.
+/// Pairs each `-advanced` plugin with the basic plugin whose configuration it extends.
 const ADVANCED_ALIASES: [(&str, &str); 2] = [
     ("request-transformer-advanced", "request-transformer"),
     ("response-transformer-advanced", "response-transformer"),
@@ -21,11 +22,11 @@ const ADVANCED_ALIASES: [(&str, &str); 2] = [
 /// Selects the field of a [`Scope`] for one kind of entity.
 type ScopeField = fn(&mut Scope) -> &mut Option<usize>;
 
-/// The whole file.
+/// The entities of a Kong file, with their references resolved.
 pub(crate) struct Model<'a> {
-    /// Whether a path is a regular expression when it has other characters than a plain one.
+    /// Whether a path with special characters is a regular expression even without a leading `~` (Kong before 3.0).
     pub(crate) has_implicit_regex: bool,
-    /// Whether Kong has written the file, with passwords as it keeps them.
+    /// Whether Kong exported the file, so that its passwords are hashed.
     pub(crate) has_hashed_passwords: bool,
     pub(crate) services: Vec<Entity<'a>>,
     pub(crate) routes: Vec<Route<'a>>,
@@ -33,15 +34,15 @@ pub(crate) struct Model<'a> {
     pub(crate) targets: Vec<Target<'a>>,
     pub(crate) consumers: Vec<Entity<'a>>,
     pub(crate) groups: Vec<Entity<'a>>,
-    /// Keys that stand beside their consumer.
+    /// The top-level API keys (`keyauth_credentials`), which are not nested in a consumer.
     pub(crate) keys: Vec<Record<'a>>,
-    /// Passwords that stand beside their consumer.
+    /// The top-level passwords (`basicauth_credentials`).
     pub(crate) passwords: Vec<Record<'a>>,
-    /// Issuers of tokens that stand beside their consumer.
+    /// The top-level JWT issuers (`jwt_secrets`).
     pub(crate) issuers: Vec<Record<'a>>,
-    /// Groups of the plugin `acl` that stand beside their consumer.
+    /// The top-level group assignments for the `acl` plugin.
     pub(crate) acls: Vec<Record<'a>>,
-    /// Which consumer is in which group, as Kong exports it.
+    /// The consumer group memberships, as Kong exports them.
     pub(crate) memberships: Vec<Record<'a>>,
     pub(crate) plugins: Vec<Plugin<'a>>,
     /// The indexes of the plugins that are not scoped to consumers, by their route and service.
@@ -50,33 +51,34 @@ pub(crate) struct Model<'a> {
     pub(crate) has_authentication: bool,
 }
 
-/// Something that others refer to by its name or its id.
+/// A Kong entity that can be referenced by name or ID.
 pub(crate) struct Entity<'a> {
     pub(crate) name: &'a str,
     id: Option<&'a str>,
     pub(crate) record: Record<'a>,
 }
 
-/// A route, and the place of its service among all.
+/// A Kong route and the index of its service.
 pub(crate) struct Route<'a> {
     pub(crate) entity: Entity<'a>,
     pub(crate) service: Option<usize>,
 }
 
-/// A server, and the place of its upstream among all.
+/// A Kong target (a server) and the index of its upstream.
 pub(crate) struct Target<'a> {
     pub(crate) record: Record<'a>,
     pub(crate) upstream: Option<usize>,
 }
 
 impl<'a> Entity<'a> {
-    /// A record with these `fields`, and no others.
+    /// Creates an entity from a record whose known keys are `fields`. Its name is the first of `names` that is set, or else its
+    /// ID.
     fn new(record: Record<'a>, fields: &[&'static str], names: &[&'static str]) -> Self {
         record.ignore(fields);
         let id = record.text("id");
         let name = names.iter().find_map(|key| record.text(key));
         Self {
-            // Nobody sees a space at its end, and no header field can have one.
+            // Trailing spaces are invisible, and header values cannot have them.
             name: name.or(id).unwrap_or_default().trim(),
             id,
             record,
@@ -90,14 +92,14 @@ impl<'a> Entity<'a> {
         }
     }
 
-    /// Whether `reference` is its name or its id.
+    /// Whether `reference` is the entity's name or ID.
     pub(crate) fn matches(&self, reference: &str) -> bool {
         self.name == reference.trim() || self.id == Some(reference)
     }
 }
 
 impl<'a> Model<'a> {
-    /// Reads what `root` holds.
+    /// Reads all entities from the document `root`.
     pub(crate) fn read(root: &'a Node, notes: &'a Diagnostics) -> Self {
         let root = Record::new(root, KeyPath::default(), notes);
         let version = root.text("_format_version");
@@ -106,7 +108,7 @@ impl<'a> Model<'a> {
             let records = root.records(key).into_iter();
             records.map(|record| Entity::new(record, fields, names)).collect()
         };
-        // What decK puts before Kong's own defaults.
+        // decK's defaults take precedence over Kong's.
         let defaults = root.record("_info").record("defaults");
         let [of_services, of_routes, of_upstreams, of_targets] =
             ["service", "route", "upstream", "target"].map(|key| defaults.record(key).to_defaults());
@@ -203,10 +205,10 @@ impl<'a> Model<'a> {
                 add(&entity.record, "plugins", scope);
             }
         }
-        // As Kong exports the limits of groups.
+        // Kong exports the limits of consumer groups under this key.
         add(root, "consumer_group_plugins", Scope::default());
         for (advanced, plain) in ADVANCED_ALIASES {
-            // Kong makes the changes of both where a request has both.
+            // Kong runs both plugins on a request that has both.
             if !plugins.iter().any(|plugin| plugin.kind == plain) {
                 let advanced = plugins.iter_mut().filter(|plugin| plugin.kind == advanced);
                 advanced.for_each(|plugin| plugin.kind = plain);
@@ -224,7 +226,7 @@ impl<'a> Model<'a> {
         self.plugins = plugins;
     }
 
-    /// `None` for one that is not in force.
+    /// Reads a plugin that is nested in the scope `parent`. Returns `None` if it is disabled or has no name.
     fn read_plugin(&self, record: Record<'a>, parent: Scope, shared: &Defaults<'a>) -> Option<Plugin<'a>> {
         let Some(kind) = record.text("name") else {
             record
@@ -260,14 +262,14 @@ impl<'a> Model<'a> {
         })
     }
 
-    /// The plugin of `kind` that is for no consumer in particular, and holds for the route at `route`: the one of the
-    /// route, else that of its service, else that for all.
+    /// Returns the most specific plugin of `kind` for the route with index `route`: the route's, else its service's, else the
+    /// global one. Ignores plugins that are scoped to consumers.
     pub(crate) fn plugin_for(&self, kind: &str, route: usize) -> Option<&Plugin<'a>> {
         let found = self.plugins_for(route).filter(|plugin| plugin.kind == kind);
         found.max_by_key(|plugin| (plugin.scope.route.is_some(), plugin.scope.service.is_some()))
     }
 
-    /// All plugins that are for no consumer in particular, and for requests of the route at `route`.
+    /// Returns all plugins that apply to the route with index `route`, except those scoped to consumers.
     pub(crate) fn plugins_for(&self, route: usize) -> impl Iterator<Item = &Plugin<'a>> {
         let service = self.routes[route].service;
         let scopes = [
@@ -284,13 +286,13 @@ impl<'a> Model<'a> {
         indexes.into_iter().map(|index| &self.plugins[index])
     }
 
-    /// A plugin that may keep callers out of the route at `route`.
+    /// Returns a plugin that may deny access to the route with index `route`.
     pub(crate) fn access_plugin(&self, route: usize) -> Option<&Plugin<'a>> {
         self.plugins_for(route).find(|plugin| may_deny(plugin))
     }
 }
 
-/// The place among `entities` of what `key` refers to.
+/// Returns the index of the entity that the field `key` of `record` references. Reports an unknown reference.
 pub(super) fn resolve_index<'e, 'a: 'e>(
     entities: impl IntoIterator<Item = &'e Entity<'a>>,
     record: &Record<'_>,

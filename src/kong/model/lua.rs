@@ -8,10 +8,10 @@ use regex::Regex;
 use super::plugin::Plugin;
 use crate::input::Record;
 
-/// The plugins that run them.
+/// The plugins that run Lua functions.
 pub(crate) const KINDS: [&str; 2] = ["pre-function", "post-function"];
 
-/// The phases that a function may be for. `functions` is what they were called before there were several.
+/// The phases in which a function can run. `functions` is the key from before Kong had several phases.
 const PHASES: [&str; 11] = [
     "access",
     "body_filter",
@@ -26,8 +26,8 @@ const PHASES: [&str; 11] = [
     "ws_upstream_frame",
 ];
 
-/// Without a word that begins with one of these, a function can neither answer a request nor change more of it than header
-/// fields; with `require` and the like it can do anything.
+/// The prefixes of the identifiers that a function needs to respond to a request, or to change more than its headers. `require`
+/// and similar functions allow anything.
 const RISKY_WORDS: [&str; 24] = [
     "authenticate",
     "balancer",
@@ -58,19 +58,19 @@ const RISKY_WORDS: [&str; 24] = [
 static RISKY_CODE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(&format!(r"(?-u:\b)(?:{})", RISKY_WORDS.join("|"))).expect("a valid pattern"));
 
-/// Modules that only turn texts into others.
+/// Matches a `require` of a module that only transforms data.
 static SAFE_REQUIRE: LazyLock<Regex> = LazyLock::new(|| {
     let modules = r"cjson(?:\.safe)?|kong\.tools\.gzip|ngx\.base64|string\.buffer|table\.[a-z]+";
     Regex::new(&format!(r#"(?-u:\b)require *\(? *["'](?:{modules})["']"#)).expect("a valid pattern")
 });
 
-/// A field of the gateway's own that a request gets.
+/// Matches a call that sets an `X-` request header, and captures the header name.
 static SET_HEADER: LazyLock<Regex> = LazyLock::new(|| {
     let function = r"(?:service\.request\.(?:set|add)_header|req\.set_header)";
     Regex::new(&format!(r#"{function} *\( *["']([Xx]-[A-Za-z0-9_-]+)["']"#)).expect("a valid pattern")
 });
 
-/// Whether the functions of `plugin` may keep callers out, or answer them.
+/// Whether the functions of `plugin` may deny or respond to requests.
 pub(crate) fn may_respond(plugin: &Plugin<'_>) -> bool {
     let code = functions(&plugin.config);
     code.is_empty()
@@ -79,8 +79,8 @@ pub(crate) fn may_respond(plugin: &Plugin<'_>) -> bool {
             .any(|code| RISKY_CODE.is_match(&SAFE_REQUIRE.replace_all(code, "")))
 }
 
-/// The fields beginning with `X-` that the functions of `plugin` give to requests: servers take them for the gateway's word,
-/// so clients are not to write them where nothing runs the functions.
+/// Returns the `X-` request headers that the functions of `plugin` set. Upstreams trust them, so clients must not be able to
+/// send them when the functions do not run.
 pub(crate) fn header_names<'a>(plugin: &Plugin<'a>) -> Vec<&'a str> {
     let code = functions(&plugin.config).into_iter();
     let names = code.flat_map(|code| SET_HEADER.captures_iter(code));

@@ -4,7 +4,7 @@ use weir_config::Location;
 
 use crate::input::Record;
 
-/// A plugin, and the places of what it is for.
+/// A Kong plugin with its configuration and scope.
 pub(crate) struct Plugin<'a> {
     pub(crate) kind: &'a str,
     pub(crate) location: Location,
@@ -12,7 +12,7 @@ pub(crate) struct Plugin<'a> {
     pub(crate) scope: Scope,
 }
 
-/// What a plugin is for; for everything that is not named.
+/// The indexes of the entities that a plugin is restricted to. `None` means no restriction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Scope {
     pub(crate) service: Option<usize>,
@@ -30,17 +30,17 @@ impl<'a> Plugin<'a> {
 }
 
 impl Scope {
-    /// It is for some consumers only.
+    /// Whether the scope is restricted to a consumer or a consumer group.
     pub(crate) fn is_consumer_scoped(self) -> bool {
         self.consumer.is_some() || self.group.is_some()
     }
 
-    /// The consumers that it is for; the same for all that are for everybody.
+    /// Returns the consumer and the group of the scope; both are `None` if it applies to all consumers.
     pub(crate) fn audience(self) -> (Option<usize>, Option<usize>) {
         (self.consumer, self.group)
     }
 
-    /// How early Kong takes it, of several plugins of a kind that are for a request.
+    /// Returns Kong's precedence of the scope. Of several plugins of one kind that match a request, the highest wins.
     pub(crate) fn precedence(self) -> u8 {
         let has = |index: Option<usize>| index.is_some();
         match (
@@ -64,7 +64,7 @@ impl Scope {
         }
     }
 
-    /// For all requests.
+    /// Whether the scope covers all requests.
     pub(crate) fn is_global(self) -> bool {
         self == Self::default()
     }

@@ -4,13 +4,13 @@
 use super::lua;
 use super::plugin::Plugin;
 
-/// Plugins that ask who calls, in the order in which Kong runs them.
+/// The authentication plugins, in the order in which Kong runs them.
 pub(crate) const AUTH_PLUGINS: [&str; 3] = ["jwt", "key-auth", "basic-auth"];
 
-/// The plugins that limit. Kong runs both where a request has both.
+/// The rate limiting plugins. Kong runs both on a request that has both.
 pub const LIMIT_PLUGINS: [&str; 2] = ["rate-limiting", "rate-limiting-advanced"];
 
-/// Plugins that Weir has, and that keep nobody out.
+/// The plugins that Weir converts and that never deny access.
 const CONVERTED: [&str; 7] = [
     "correlation-id",
     "cors",
@@ -21,7 +21,7 @@ const CONVERTED: [&str; 7] = [
     "response-transformer",
 ];
 
-/// Plugins that only watch what passes.
+/// The plugins that only observe traffic.
 pub const OBSERVABILITY: [&str; 14] = [
     "acme",
     "datadog",
@@ -39,7 +39,7 @@ pub const OBSERVABILITY: [&str; 14] = [
     "zipkin",
 ];
 
-/// Plugins that change what passes, and keep nobody out: without them a service is as safe as before.
+/// The plugins that modify traffic but never deny access, so omitting them does not expose a service.
 const HARMLESS: [&str; 10] = [
     "canary",
     "exit-transformer",
@@ -53,8 +53,8 @@ const HARMLESS: [&str; 10] = [
     "response-transformer-advanced",
 ];
 
-/// Plugins that answer requests themselves, or send them elsewhere: the service that they are for may be a stand-in, which
-/// Kong never calls.
+/// The plugins that respond to requests themselves or send them elsewhere. Their service may be a placeholder that Kong never
+/// calls.
 const RESPONDING: [&str; 14] = [
     "ai-proxy",
     "ai-proxy-advanced",
@@ -75,24 +75,24 @@ const RESPONDING: [&str; 14] = [
 /// The plugins other than [`AUTH_PLUGINS`] that Weir converts and that can deny access.
 const ACCESS_PLUGINS: [&str; 4] = ["acl", "bot-detection", "ip-restriction", "request-termination"];
 
-/// What Weir does of a plugin.
+/// Whether Weir converts a plugin and, if not, the effect of omitting it.
 #[derive(Clone, Copy)]
 pub(crate) enum Support {
-    /// It is converted, and denies no client access.
+    /// Converted; never denies access.
     Converted,
-    /// It is converted, and can deny access.
+    /// Converted; can deny access.
     ConvertedAccess,
-    /// Nothing, which changes nothing about who may call.
+    /// Not converted; omitting it does not affect access control.
     Harmless,
-    /// Nothing, which changes nothing at all for clients and servers.
+    /// Not converted; omitting it affects neither clients nor upstreams.
     Observer,
-    /// Nothing, and Kong has it answer, or send requests to where only it knows.
+    /// Not converted; in Kong it responds to requests or sends them elsewhere.
     Responder,
-    /// Nothing, and it may keep somebody out.
+    /// Not converted; it may deny access.
     AccessControl,
 }
 
-/// What Weir does of `plugin`.
+/// Classifies `plugin` by Weir's support for it.
 pub(crate) fn support(plugin: &Plugin<'_>) -> Support {
     let kind = plugin.kind;
     match kind {
@@ -106,7 +106,7 @@ pub(crate) fn support(plugin: &Plugin<'_>) -> Support {
     }
 }
 
-/// Whether `plugin` may keep callers out. Limits let everybody in, if not at any time.
+/// Whether `plugin` may deny access. Rate limits do not count, because they only deny temporarily.
 pub(crate) fn may_deny(plugin: &Plugin<'_>) -> bool {
     matches!(support(plugin), Support::ConvertedAccess | Support::AccessControl | Support::Responder)
 }

@@ -4,12 +4,12 @@ use weir_config::shown;
 
 use crate::input::Record;
 
-/// Versions of the format whose paths are regular expressions without a mark (Kong before 3.0).
+/// The format versions in which regex paths need no leading `~` (Kong before 3.0).
 pub(super) const LEGACY_VERSIONS: [&str; 2] = ["1.1", "2.1"];
 
 const VERSIONS: [&str; 3] = ["1.1", "2.1", "3.0"];
 
-/// The fields that Kong 3.9 knows of each kind of record, whether or not Weir reads them.
+/// The fields that Kong 3.9 accepts in each kind of record, whether or not Weir reads them.
 pub(super) const SERVICE_KEYS: [&str; 18] = [
     "ca_certificates",
     "client_certificate",
@@ -94,7 +94,7 @@ pub(super) const GROUP_KEYS: [&str; 3] = ["consumers", "name", "plugins"];
 
 pub(super) const TARGET_KEYS: [&str; 4] = ["name", "target", "upstream", "weight"];
 
-/// What a file may have beside the rest. Of credentials, those that they are for are refused.
+/// The top-level keys that have no equivalent in Weir. Clients that use credentials of these kinds are rejected.
 pub(super) const UNSUPPORTED_KEYS: [&str; 22] = [
     "acme_storage",
     "ca_certificates",

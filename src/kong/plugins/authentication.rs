@@ -8,8 +8,8 @@ use crate::input::{Diagnostics, Record};
 use crate::model::{Model, Plugin};
 use crate::section::OptionalKeys as _;
 
-/// Those of `plugins`, which ask who calls, that decide it: one that lets guests in decides nothing beside one that does
-/// not. Where several are left that let no guests in, a caller has to satisfy all of them.
+/// Returns the authentication `plugins` that decide access. Those that allow anonymous clients count only if all do. A client
+/// must satisfy every returned plugin that does not allow anonymous clients.
 pub(crate) fn effective<'m, 'a>(plugins: Vec<&'m Plugin<'a>>) -> Vec<&'m Plugin<'a>> {
     let strict: Vec<_> = plugins
         .iter()
@@ -19,13 +19,13 @@ pub(crate) fn effective<'m, 'a>(plugins: Vec<&'m Plugin<'a>>) -> Vec<&'m Plugin<
     if strict.is_empty() { plugins } else { strict }
 }
 
-/// The consumer that a plugin takes guests for.
+/// Returns the name or ID of the consumer that `plugin` uses for anonymous clients.
 pub(crate) fn anonymous_ref<'a>(plugin: &Plugin<'a>) -> Option<&'a str> {
     let reference = plugin.config.text("anonymous");
     reference.filter(|reference| !reference.is_empty())
 }
 
-/// What `plugins` ask of requests, which are those that decide it, and whom `acl` lets in; `None` if nobody asks.
+/// Builds the `auth` section from the effective authentication `plugins` and from `acl`. Returns `None` if `plugins` is empty.
 pub(crate) fn auth(
     model: &Model<'_>,
     plugins: &[&Plugin<'_>],
@@ -54,7 +54,7 @@ pub(crate) fn auth(
             }
         }
         hides |= config.flag("hide_credentials", false);
-        // Kong runs all of them for a guest, and the last names it.
+        // Kong runs all plugins for an anonymous client, and the last one selects the consumer.
         anonymous = anonymous_ref(plugin).and_then(|reference| anonymous_name(model, config, reference));
         config.ignore(&[
             "realm",
@@ -73,25 +73,25 @@ pub(crate) fn auth(
     item.set_some("anonymous", anonymous);
     match acl {
         Some(acl) => put_access(acl, &mut item, notes),
-        // `acl` asks preflights as well.
+        // `acl` also applies to preflight requests.
         None if !runs_on_preflight => item.set("options_pass", true),
         None => {}
     }
     Some(item)
 }
 
-/// Says which groups may call.
+/// Adds the allowed or denied groups of `acl` to `item`.
 fn put_access(acl: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
     let config = &acl.config;
     let [allow, deny] = acl.access_lists();
-    // Groups that others than consumers have are of plugins that Weir does not have.
+    // Groups that do not belong to consumers come from plugins that Weir does not support.
     config.ignore(&[
         "hide_groups_header",
         "always_use_authenticated_groups",
         "include_consumer_groups",
     ]);
     config.reject_unknown();
-    // As in Kong, which looks at one of the two.
+    // Like Kong, use only one of the two lists.
     let (key, groups) = if deny.1.is_empty() { allow } else { deny };
     if groups.is_empty() {
         let remedy = "set `allow` or `deny`, or remove the plugin";
@@ -104,11 +104,11 @@ fn put_access(acl: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
     item.put(key, Item::texts(&config.location.origin, callers));
 }
 
-/// Where `jwt` looks for tokens.
+/// Returns the headers, cookies and query parameters in which `jwt` looks for tokens.
 fn token_sources(config: &Record<'_>) -> Vec<String> {
     let names = |key: &'static str, default: &'static str| {
         let mut names = config.texts(key);
-        // An empty list says that there is none to look at.
+        // An explicitly empty list disables the default.
         if names.is_empty() && !config.has(key) {
             names.extend(Some(default).filter(|name| !name.is_empty()));
         }
@@ -128,7 +128,7 @@ fn token_sources(config: &Record<'_>) -> Vec<String> {
     headers.chain(cookies).chain(parameters).collect()
 }
 
-/// What `jwt` has tokens say.
+/// Builds the `tokens` section, with the claim checks of `jwt`.
 fn token_settings(config: &Record<'_>) -> Item {
     let mut settings = Item::section(&config.location.origin);
     settings.set_some(
@@ -153,7 +153,7 @@ fn token_settings(config: &Record<'_>) -> Item {
     settings
 }
 
-/// Where `key-auth` looks for keys.
+/// Returns the headers and query parameters in which `key-auth` looks for keys.
 fn key_sources(config: &Record<'_>) -> Vec<String> {
     let mut names = config.texts("key_names");
     if names.is_empty() {
@@ -178,7 +178,8 @@ fn key_sources(config: &Record<'_>) -> Vec<String> {
     names.into_iter().flat_map(for_name).collect()
 }
 
-/// The name of the consumer that `reference` means, unless a plugin keeps it out: then that is for guests to hear.
+/// Returns the name of the anonymous consumer `reference`. Returns `None` if it is unknown or a plugin may deny it access, so
+/// that anonymous clients are rejected.
 fn anonymous_name<'a>(model: &Model<'a>, config: &Record<'_>, reference: &str) -> Option<&'a str> {
     let Some(index) = model.consumers.iter().position(|consumer| consumer.matches(reference)) else {
         let problem = "unknown consumer";

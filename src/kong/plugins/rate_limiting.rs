@@ -12,31 +12,31 @@ use crate::section::OptionalKeys as _;
 /// The periods of `rate-limiting`.
 const PERIODS: [&str; 6] = ["second", "minute", "hour", "day", "month", "year"];
 
-/// The bounds of a rule's `queue`.
+/// The maximum wait of a rule's `queue`, in seconds.
 const QUEUE_WAIT_SECONDS_MAX: f64 = 300.0;
 const QUEUE_REQUESTS_MAX: f64 = 65_536.0;
 
-/// What becomes of the `policy` of Kong's limits.
+/// How the `policy` of Kong's rate limits maps to a sync mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PolicyMapping {
-    /// `local` is `local`, `redis` and `cluster` are `gossip`.
+    /// The policy selects the mode: `local` stays `local`; `redis` and `cluster` become `gossip`.
     Followed,
-    /// All limits follow the cluster's sync mode.
+    /// The policy is ignored, and all limits use the cluster's sync mode.
     Replaced,
 }
 
-/// One rule, and the sync mode that its policy stands for.
+/// A converted rate limit rule, with the sync mode that corresponds to its Kong policy.
 pub(crate) struct Rule {
     pub(crate) item: Item,
     pub(crate) mode: &'static str,
     name: String,
-    /// Kong counts all requests for exactly this path together, and the others by address.
+    /// The path of `limit_by: path`. Kong counts all requests for exactly this path together, and the others by IP address.
     shared_path: Option<String>,
-    /// Kong counts the requests of all plugins in a namespace together.
+    /// The plugin's `namespace`. Kong shares counters among all plugins in a namespace.
     pub(crate) namespace: Option<String>,
 }
 
-/// The rule that `plugin` is. `scope` puts in it which requests it is for.
+/// Converts `plugin` to a rule. The caller restricts it to the routes of the plugin's scope.
 pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut UniqueNames, notes: &Diagnostics) -> Rule {
     let config = &plugin.config;
     let mut item = Item::section(&plugin.location.origin);
@@ -70,7 +70,7 @@ pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut UniqueNam
             "redis_ssl_verify",
             "redis_server_name",
         ]);
-        // Before 3.0 the policy was `cluster` unless given.
+        // Before Kong 3.0, the default policy was `cluster`.
         let default = if model.has_implicit_regex {
             "cluster"
         } else {
@@ -95,7 +95,7 @@ pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut UniqueNam
     }
 }
 
-/// Redis and the database are there to share counters, and so is gossip.
+/// Returns the sync mode for a Kong policy. Policies that share counters through Redis or the database become `gossip`.
 fn sync_mode(policy: &str) -> &'static str {
     if policy == "local" { "local" } else { "gossip" }
 }
@@ -130,7 +130,7 @@ fn put_windows(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
             config.error(period, problem, "use a positive integer");
             continue;
         };
-        // Kong refuses it as well.
+        // Kong rejects this too.
         if let Some((shorter_limit, unit)) = shorter.filter(|(shorter_limit, _)| *shorter_limit > limit) {
             let problem = format!("the limit of {limit} makes the limit of {shorter_limit} per {unit} unreachable");
             config.error(period, problem, "use higher limits for longer periods");
@@ -145,12 +145,12 @@ fn put_windows(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
     item.put("windows", Item::texts(&config.location.origin, windows));
 }
 
-/// Kong's numbers may have a point: `5.0`.
+/// Strips a trailing `.0`, because Kong may write integers as `5.0`.
 fn trim_decimal(number: &str) -> &str {
     number.strip_suffix(".0").unwrap_or(number)
 }
 
-/// Says what the rule counts by, and answers the path that it does not hold for: see [`Rule::shared_path`].
+/// Sets the rule's `by` key. Returns the path that needs a separate rule, for [`Rule::shared_path`].
 fn put_identity(
     model: &Model<'_>,
     plugin: &Plugin<'_>,
@@ -160,10 +160,10 @@ fn put_identity(
     let config = &plugin.config;
     let (header, path) = (config.text("header_name"), config.text("path"));
     let configured = config.text(key).unwrap_or("consumer");
-    // One `for` says whom or which path a rule is for, not both.
+    // A `for` key selects either consumers or a path, not both.
     let exact_path = path.filter(|_| configured == "path" && !plugin.scope.is_consumer_scoped());
     let by = match configured {
-        // Where nobody is asked who calls, everybody counts by address.
+        // Without authentication, all clients are counted by IP address.
         by @ ("consumer" | "credential") if model.has_authentication => by.to_owned(),
         "ip" | "consumer" | "credential" => "ip".to_owned(),
         "path" if exact_path.is_some() => "ip".to_owned(),
@@ -186,7 +186,7 @@ fn put_identity(
     exact_path.map(str::to_owned)
 }
 
-/// Limits and the sizes of their windows stand in two lists.
+/// Adds the settings of `rate-limiting-advanced`, which has limits and window sizes in two lists. Returns the sync mode.
 fn put_advanced(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) -> &'static str {
     let config = &plugin.config;
     let (limits, sizes) = (config.texts("limit"), config.texts("window_size"));
@@ -261,7 +261,7 @@ fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
     item.put("queue", queue);
 }
 
-/// What clients are told, denied or not.
+/// Adds the response for denied requests, and whether clients get rate limit headers.
 fn put_denial(plugin: &Plugin<'_>, item: &mut Item) {
     let config = &plugin.config;
     let mut denied = Item::section(&config.location.origin);
@@ -278,12 +278,12 @@ fn put_denial(plugin: &Plugin<'_>, item: &mut Item) {
     if config.flag("hide_client_headers", false) {
         item.set("headers", "none");
     }
-    // There is no store that could fail.
+    // Weir has no external store that could fail.
     config.ignore(&["fault_tolerant"]);
 }
 
 impl Rule {
-    /// Whether they differ in nothing but their names, and what they are for.
+    /// Whether the two rules differ only in their names and in the routes that they apply to.
     pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
         let normalized = |rule: &Self| {
             let mut item = rule.item.clone();
@@ -293,12 +293,12 @@ impl Rule {
         self.mode == other.mode && self.shared_path == other.shared_path && normalized(self) == normalized(other)
     }
 
-    /// Whether it takes two rules, of which one counts.
+    /// Whether the plugin needs two rules, of which only one counts a given request.
     pub(crate) fn needs_split(&self) -> bool {
         self.shared_path.is_some()
     }
 
-    /// The rule for the path whose requests count together, if there is one, and the rule for all else.
+    /// Returns the rule for the shared path, if there is one, followed by the rule for all other requests.
     pub(crate) fn into_rules(self, names: &mut UniqueNames) -> Vec<Self> {
         let path_rule = self.shared_path.as_ref().map(|path| {
             let name = names.unique(&format!("{}-path", self.name));

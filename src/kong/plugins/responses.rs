@@ -8,7 +8,7 @@ use crate::model::Plugin;
 /// The content type of Kong's own responses.
 const JSON_TYPE: &str = "application/json; charset=utf-8";
 
-/// Where `redirect` sends clients; `None` where Weir cannot.
+/// Converts the `redirect` plugin. Returns `None` if its location is missing or not a URL.
 pub(crate) fn redirect(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let status = config.text("status_code").unwrap_or("301");
@@ -25,7 +25,8 @@ pub(crate) fn redirect(plugin: &Plugin<'_>) -> Option<Item> {
     Some(item)
 }
 
-/// A `redirect` of a route to the URL `location`, whose query is left out; a client may keep its path. `None` for what is no URL.
+/// Builds a route's `redirect` section for the URL `location`, without its query. With `keeps_path`, the request's path is
+/// preserved. Returns `None` if `location` is not a URL.
 pub fn redirect_to(location: &str, status: impl ToString, keeps_path: bool, origin: &Origin) -> Option<Item> {
     let (scheme, rest) = location.split_once("://")?;
     let rest = rest.split(['?', '#']).next().unwrap_or_default();
@@ -46,7 +47,7 @@ pub fn redirect_to(location: &str, status: impl ToString, keeps_path: bool, orig
     Some(item)
 }
 
-/// The fixed response of `request-termination`.
+/// Converts `request-termination` to a fixed response. Returns `None` if it depends on a trigger.
 pub(crate) fn termination(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let status = config.parse::<u16>("status_code", "status").unwrap_or(503);

@@ -9,10 +9,10 @@ use super::transformers;
 use crate::model::Plugin;
 use crate::section::OptionalKeys as _;
 
-/// The name that Kong gives its header of a correlation id.
+/// Kong's default header for the correlation ID.
 const CORRELATION_HEADER: &str = "Kong-Request-ID";
 
-/// Plugins that become keys of a route, with the name of the key.
+/// The plugins that become one route key: the plugin's name, the key and the conversion function.
 pub(crate) const ROUTE_PLUGINS: [(&str, &str, ConvertFn); 6] = [
     ("bot-detection", "user_agents", user_agents),
     ("correlation-id", "correlation_id", correlation_id),
@@ -91,7 +91,7 @@ fn cors(plugin: &Plugin<'_>) -> Option<Item> {
     methods.retain(|method| !matches!(*method, "TRACE" | "CONNECT" | "*"));
     let mut headers = names("headers");
     if headers.contains(&"*") {
-        // What a browser takes for all but `Authorization`, and servers for all.
+        // In `*`, browsers include all headers but `Authorization`, and servers all headers.
         headers.clear();
     }
     item.put_texts("methods", methods);
@@ -118,7 +118,8 @@ fn cors(plugin: &Plugin<'_>) -> Option<Item> {
     Some(item)
 }
 
-/// Kong takes whatever is no plain host or URL for a regular expression; one without a colon is for the host alone.
+/// Converts a CORS origin. Kong treats anything but a plain host or URL as a regular expression, and matches a value without a
+/// colon against the host only.
 fn origin_item(text: &str, origin: &Origin) -> Item {
     let is_plain = text
         .bytes()

@@ -11,7 +11,7 @@ use crate::model::Plugin;
 use crate::routes::has_template;
 use crate::section::OptionalKeys as _;
 
-/// What Kong does to a name, in its order, with what Weir calls it.
+/// Kong's transformations in the order in which it applies them, each with Weir's name for it.
 const OPERATIONS: [(&str, &str); 5] = [
     ("remove", "remove"),
     ("rename", "rename"),
@@ -20,21 +20,21 @@ const OPERATIONS: [(&str, &str); 5] = [
     ("append", "add"),
 ];
 
-/// The message that a plugin changes. Only values for requests are templates, in Kong and in Weir, and only those can be secret.
+/// Whether a plugin changes requests or responses. Only request values can be templates, in Kong and in Weir, or secrets.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Direction {
     Request,
     Response,
 }
 
-/// One change of one name.
+/// One transformation of a header or query parameter.
 struct Change<'a> {
     kind: &'static str,
     name: &'a str,
     value: &'a str,
 }
 
-/// The keys of a route that `request-transformer` becomes, with what they hold.
+/// Converts `request-transformer` to route keys and their values.
 pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static str, Item)> {
     let config = &plugin.config;
     if let Some(method) = config.text("http_method") {
@@ -55,12 +55,12 @@ pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static
             rewrite.set("host", host.value);
         }
     }
-    // What is worked out for each request is for `path_template`.
+    // `path_template` converts a templated URI.
     rewrite.set_some("path", uri.filter(|uri| !has_template(uri)));
     let headers = supported(config, headers, notes);
     let headers = section(config, &headers, is_same_header, Direction::Request, notes);
     let query = changes(&parts, "querystring", Direction::Request, notes);
-    // Parameters compare with case.
+    // Query parameter names are case-sensitive.
     let query = section(config, &query, str::eq, Direction::Request, notes);
     finish(config, &parts, notes);
     let mut keys = vec![
@@ -72,7 +72,7 @@ pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static
     keys
 }
 
-/// Removes `fields` from requests as well, unless `changes` say what they are.
+/// Extends the header `changes` to remove the headers `fields`, except those that `changes` already modifies.
 pub(crate) fn remove_headers(mut changes: Item, fields: &[&str]) -> Item {
     let kinds = ["rename", "replace", "default", "set", "add"];
     let is_changed = |field: &str| {
@@ -87,7 +87,7 @@ pub(crate) fn remove_headers(mut changes: Item, fields: &[&str]) -> Item {
     changes
 }
 
-/// What `response-transformer` changes; Kong does so to its own errors, too.
+/// Converts `response-transformer`. As in Kong, the changes also apply to the gateway's own error responses.
 pub(crate) fn response(plugin: &Plugin<'_>) -> Option<Item> {
     let (config, notes) = (&plugin.config, plugin.config.notes);
     let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
@@ -114,7 +114,7 @@ fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Diagnostics
         part.ignore(&["if_status", "json_types"]);
         part.reject_unknown();
     }
-    // What the `-advanced` ones have beside these.
+    // Only the `-advanced` plugins have these sections.
     for (section, keys) in [("allow", ["body", "json"]), ("transform", ["functions", "json"])] {
         let section = config.record(section);
         if keys.iter().any(|key| section.is_set(key)) {
@@ -126,12 +126,12 @@ fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Diagnostics
     config.reject_unknown();
 }
 
-/// Whether Weir works out all that `value` has for each request, too.
+/// Whether `value` is a template that Weir can evaluate completely.
 fn is_supported(value: &str) -> bool {
     matches!(Template::parse(value), Ok(Some(report_template)) if !report_template.has_unparsed_parts())
 }
 
-/// All changes under `key`, each as `Name:value`.
+/// Reads the changes under `key` from all `parts`. Each is written as `Name:value`.
 fn changes<'a>(
     parts: &[(Record<'a>, &'static str)],
     key: &'static str,
@@ -158,7 +158,7 @@ fn changes<'a>(
             {
                 report_template(part, name, notes);
             } else if value.is_empty() && *kind != "remove" {
-                // As in Kong, which has nothing to put there.
+                // Kong also skips an empty value.
             } else {
                 changes.push(Change { kind, name, value });
             }
@@ -167,7 +167,7 @@ fn changes<'a>(
     changes
 }
 
-/// Those of `changes` of header fields that Weir can make.
+/// Returns the header `changes` that Weir supports, and reports the others.
 fn supported<'a>(config: &Record<'_>, changes: Vec<Change<'a>>, notes: &Diagnostics) -> Vec<Change<'a>> {
     let is_valid = |change: &Change<'_>| {
         let problem = match change.kind {
@@ -187,12 +187,12 @@ fn report_template(record: &Record<'_>, name: &str, notes: &Diagnostics) {
     notes.warn(&record.location, problem, "this transformation is skipped");
 }
 
-/// RFC 9110 §5.1.
+/// Compares header names case-insensitively (RFC 9110 §5.1).
 fn is_same_header(one: &str, other: &str) -> bool {
     one.eq_ignore_ascii_case(other)
 }
 
-/// The changes as Weir has them, of names of which `is_duplicate` tells two apart.
+/// Builds the section with the combined `changes` of each name. `is_duplicate` compares two names.
 fn section(
     config: &Record<'_>,
     changes: &[Change<'_>],
@@ -244,10 +244,10 @@ fn section(
     item
 }
 
-/// What all changes of one name come to.
+/// The combined effect of all changes to one name.
 struct NetChanges<'a> {
     changes: Vec<(&'static str, Vec<&'a str>)>,
-    /// Something is left out.
+    /// Whether some change could not be represented.
     is_lossy: bool,
 }
 
@@ -258,11 +258,11 @@ fn combine<'a>(same_name: &[&Change<'a>]) -> NetChanges<'a> {
     };
     let [removed, renamed, replaced, default, added] =
         ["remove", "rename", "replace", "default", "add"].map(values);
-    // Of several, Kong's last replacement stands, and its first addition.
+    // In Kong, the last replacement and the first addition win.
     let first = |values: &[&'a str]| values.first().copied().into_iter().collect::<Vec<_>>();
     let last = |values: &[&'a str]| values.last().copied().into_iter().collect::<Vec<_>>();
     if !removed.is_empty() {
-        // Nothing is left of it, so what comes then is all there is.
+        // After a removal, the added value is the only one.
         let new = if default.is_empty() { &added } else { &default };
         let change = if new.is_empty() {
             ("remove", removed)

@@ -12,13 +12,13 @@ use crate::model::Model;
 use crate::names::UniqueNames;
 use crate::section::OptionalKeys as _;
 
-/// Most ways to be taken that all routes may have together: their order is found by comparing each with each.
+/// The maximum number of matches in all routes. Ordering them takes quadratic time.
 const MATCHES_MAX: usize = 5_000;
 
-/// One route of Weir's that a route of Kong's becomes: for its plain paths, its regular expressions, clients that have to
-/// use https, or requests that nobody may make.
+/// One of the Weir routes that a Kong route becomes: for its plain paths, its regex paths, its HTTPS redirect or its closed
+/// requests.
 pub(crate) struct RouteDraft {
-    /// The place of Kong's route.
+    /// The index of the Kong route.
     pub(crate) route: usize,
     pub(crate) name: String,
     pub(crate) handling: Handling,
@@ -27,22 +27,22 @@ pub(crate) struct RouteDraft {
     priorities: Vec<u16>,
 }
 
-/// What becomes of the path, or of the request.
+/// How a route handles a request and its path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Handling {
-    /// It goes upstream as it is.
+    /// Forwards the path unchanged.
     KeepPath,
-    /// Without the beginning that matched.
+    /// Removes the matched prefix from the path.
     StripPrefix,
-    /// Without what one of these patterns matches.
+    /// Removes the part of the path that one of these patterns matches.
     StripRegex(Vec<String>),
-    /// The client is sent to https, with this status.
+    /// Sends the client to HTTPS, with this status.
     ToHttps(u16),
-    /// It is refused: Kong takes some of these requests for the route, and lets a plugin say who may make them.
+    /// Rejects the request. Kong's route matches some of these requests, and protects them with a plugin.
     Closed,
 }
 
-/// The routes of `model` in the order of the file, with the priorities that bring them in Kong's.
+/// Returns the Weir routes for `model` in file order, with priorities that reproduce Kong's precedence.
 pub(crate) fn drafts(model: &Model<'_>, notes: &Diagnostics) -> Vec<RouteDraft> {
     let names = &mut UniqueNames::default();
     let mut drafts = Vec::new();
@@ -127,7 +127,7 @@ fn split_route(model: &Model<'_>, route: usize, names: &mut UniqueNames, notes: 
     }
     let transformer = model.plugin_for("request-transformer", route);
     if patterns.len() > 1 && transformer.is_some_and(has_path_template) {
-        // A path is put together from the groups of one pattern.
+        // A path template can use the capture groups of only one pattern.
         let mut free = prefixes.is_empty().then(|| name.clone());
         for pattern in std::mem::take(&mut patterns) {
             let name = free.take().unwrap_or_else(|| names.unique(&name));
@@ -157,7 +157,7 @@ fn regexes(patterns: &[Matcher]) -> Vec<String> {
 }
 
 impl RouteDraft {
-    /// The regular expression that all of its paths match, if there is one alone.
+    /// Returns the route's regular expression, if that is its only match.
     pub(crate) fn only_pattern(&self) -> Option<&str> {
         match self.matches.as_slice() {
             [matcher] => matcher.path.pattern(),
@@ -165,7 +165,7 @@ impl RouteDraft {
         }
     }
 
-    /// The conditions of the route, with its name.
+    /// Builds a route section with the name and the match conditions.
     pub(crate) fn to_item(&self) -> Item {
         let origin = &self.location.origin;
         let mut item = Item::section(origin);

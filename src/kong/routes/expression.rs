@@ -9,7 +9,7 @@ pub(crate) struct Comparison {
     pub(crate) value: String,
 }
 
-/// The parts of `string` that all have to hold, each a list of which one has to; `None` where there is more to it.
+/// Parses `string` into a conjunction of lists of alternatives. Returns `None` for any other form of expression.
 pub(crate) fn parse(text: &str) -> Option<Vec<Vec<Comparison>>> {
     let mut parser = Parser { rest: text };
     let mut all = Vec::new();
@@ -64,7 +64,7 @@ impl<'t> Parser<'t> {
         part.to_owned()
     }
 
-    /// `r#"as it stands"#`, or `"text"` in which a backslash stands before what is meant.
+    /// Parses a raw string, `r#"text"#`, or a quoted string with backslash escapes.
     fn string(&mut self) -> Option<String> {
         let text = self.rest.trim_start();
         if let Some(raw) = text.strip_prefix("r#\"") {

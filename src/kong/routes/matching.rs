@@ -15,32 +15,32 @@ use super::path_regex::for_encoded_paths;
 use super::priority::{Host, Path, Matcher};
 use crate::input::{Encoding, Diagnostics, Record};
 
-/// Routes with an expression go before all others, by their priority.
+/// The rank bits that put routes with an expression before all others, ordered by their priority.
 const EXPRESSION_BITS: u64 = 0xff << 56;
-/// Regular expressions go before plain paths, by their priority.
+/// The rank bit that puts regex paths before plain paths, ordered by their priority.
 const REGEX_BIT: u64 = 1 << 51;
 const EXACT_HOSTS_BIT: u64 = 1 << 60;
 
-/// What a route takes.
+/// The match conditions of a Kong route.
 pub(crate) struct Conditions {
     hosts: Vec<Host>,
     paths: Vec<Path>,
-    /// With these begin the paths that Weir cannot match, of which nobody may ask for any.
+    /// The literal prefixes of the regex paths that Weir cannot match. All requests under them are rejected.
     closed_paths: Vec<Path>,
-    /// Weir has not all of the conditions, and nobody may ask for what meets the others.
+    /// Whether some condition is unsupported, so that all requests that meet the others are rejected.
     is_closed: bool,
     methods: Vec<String>,
     headers: Vec<(String, Secret)>,
-    /// Otherwise it takes all, which Kong ranks below `/`.
+    /// Whether the route lists paths. Otherwise it matches all paths, and Kong ranks it below `/`.
     has_paths: bool,
-    /// How many kinds of conditions it has.
+    /// The number of kinds of conditions that the route has.
     kind_count: u64,
     regex_priority: u64,
-    /// That of a route with an expression, which goes before all others.
+    /// The rank of a route with an expression, which precedes all other routes.
     expression_rank: Option<u64>,
 }
 
-/// What a route says in lists, or in an expression that says the same.
+/// The paths, hosts and methods of a route, from its lists or from an equivalent expression.
 #[derive(Default)]
 struct MatchLists {
     paths: Vec<String>,
@@ -49,7 +49,7 @@ struct MatchLists {
 }
 
 impl MatchLists {
-    /// `None` where lists cannot say it.
+    /// Converts an expression to lists. Returns `None` if lists cannot express it.
     fn from_expression(text: &str) -> Option<Self> {
         let mut lists = Self::default();
         for any in expression::parse(text)? {
@@ -60,7 +60,7 @@ impl MatchLists {
                 "http.method" => &mut lists.methods,
                 _ => return None,
             };
-            // Two of a kind would both have to hold.
+            // A list cannot require two conditions on the same field.
             if !list.is_empty() {
                 return None;
             }
@@ -88,11 +88,11 @@ impl MatchLists {
 }
 
 impl Conditions {
-    /// One for each path that the route takes, with the rank that Kong gives it, and one for each that is closed.
+    /// Returns the open and the closed matches: one per path, with Kong's rank.
     pub(crate) fn matches(&self) -> (Vec<Matcher>, Vec<Matcher>) {
         let pattern = Path::Regex(String::new());
         let open = self.paths.iter().map(|path| self.matcher(path, path));
-        // These stand for regular expressions.
+        // Closed prefixes replace regular expressions, so they rank like them.
         let closed = self.closed_paths.iter().map(|path| self.matcher(path, &pattern));
         if self.is_closed {
             (Vec::new(), open.chain(closed).collect())
@@ -101,7 +101,7 @@ impl Conditions {
         }
     }
 
-    /// That of `path`, which ranks as `like`.
+    /// Builds the match for `path`, with the rank that the path `ranked_as` would have.
     fn matcher(&self, path: &Path, ranked_as: &Path) -> Matcher {
         let is_plain = |host: &Host| matches!(host, Host::Exact(_));
         let hosts = u64::from(!self.hosts.is_empty() && self.hosts.iter().all(is_plain)) * EXACT_HOSTS_BIT;
@@ -124,18 +124,19 @@ impl Conditions {
     }
 }
 
-/// Reads what a route takes.
+/// Reads the match conditions of a Kong route.
 #[derive(Clone, Copy)]
 pub(crate) struct MatchReader<'n> {
-    /// Whether a path is a regular expression when it has other characters than a plain one.
+    /// Whether a path with special characters is a regular expression even without a leading `~` (Kong before 3.0).
     pub(crate) has_implicit_regex: bool,
-    /// Whether a plugin may keep callers out of the route.
+    /// Whether a plugin may deny access to the route.
     pub(crate) is_protected: bool,
     pub(crate) notes: &'n Diagnostics,
 }
 
 impl MatchReader<'_> {
-    /// `None` for a route that takes no HTTP request, or that can be left out because Weir does not know which.
+    /// Reads the conditions. Returns `None` if the route matches no HTTP request, or is skipped because a condition is
+    /// unsupported.
     pub(crate) fn conditions(self, record: &Record<'_>) -> Option<Conditions> {
         let notes = self.notes;
         if record.text("path_handling") == Some("v1") {
@@ -234,7 +235,7 @@ impl MatchReader<'_> {
         })
     }
 
-    /// Notes a condition that Weir does not have.
+    /// Reports an unsupported match condition and its consequence.
     fn report_unsupported(self, record: &Record<'_>, key: &str, problem: impl Into<String>) {
         let instead = if self.is_protected {
             "the route may be protected by a plugin, so all requests that match its other conditions get \
@@ -245,7 +246,7 @@ impl MatchReader<'_> {
         record.warn(key, problem, instead);
     }
 
-    /// The paths that the route takes, which are all if it says none, and the beginnings of those that are closed.
+    /// Returns the route's paths (`/` if it lists none), and the prefixes to close for unsupported regular expressions.
     fn paths(self, written: &[String], at: &Location) -> (Vec<Path>, Vec<Path>) {
         if written.is_empty() {
             return (vec![Path::Prefix("/".to_owned())], Vec::new());
@@ -293,7 +294,7 @@ impl MatchReader<'_> {
     }
 }
 
-/// The regular expression for a `path` in which `{NAME}` stands for what may be anything, as OpenAPI writes it.
+/// Converts an OpenAPI-style `path` to a regular expression in which each `{NAME}` matches one segment.
 fn template_to_regex(path: &str) -> Cow<'_, str> {
     static PARAMETER: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"\{([A-Za-z_][A-Za-z0-9_]*)\}").expect("a valid pattern"));
@@ -307,10 +308,10 @@ fn push_unique<T: PartialEq>(values: &mut Vec<T>, value: T) {
     }
 }
 
-/// A path with which all begin that `pattern` matches.
+/// Returns a prefix of all paths that `pattern` matches.
 fn closed_prefix(pattern: &str) -> String {
     let plain = required_prefix(pattern);
-    // It may not end within an encoded character, nor in what would be a dot segment.
+    // The prefix must not end inside a percent-encoded character or in a dot segment.
     let whole = plain.split('%').next().unwrap_or_default().trim_end_matches('.');
     let is_rooted = whole.starts_with('/');
     if is_rooted { whole } else { "/" }.to_owned()
@@ -354,7 +355,7 @@ fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
     hosts
 }
 
-/// A header field and the pattern that one of its lines has to match: Kong compares without case.
+/// Returns a header's name and the pattern that one of its values must match. Kong compares case-insensitively.
 fn header((name, values): (&str, Vec<&str>), notes: &Diagnostics) -> (String, Secret) {
     let mut pattern = Secret::literal("(?i)");
     for (index, value) in values.into_iter().enumerate() {

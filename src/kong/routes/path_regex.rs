@@ -6,10 +6,10 @@ use std::fmt::Write as _;
 use weir_config::Location;
 use weir_config::document::Item;
 
-/// What means something in a regular expression, and stands for itself behind a backslash.
+/// The ASCII characters that are percent-encoded in a path, and that a pattern may write with a backslash.
 const ENCODED_CHARS: &str = "{}|^\\<>\"` ";
 
-/// `pattern` for paths in which all but the letters and signs of a URL are percent-encoded.
+/// Adapts `pattern` to paths in which all characters that are not valid in a URL are percent-encoded.
 pub(crate) fn for_encoded_paths(pattern: &str) -> String {
     let mut output = String::with_capacity(pattern.len());
     let mut rest = pattern;
@@ -28,7 +28,7 @@ pub(crate) fn for_encoded_paths(pattern: &str) -> String {
                     c => output.extend(['\\', c]),
                 }
             }
-            // The name of a group has brackets of its own.
+            // The angle brackets around a group name are syntax.
             '(' if after.starts_with("?<") || after.starts_with("?P<") => {
                 let end = after.find('>').map_or(after.len(), |end| end + 1);
                 let (name, tail) = after.split_at(end);
@@ -50,7 +50,7 @@ pub(crate) fn for_encoded_paths(pattern: &str) -> String {
     output
 }
 
-/// Where the class ends that begins before `text`: its first sign may be a bracket.
+/// Returns the offset of the `]` that closes a character class. `text` follows the `[`, and may start with a literal `]`.
 fn class_end(text: &str) -> usize {
     let mut is_escaped = false;
     let start = usize::from(text.starts_with('^'));
@@ -62,7 +62,7 @@ fn class_end(text: &str) -> usize {
     end.map_or(text.len(), |(at, _)| at)
 }
 
-/// Writes the class of the signs in `class`: those that stand encoded have three characters, and so no place in one.
+/// Writes a character class. Percent-encoded characters take several bytes, so they become alternatives outside the class.
 fn push_class(output: &mut String, class: &str) {
     let is_encoded = |c: &char| !c.is_ascii() || *c == ' ';
     let others: Vec<char> = class.chars().filter(is_encoded).collect();
@@ -99,7 +99,7 @@ fn push_encoded(output: &mut String, c: char) {
     output.push(')');
 }
 
-/// A pattern for whole paths whose beginning `pattern` matches.
+/// Returns a pattern that matches a whole path if `pattern` matches a prefix of it.
 #[must_use]
 pub fn prefix_regex(pattern: &str) -> String {
     let is_simple = !pattern.contains('|');
@@ -110,7 +110,7 @@ pub fn prefix_regex(pattern: &str) -> String {
     }
 }
 
-/// The rewrite that removes what one of `patterns` matches.
+/// Builds the rewrite that removes the prefix that one of `patterns` matches.
 pub(crate) fn strip_rewrite(location: &Location, patterns: &[String]) -> Item {
     let names = regex::Regex::new(r"\(\?P?<[A-Za-z_][A-Za-z0-9_.\[\]]*>").expect("a valid pattern");
     let unnamed = patterns

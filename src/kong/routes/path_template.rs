@@ -6,17 +6,17 @@ use weir_config::{Pattern, Replacement};
 use super::path_regex::prefix_regex;
 use crate::model::Plugin;
 
-/// Whether `plugin` works out the path for each request.
+/// Whether the `replace.uri` of `plugin` is a template.
 pub(crate) fn has_path_template(plugin: &Plugin<'_>) -> bool {
     let uri = plugin.config.record("replace").text("uri");
     uri.is_some_and(has_template)
 }
 
-/// The path that `plugin` works out for each request, as a rewrite; `None` if it does not. Captures of the route's only
-/// `pattern` can be said, as in `/baskets/$(uri_captures['id'])`.
+/// Converts the templated `replace.uri` of `plugin` to a rewrite, or returns `None` if it has none. The template can use
+/// captures of the route's only `pattern`, as in `/baskets/$(uri_captures['id'])`.
 ///
 /// # Errors
-/// Weir cannot work it out.
+/// Weir cannot evaluate the template.
 pub(crate) fn path_template(plugin: &Plugin<'_>, pattern: Option<&str>) -> Result<Option<Item>, BadTemplate> {
     let config = &plugin.config;
     let uri = config.record("replace").text("uri");
@@ -41,11 +41,11 @@ pub(crate) fn path_template(plugin: &Plugin<'_>, pattern: Option<&str>) -> Resul
     Ok(Some(rewrite))
 }
 
-/// A value that only Kong can work out.
+/// The error for a template that Weir cannot evaluate.
 #[derive(Debug)]
 pub(crate) struct BadTemplate;
 
-/// The name or number of the group that `uri_captures.NAME`, `uri_captures['NAME']` or `uri_captures[1]` means.
+/// Returns the group name or number in `uri_captures.NAME`, `uri_captures['NAME']` or `uri_captures[1]`.
 fn capture_name(text: &str) -> Option<&str> {
     let rest = text.strip_prefix("uri_captures")?;
     let quoted = |text: &'_ str, quote: char| text.strip_prefix(quote)?.strip_suffix(quote).map(str::len);

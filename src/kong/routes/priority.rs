@@ -8,26 +8,26 @@ use std::cmp::Reverse;
 
 use weir_config::document::Secret;
 
-/// One way in which a route takes requests.
+/// One combination of conditions under which a route matches a request.
 #[derive(Clone, Debug)]
 pub(crate) struct Matcher {
-    /// Kong tries higher ones first.
+    /// Kong's precedence; higher ranks are tried first.
     pub(crate) rank: u64,
-    /// Any of these; empty: any host.
+    /// The hosts to match; empty matches any host.
     pub(crate) hosts: Vec<Host>,
     pub(crate) path: Path,
-    /// Any of these; empty: any method.
+    /// The methods to match; empty matches any method.
     pub(crate) methods: Vec<String>,
-    /// Name and condition, in the order of the names.
+    /// The header names and their patterns, sorted by name.
     pub(crate) headers: Vec<(String, Secret)>,
-    /// Only requests over `http`.
+    /// Whether only requests over plain HTTP match.
     pub(crate) is_http_only: bool,
 }
 
-/// A host as Kong has it, in lower case.
+/// A host condition of a Kong route, in lowercase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Host {
-    /// This one.
+    /// An exact host name.
     Exact(String),
     /// `*.NAME`, without the asterisk.
     Suffix(String),
@@ -35,12 +35,12 @@ pub(crate) enum Host {
     Prefix(String),
 }
 
-/// A path as Kong has it.
+/// A path condition of a Kong route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Path {
-    /// Paths that begin so; `/` for all.
+    /// Matches paths with this prefix; `/` matches all.
     Prefix(String),
-    /// Paths whose beginning the pattern matches.
+    /// Matches paths whose start matches this regular expression.
     Regex(String),
 }
 
@@ -55,7 +55,7 @@ impl Path {
 }
 
 impl Host {
-    /// Whether some host is taken by both.
+    /// Whether some host name matches both conditions.
     fn overlaps(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Exact(a), Self::Exact(b)) => a == b,
@@ -71,7 +71,7 @@ impl Host {
         }
     }
 
-    /// How early Weir tries it, among those that take the same host.
+    /// Returns Weir's precedence among conditions that match the same host; higher is tried first.
     fn precedence(host: Option<&Self>) -> (u8, usize) {
         match host {
             Some(Self::Exact(_)) => (3, 0),
@@ -83,7 +83,7 @@ impl Host {
 }
 
 impl Matcher {
-    /// Whether some request may be taken by both.
+    /// Whether some request may match both `self` and `other`.
     fn overlaps(&self, other: &Self) -> bool {
         let methods = self.methods.is_empty()
             || other.methods.is_empty()
@@ -95,7 +95,7 @@ impl Matcher {
         methods && paths && self.shared_hosts(other).next().is_some()
     }
 
-    /// The pairs of hosts that overlap; `None` is any host.
+    /// Returns the pairs of overlapping hosts; `None` means any host.
     fn shared_hosts<'u>(
         &'u self,
         other: &'u Self,
@@ -114,8 +114,8 @@ impl Matcher {
         self.hosts.iter().map(Some).chain(any)
     }
 
-    /// Whether Weir tries this one first for every request that both take, the later in the file being `other`, or this
-    /// one if `is_later`.
+    /// Whether Weir tries `self` before `other` for every request that matches both. `is_later` is true if `self` comes later
+    /// in the file.
     fn precedes(&self, other: &Self, is_later: bool) -> bool {
         let ranks = |matcher: &Self, host: Option<&Host>| {
             let path = match &matcher.path {
@@ -132,7 +132,7 @@ impl Matcher {
         self.shared_hosts(other).all(before)
     }
 
-    /// Whether both take the same requests, but for their hosts: Weir would refuse the second.
+    /// Whether both have the same conditions apart from their hosts. Weir would reject the second as a duplicate.
     fn is_duplicate(&self, other: &Self) -> bool {
         let mut methods = [self.methods.clone(), other.methods.clone()];
         methods.iter_mut().for_each(|methods| methods.sort_unstable());
@@ -142,8 +142,8 @@ impl Matcher {
     }
 }
 
-/// The priority that each of `units`, which are in the order of the file, needs for Weir to choose as Kong does. Of units
-/// that Kong ranks the same, it tries any first; here it is the first in the file.
+/// Returns the priority that each match needs for Weir to route as Kong does. The matches are in file order, which breaks ties
+/// that Kong leaves undefined.
 pub(crate) fn priorities(matches: &[Matcher]) -> Vec<u16> {
     let mut order: Vec<usize> = (0..matches.len()).collect();
     order.sort_by_key(|index| Reverse(matches[*index].rank));

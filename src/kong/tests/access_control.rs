@@ -5,7 +5,7 @@ use weir_config::PathMatch;
 
 use super::*;
 
-/// A file with one service `s`, which has `routes`, and with `rest`.
+/// Returns a Kong file with one service `s` that has `routes`, followed by `rest`.
 fn file(routes: &str, rest: &str) -> String {
     format!("_format_version: '3.0'\nservices: [{{name: s, url: 'http://h', routes: [{routes}]}}]\n{rest}")
 }

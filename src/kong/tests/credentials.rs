@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// A service `s` with one route, `plugins`, and `rest`.
+/// Returns a Kong file with a service `s` that has one route and `plugins`, followed by `rest`.
 fn file(plugins: &str, rest: &str) -> String {
     format!(
         "_format_version: '3.0'\nservices: [{{name: s, url: 'http://h', plugins: [{plugins}], \

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// The rules of two services, of which `api` asks who calls, where `consumers` are as given.
+/// Converts a file with these `consumers` and two services, of which `api` requires authentication.
 pub(super) fn limits_with(consumers: &str) -> (Vec<String>, Vec<String>) {
     let (config, findings) = converted(&format!(
         "_format_version: '3.0'\nservices:\n- name: api\n  url: http://h\n  routes: [{{name: a, paths: [/a]}}]\n\

@@ -34,7 +34,7 @@ fn resolve(layer: Layer) -> Config {
     Config::resolve(layer, &host).unwrap_or_else(|errors| panic!("{errors}"))
 }
 
-/// The configuration of `weir run --kong`.
+/// Returns the configuration that `weir run --kong` would use.
 fn run_kong(kong: &Value, environment: &Environment) -> Config {
     let conversion = convert_all(&sources(kong), PolicyMapping::Followed, &|name| {
         environment.get(name).cloned()
@@ -42,7 +42,7 @@ fn run_kong(kong: &Value, environment: &Environment) -> Config {
     resolve(conversion.unwrap_or_else(|errors| panic!("{errors}")).layer)
 }
 
-/// The configuration of `weir run --config`.
+/// Returns the configuration that `weir run --config` would use.
 fn run_file(yaml: &str, environment: &Environment) -> Config {
     let mut layer = Layer::from_yaml("w.yaml", yaml).unwrap();
     let sources = SecretSources {
@@ -79,7 +79,7 @@ fn kong([header, appended, query, key, password, jwt, health, condition]: [&str;
     })
 }
 
-/// Text that Kong reads literally, and that resembles the syntax of Weir.
+/// Strings that are literals in Kong but resemble Weir's syntax.
 const LITERALS: [&str; 12] = [
     "${file:/etc/passwd}",
     "${env:PRIVATE}",
@@ -95,7 +95,7 @@ const LITERALS: [&str; 12] = [
     "'",
 ];
 
-/// Returns a text of `parts`: an index selects a literal, or beyond those a kind of placeholder for `variable`.
+/// Concatenates `parts`. Each is an index into `LITERALS` or, if larger, selects a kind of placeholder for `variable`.
 fn text(parts: &[usize], variable: &str) -> String {
     let placeholders = [
         format!("{{vault://env/{}}}", variable.to_lowercase().replace('_', "-")),
@@ -214,7 +214,7 @@ fn a_value_that_must_be_written_is_reported_and_that_of_a_vault_is_refused() {
     }
 }
 
-/// A request in which every value is `sent`.
+/// A mock request in which every header, parameter, capture and claim has the value `sent`.
 struct Request;
 
 impl TemplateContext for Request {

@@ -9,16 +9,16 @@ use weir_config::shown;
 use super::options::format_millis;
 use crate::input::{Encoding, Diagnostics, Record};
 
-/// Statuses that make a server unhealthy unless the file has others: those of checks, and those of requests.
+/// Kong's default unhealthy statuses for active checks and, below, for passive checks.
 const ACTIVE_FAILURES: [u16; 8] = [404, 429, 500, 501, 502, 503, 504, 505];
 const PASSIVE_FAILURES: [u16; 3] = [429, 500, 503];
-/// Statuses that a response may have.
+/// The range of final HTTP response statuses.
 const STATUSES: std::ops::RangeInclusive<u16> = 200..=599;
 
-/// What counts against a server, any of which can be turned off by a 0.
+/// The keys of Kong's failure thresholds. A value of 0 disables a threshold.
 const THRESHOLD_KEYS: [&str; 3] = ["http_failures", "tcp_failures", "timeouts"];
 
-/// Puts what the upstream `record` says of health into `item`.
+/// Converts the health checks of the Kong upstream `record`, and adds them to `item`.
 pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnostics) {
     let checks = record.record("healthchecks");
     checks.ignore(&["threshold"]);
@@ -45,7 +45,7 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnosti
     [&healthy, &unhealthy, &active, &checks]
         .iter()
         .for_each(|record| record.reject_unknown());
-    // Without failures that count, a check takes no server out.
+    // Without a failure threshold, a check never marks a server unhealthy.
     let Some((interval, failures)) = shortest.zip(failures) else {
         return;
     };
@@ -75,7 +75,7 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnosti
     item.put("health", health);
 }
 
-/// Kong takes a server out only if its passive checks are set; then until an active one passes.
+/// Converts passive checks to `ejection`. Kong ejects a server only if they are configured, and until an active check passes.
 fn put_ejection(passive: &Record<'_>, item: &mut Item) {
     let (healthy, unhealthy) = (passive.record("healthy"), passive.record("unhealthy"));
     healthy.ignore(&["http_statuses", "successes"]);
@@ -87,7 +87,7 @@ fn put_ejection(passive: &Record<'_>, item: &mut Item) {
         .for_each(|record| record.reject_unknown());
     let mut ejection = Item::section(&passive.location.origin);
     ejection.set("failures", failures);
-    // Other statuses are the client's fault, and no reason for Weir to leave a server out.
+    // Other statuses are client errors, for which Weir does not eject a server.
     let statuses: Vec<_> = statuses
         .into_iter()
         .filter(|status| *status == 429 || *status >= 500)
@@ -98,7 +98,7 @@ fn put_ejection(passive: &Record<'_>, item: &mut Item) {
     item.put("ejection", ejection);
 }
 
-/// The statuses that `unhealthy` counts, or `otherwise`.
+/// Returns the `http_statuses` of `unhealthy`, or `default` if the key is absent.
 fn statuses(unhealthy: &Record<'_>, default: &[u16]) -> BTreeSet<u16> {
     if !unhealthy.has("http_statuses") {
         unhealthy.ignore(&["http_statuses"]);
@@ -108,7 +108,7 @@ fn statuses(unhealthy: &Record<'_>, default: &[u16]) -> BTreeSet<u16> {
     texts.filter_map(|text| text.parse().ok()).collect()
 }
 
-/// All statuses but `failed`, as ranges: what Kong does not count against a server says nothing against it.
+/// Returns all statuses except `failed`, as ranges. A status that Kong does not count as a failure is healthy.
 fn healthy_ranges(failed: &BTreeSet<u16>) -> Vec<String> {
     let mut ranges = Vec::new();
     let mut first = *STATUSES.start();
@@ -124,7 +124,7 @@ fn healthy_ranges(failed: &BTreeSet<u16>) -> Vec<String> {
     ranges
 }
 
-/// The smallest of the numbers under `keys` that is not 0, which turns one off.
+/// Returns the smallest threshold under `keys`, ignoring 0, which disables a threshold.
 fn threshold(record: &Record<'_>, keys: &[&'static str]) -> Option<u64> {
     let numbers = keys.iter().filter_map(|key| record.parse::<u64>(key, "integer"));
     numbers.filter(|number| *number > 0).min()

@@ -5,10 +5,10 @@ use weir_config::shown;
 
 use crate::input::{Diagnostics, Record};
 
-/// What Kong waits for unless told otherwise, in milliseconds.
+/// Kong's default timeout, in milliseconds.
 const TIMEOUT_MS: u64 = 60_000;
 
-/// Weir's bounds.
+/// Weir's maximum connect timeout, in milliseconds.
 const CONNECT_TIMEOUT_MAX: u64 = 300_000;
 
 const READ_TIMEOUT_MAX: u64 = 3_600_000;
@@ -40,7 +40,7 @@ pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Diagnos
     }
 }
 
-/// Milliseconds in the largest unit that fits.
+/// Formats `millis` in the largest unit that divides it evenly.
 pub(crate) fn format_millis(millis: u64) -> String {
     match millis {
         _ if millis.is_multiple_of(60_000) => format!("{}m", millis / 60_000),
@@ -49,7 +49,7 @@ pub(crate) fn format_millis(millis: u64) -> String {
     }
 }
 
-/// Kong counts the tries after the first.
+/// Converts `retries`, which excludes the first attempt, to `tries`, which includes it.
 pub(super) fn put_retries(record: &Record<'_>, item: &mut Item) {
     let tries = record
         .parse::<u64>("retries", "integer")
@@ -64,7 +64,7 @@ pub(super) fn put_retries(record: &Record<'_>, item: &mut Item) {
     item.put("retries", retries);
 }
 
-/// Kong checks no certificate unless it is told to; Weir does unless it is told not to.
+/// Converts a service's TLS settings. By default, Weir verifies certificates and Kong does not.
 pub(super) fn put_tls(record: &Record<'_>, item: &mut Item, notes: &Diagnostics) {
     if record.is_set("client_certificate") {
         let instead = "no client certificate is sent, configure mTLS in `upstreams[].tls`";
@@ -89,7 +89,7 @@ pub(super) fn put_tls(record: &Record<'_>, item: &mut Item, notes: &Diagnostics)
     }
 }
 
-/// Kong's `algorithm` and `hash_on` set each other: the least busy server goes before any hash, and a hash before turns.
+/// Converts `algorithm` and `hash_on`. Least connections takes precedence over hashing, and hashing over round robin.
 pub(super) fn put_balance(record: &Record<'_>, item: &mut Item) {
     let algorithm = record.text("algorithm").unwrap_or("round-robin");
     match algorithm {
@@ -126,7 +126,7 @@ pub(super) fn put_balance(record: &Record<'_>, item: &mut Item) {
             "query_arg" => argument.map(|name| format!("query:{name}")),
             _ => None,
         };
-        // Who has no such value has an address, and keeps to a server by that.
+        // Hashing by IP address still keeps a client on one server.
         let name = name.unwrap_or_else(|| {
             let problem = format!("hashing by `{}` is not supported", shown(by));
             record.warn(key, problem, "the client IP address is used");

@@ -9,33 +9,33 @@ use crate::input::{Diagnostics, Record};
 use crate::model::{Entity, Model};
 use crate::names::UniqueNames;
 
-/// The port of a target that gives none.
+/// The default port of a target.
 const TARGET_PORT: u16 = 8000;
 
 const WEIGHT_MAX: u64 = 100;
 
-/// What becomes of the requests for a service.
+/// The destination of the requests for a Kong service.
 pub(crate) enum ServiceTarget {
-    /// This upstream answers them.
+    /// Requests are forwarded to this upstream.
     Available(Upstream),
-    /// Nobody can answer them.
+    /// The service has no usable upstream.
     Unavailable,
-    /// There are none: the service is disabled, and Kong passes its routes over.
+    /// The service is disabled, so Kong skips its routes.
     Disabled,
 }
 
-/// An upstream of Weir's.
+/// A Weir upstream, converted from a Kong service.
 pub(crate) struct Upstream {
     pub(crate) name: String,
     pub(crate) item: Item,
-    /// The Host that servers are to see instead of their own name.
+    /// The `Host` header to send instead of the server's name.
     pub(crate) host: Option<String>,
-    /// Paths get something put before them.
+    /// Whether the service has a path that is prepended to request paths.
     pub(crate) has_path_prefix: bool,
 }
 
 impl ServiceTarget {
-    /// Its upstream, if it has one.
+    /// Returns the service's upstream, if it has one.
     pub(crate) fn upstream(&self) -> Option<&Upstream> {
         match self {
             Self::Available(upstream) => Some(upstream),
@@ -44,7 +44,7 @@ impl ServiceTarget {
     }
 }
 
-/// What becomes of each service of `model`.
+/// Converts each service of `model`, in order.
 pub(crate) fn services(model: &Model<'_>, notes: &Diagnostics) -> Vec<ServiceTarget> {
     let names = &mut UniqueNames::default();
     let read = |service: &Entity<'_>| {
@@ -61,7 +61,7 @@ pub(crate) fn services(model: &Model<'_>, notes: &Diagnostics) -> Vec<ServiceTar
     model.services.iter().map(read).collect()
 }
 
-/// Where a service leads.
+/// The parts of a service's URL.
 struct ServiceUrl<'a> {
     scheme: &'static str,
     host: &'a str,
@@ -69,7 +69,7 @@ struct ServiceUrl<'a> {
     path: &'a str,
 }
 
-/// `None` where nobody can answer.
+/// Converts `service` to an upstream. Returns `None` if it has no usable protocol, address or target.
 fn upstream(model: &Model<'_>, service: &Entity<'_>, names: &mut UniqueNames, notes: &Diagnostics) -> Option<Upstream> {
     let record = &service.record;
     let protocol = protocol(record, notes)?;
@@ -137,7 +137,7 @@ fn protocol<'a>(record: &Record<'a>, notes: &Diagnostics) -> Option<&'a str> {
     None
 }
 
-/// Either `url`, or its parts.
+/// Reads a service's address from `url`, or else from `host`, `port` and `path`.
 fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Diagnostics) -> Option<ServiceUrl<'a>> {
     let scheme = match protocol {
         "https" | "grpcs" | "wss" => "https",
@@ -158,7 +158,7 @@ fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Diagnostics) -> Opti
         }
     };
     if address.host.is_empty() {
-        // What is there and cannot be read has been told of.
+        // An unreadable value has already been reported.
         let is_unreadable = |key| record.is_set(key) && record.text(key).is_none();
         if !is_unreadable("url") && !is_unreadable("host") {
             notes.error(&record.location, "the service has no host", "set `url` or `host`");
@@ -209,7 +209,7 @@ fn parse_url<'a>(record: &Record<'a>, scheme: &'static str, url: &'a str, notes:
     }
 }
 
-/// `authority` with the scheme and path of the service.
+/// Returns the URL of `authority` with the scheme and path of the service.
 fn url(address: &ServiceUrl<'_>, authority: &str) -> String {
     let path = address.path.trim_end_matches('/');
     let slash = if path.is_empty() || path == address.path {
@@ -220,7 +220,8 @@ fn url(address: &ServiceUrl<'_>, authority: &str) -> String {
     format!("{}://{authority}{path}{slash}", address.scheme)
 }
 
-/// The servers of Kong's upstream at `upstream` with their weights, 1 to 100; `None` if no request goes to any.
+/// Returns the URLs and weights (1 to 100) of the targets of the Kong upstream with index `upstream`, or `None` if none has a
+/// positive weight.
 fn targets(
     model: &Model<'_>,
     upstream: usize,
@@ -260,7 +261,7 @@ fn targets(
     Some(scale_weights(targets))
 }
 
-/// Weights in the same proportions, to one in a hundred.
+/// Scales the weights proportionally, rounding up, so that none exceeds 100.
 fn scale_weights(mut targets: Vec<(String, u64)>) -> Vec<(String, u64)> {
     let largest = targets.iter().map(|(_, weight)| *weight).max().unwrap_or(0);
     if largest > WEIGHT_MAX {

@@ -20,7 +20,7 @@ pub fn endpoints_with(objects: &Objects, active: &BTreeSet<String>) -> BTreeMap<
     }
     let mut slices = BTreeMap::<Name, Vec<EndpointSlice>>::new();
     for (name, object) in objects.iter(Kind::EndpointSlice) {
-        // Most slices are of Services that no route refers to.
+        // Most slices belong to Services that no route references.
         let mut labels = object.metadata().unwrap_or_default().labels;
         let service = labels.remove("kubernetes.io/service-name");
         let Some(service) = service.map(|service| Name::new(&*name.namespace, service)) else {
@@ -44,7 +44,7 @@ pub fn endpoints_with(objects: &Objects, active: &BTreeSet<String>) -> BTreeMap<
     endpoints
 }
 
-/// The ports of Services that routes refer to.
+/// Returns the Service ports that routes reference.
 fn referenced_ports(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
     let mut referenced = BTreeMap::<_, BTreeSet<_>>::new();
     let mut want = |namespace: &str, backends: &[BackendRef], filters: &[Filter]| {
@@ -55,7 +55,7 @@ fn referenced_ports(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
             ports.or_default().extend(reference.port);
         }
     };
-    // What cannot be read is told of where the configuration is made.
+    // The translation reports unreadable objects, so these notes are discarded.
     let notes = &mut Vec::new();
     for route in objects.parse_each::<RouteSpec<HttpRule>>(Kind::HttpRoute, notes) {
         for rule in route.spec.rules.iter().flatten().filter_map(Lenient::valid) {
@@ -73,7 +73,7 @@ fn referenced_ports(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
     referenced
 }
 
-/// The addresses behind one port. Pods that have addresses of both families are reached by that which the Service names first.
+/// Returns the pod addresses of a Service port. Dual-stack pods use the Service's first IP family.
 fn pod_addresses(service: &Service, port: &ServicePort, slices: &[EndpointSlice]) -> Vec<SocketAddr> {
     let first = service.spec.ip_families.first().map_or("IPv4", String::as_str);
     let collect = |(allows_terminating, is_first): (bool, bool)| {
@@ -99,7 +99,8 @@ fn is_serving(endpoint: &Endpoint) -> bool {
     endpoint.conditions.serving.unwrap_or_else(|| is_ready(endpoint))
 }
 
-/// A slice calls a port as the Service does, and has the number that it has in its pods, also where the Service names it.
+/// Returns the addresses in `slice` for a Service port. The slice lists the port under the Service's port name, with the pods'
+/// port number, even for a named `targetPort`.
 fn slice_addresses(
     slice: &EndpointSlice,
     port: &ServicePort,
@@ -112,7 +113,7 @@ fn slice_addresses(
         .filter(|one| is_same(&one.name))
         .filter_map(|one| one.port);
     let endpoints = slice.endpoints.iter().filter(|endpoint| is_wanted(endpoint));
-    // All addresses of an endpoint are the same pod.
+    // All addresses of an endpoint belong to one pod.
     let hosts = endpoints.filter_map(|endpoint| endpoint.addresses.first()?.parse::<IpAddr>().ok());
     let hosts: Vec<IpAddr> = hosts.collect();
     numbers

@@ -6,7 +6,7 @@ use crate::resources::spec::core::{Service, ServicePort};
 use crate::resources::spec::ingress::{IngressService, IngressSpec};
 use crate::resources::{Kind, Name, Objects};
 
-/// The ports of Services that the Ingresses among `objects` refer to.
+/// Returns the Service ports that the Ingresses in `objects` reference.
 pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name, u16)> {
     let mut backends = Vec::new();
     for ingress in objects.parse_all::<IngressSpec>(Kind::Ingress, notes) {
@@ -27,7 +27,7 @@ pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name,
     backends
 }
 
-/// The port that is meant, by its number or the name that the Service has for it.
+/// Resolves the port of an Ingress backend, given by number or by the Service's port name.
 pub(crate) fn service_port(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
     service.port.number.or_else(|| {
         let name = Name::new(namespace, &*service.name);
@@ -39,8 +39,8 @@ pub(crate) fn service_port(service: &IngressService, namespace: &str, objects: &
     })
 }
 
-/// The same for ingress-nginx, which takes the first port with that number, name or `targetPort` (`serviceEndpoints` in its
-/// controller.go), and connects to the `targetPort` of an ExternalName Service.
+/// Resolves the port of an Ingress backend as ingress-nginx does: it takes the first port with that number, name or
+/// `targetPort` (`serviceEndpoints` in its controller.go), and connects to the `targetPort` of an ExternalName Service.
 pub(crate) fn nginx_port(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
     let Some(Service { spec, .. }) = objects.parse(Kind::Service, &Name::new(namespace, &*service.name))
     else {

@@ -15,23 +15,23 @@ use crate::resources::{Keychain, Kind, Name, Problem, Reference, split_list, uns
 
 pub(crate) const PREFIX: &str = "konghq.com/";
 
-/// The largest values of the corresponding upstream settings.
+/// The maximum `connect_timeout` of an upstream, in milliseconds.
 const CONNECT_TIMEOUT_MS_MAX: u64 = 5 * 60 * 1000;
 const READ_TIMEOUT_MS_MAX: u64 = TIMEOUT_MAX.as_secs() * 1000;
 const RETRIES_MAX: u64 = 9;
 
-/// The annotations of one Service.
+/// The settings from Kong's annotations on one Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ServiceSettings {
     pub(crate) is_http2: bool,
     pub(crate) tls: Option<BackendTls>,
-    /// Prepended to every path; without a trailing slash.
+    /// The prefix for every request path, without a trailing slash.
     pub(crate) path: String,
     pub(crate) host: Option<String>,
     connect_timeout_ms: Option<u64>,
     read_timeout_ms: Option<u64>,
     retries: Option<u64>,
-    /// About annotations that do not work exactly as in Kong.
+    /// Messages about annotations that do not work exactly as in Kong.
     pub(crate) notes: Vec<String>,
 }
 
@@ -128,7 +128,7 @@ impl ServiceSettings {
     }
 }
 
-/// The client certificate and CA certificates that a Service's `annotations` refer to, with the annotation of each.
+/// Returns the client and CA certificates that a Service's `annotations` reference, each as annotation, kind and name.
 pub(crate) fn references(
     annotations: &BTreeMap<String, String>,
 ) -> impl Iterator<Item = (&'static str, Kind, &str)> {
@@ -145,7 +145,7 @@ pub(crate) fn references(
 
 const CLIENT_CERT: &str = "konghq.com/client-cert";
 
-/// As in Kong, the backend's certificate is verified only with `tls-verify`.
+/// Reads the TLS settings of `service`. As in Kong, the backend's certificate is verified only with `tls-verify`.
 fn tls(
     service: &Name,
     annotations: &BTreeMap<String, String>,

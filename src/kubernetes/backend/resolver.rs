@@ -15,14 +15,14 @@ pub(crate) struct Resolver<'o> {
     pub(crate) keychain: Keychain<'o>,
     pub(crate) policies: &'o TlsPolicies<'o>,
     pub(crate) allows_external_names: bool,
-    /// The caller uses TLS even without a BackendTLSPolicy.
+    /// Whether the caller uses TLS even without a BackendTLSPolicy.
     pub(crate) expects_tls: bool,
-    /// Like ingress-nginx, the caller chooses the protocol, whatever `appProtocol` or Kong's annotations say.
+    /// Whether the caller chooses the protocol regardless of `appProtocol` and Kong's annotations, as ingress-nginx does.
     pub(crate) ignores_protocol_hints: bool,
 }
 
 impl Resolver<'_> {
-    /// The upstream that a route of the kind `from` in `namespace` refers to.
+    /// Resolves the backend `reference` of a route of the kind `from` in `namespace`.
     pub(crate) fn upstream(
         self,
         reference: &BackendRef,
@@ -109,7 +109,7 @@ impl Resolver<'_> {
     }
 }
 
-/// Whether the pods speak HTTP/2, by the protocol that the Service names (KEP-3726).
+/// Whether the port's `appProtocol` selects HTTP/2 (KEP-3726).
 fn is_http2(port: &ServicePort, has_tls: bool, service: &Name) -> Result<bool, Problem> {
     let unsupported = |message: String| Err(Problem::new("UnsupportedProtocol", message));
     let number = port.port;

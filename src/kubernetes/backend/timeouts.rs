@@ -12,7 +12,7 @@ pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest response, idle or total timeout of a route or upstream.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A timeout of a route. One above the maximum is disabled, so that it never fires early.
+/// Formats a route timeout. A timeout above the maximum is disabled, so that it never fires early.
 pub(crate) fn timeout_item(time: Duration, origin: &Origin) -> Item {
     let time = if time > TIMEOUT_MAX { Duration::ZERO } else { time };
     Item::text(origin, format_duration(time))

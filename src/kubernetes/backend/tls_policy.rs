@@ -8,21 +8,21 @@ use weir_config::document::Item;
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget};
 use crate::resources::{Certificate, Hostname, Keychain, Kind, Name, Object, Problem};
 
-/// Whom to trust.
+/// The TLS settings for connections to a backend.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BackendTls {
-    /// The name that the pods' certificates are for.
+    /// The name that the pods' certificates must be valid for.
     pub(crate) server_name: String,
-    /// The authorities that vouch for them, as PEM; without, those that the system trusts.
+    /// The trusted CA certificates, as PEM; `None` uses the system's.
     pub(crate) ca_bundle: Option<String>,
-    /// Nobody says whom to trust, and whoever answers is believed.
+    /// Whether any server certificate is accepted without verification.
     pub(crate) is_insecure: bool,
-    /// The certificate that Weir presents.
+    /// The client certificate that Weir presents.
     pub(crate) client_cert: Option<Certificate>,
 }
 
 impl BackendTls {
-    /// As ingress-nginx speaks to `service`: to whoever answers.
+    /// Returns settings that accept any certificate from `service`, as ingress-nginx does by default.
     pub(crate) fn insecure(service: &Name) -> Self {
         Self {
             is_insecure: true,
@@ -30,7 +30,7 @@ impl BackendTls {
         }
     }
 
-    /// Verifies the backend's certificate for `server_name`, against `ca_bundle` or else those of the system.
+    /// Returns settings that verify the backend's certificate for `server_name`, against `ca_bundle` or else the system's CAs.
     pub(crate) fn verified(server_name: String, ca_bundle: Option<String>) -> Self {
         Self {
             server_name,
@@ -40,7 +40,7 @@ impl BackendTls {
         }
     }
 
-    /// The TLS server name of `service` if nothing specifies one.
+    /// Returns the default TLS server name of `service`.
     pub(crate) fn default_server_name(service: &Name) -> String {
         format!("{}.{}.svc", service.name, service.namespace)
     }
@@ -62,24 +62,24 @@ impl BackendTls {
     }
 }
 
-/// All policies, the one that prevails first.
+/// All `BackendTLSPolicy` objects, in order of precedence.
 pub(crate) struct TlsPolicies<'o> {
     pub(crate) policies: Vec<TlsPolicy<'o>>,
-    /// Which of them holds for a Service, or for the port of that name.
+    /// The index of the policy in effect, by Service and optional port name.
     by_target: BTreeMap<(Name, Option<String>), usize>,
 }
 
 pub(crate) struct TlsPolicy<'o> {
     pub(crate) object: Object<'o, BackendTlsPolicySpec>,
     tls: Result<BackendTls, Problem>,
-    /// What it refers to in vain.
+    /// The problem with a reference that cannot be resolved.
     pub(crate) unresolved: Option<Problem>,
-    /// An older one that has its target.
+    /// The conflict with an older policy for the same target.
     conflict: Option<Problem>,
 }
 
 impl TlsPolicy<'_> {
-    /// What keeps it from being accepted.
+    /// Returns the reason why the policy is not accepted, if any.
     pub(crate) fn rejection(&self) -> Option<&Problem> {
         self.conflict.as_ref().or(self.tls.as_ref().err())
     }
@@ -119,10 +119,10 @@ impl<'o> TlsPolicies<'o> {
         Self { policies, by_target }
     }
 
-    /// How the port of that name of `service` is spoken to; `None` where no policy says anything.
+    /// Returns the TLS settings for the named `port` of `service`, or `None` if no policy targets it.
     ///
     /// # Errors
-    /// A policy asks for what cannot be done: to go there without would be to trust whoever answers.
+    /// The policy is invalid. Connecting without it would leave the backend unverified.
     pub(crate) fn tls(&self, service: &Name, port: &str) -> Result<Option<BackendTls>, Problem> {
         let lookup = |section: Option<&str>| self.by_target.get(&(service.clone(), section.map(str::to_owned)));
         let Some(policy) = lookup(Some(port)).or_else(|| lookup(None)) else {

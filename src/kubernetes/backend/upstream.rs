@@ -15,7 +15,7 @@ pub(crate) struct Upstream {
     pub(crate) external_name: Option<String>,
     pub(crate) is_http2: bool,
     pub(crate) tls: Option<BackendTls>,
-    /// From Kong's annotations on the Service.
+    /// The settings from Kong's annotations on the Service.
     pub(crate) kong: Option<Box<ServiceSettings>>,
     pub(crate) tuning: UpstreamOptions,
     /// The TLS settings that apply only to requests from an HTTPS listener.
@@ -25,7 +25,7 @@ pub(crate) struct Upstream {
 /// Upstream settings from the annotations of an Ingress, or from a Gateway. Each combination is a separate upstream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UpstreamOptions {
-    /// Names the use of TLS, if that is not the Service's own.
+    /// A label for the TLS settings, if they differ from the Service's. It becomes part of the upstream's name.
     pub(crate) transport: Option<String>,
     pub(crate) connect_seconds: Option<u32>,
     pub(crate) idle_seconds: Option<u32>,
@@ -36,7 +36,7 @@ pub(crate) struct UpstreamOptions {
 }
 
 impl UpstreamOptions {
-    /// The end of the upstream's name; empty for the defaults.
+    /// Returns the suffix of the upstream's name; empty for the defaults.
     fn suffix(&self) -> String {
         let parts = [
             self.transport.as_ref().map(|transport| format!("_{transport}")),
@@ -74,12 +74,13 @@ impl Upstream {
         format!("{}{protocol}{}", self.counter_key(), self.tuning.suffix())
     }
 
-    /// Its key for `by: upstream`, which does not depend on connection settings.
+    /// Returns the key for `by: upstream`, which does not depend on connection settings.
     pub(crate) fn counter_key(&self) -> String {
         format!("{}_{}_{}", self.service.namespace, self.service.name, self.port)
     }
 
-    /// Uses `tls` instead of the settings of the Service. That takes another name, or other routes to the Service would change too.
+    /// Replaces the Service's TLS settings with `tls`. This renames the upstream, so that other routes to the Service are
+    /// unaffected.
     pub(crate) fn override_tls(&mut self, tls: BackendTls) {
         if self.tls.as_ref() == Some(&tls) {
             return;
@@ -95,12 +96,12 @@ impl Upstream {
         self.tls = Some(tls);
     }
 
-    /// Whether it uses TLS, and the Service specifies no client certificate.
+    /// Whether the upstream uses TLS without a client certificate.
     pub(crate) fn lacks_client_certificate(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.client_cert.is_none())
     }
 
-    /// Presents the client `certificate` of `gateway`, if it lacks one.
+    /// Uses the client `certificate` of `gateway`, if the upstream uses TLS and has none.
     pub(crate) fn set_client_cert(&mut self, certificate: &Certificate, gateway: &Name) {
         if let Some(tls) = self.tls.as_mut().filter(|tls| tls.client_cert.is_none()) {
             tls.client_cert = Some(certificate.clone());
@@ -108,7 +109,7 @@ impl Upstream {
         }
     }
 
-    /// As an element of `upstreams`.
+    /// Converts the upstream to an element of `upstreams`.
     pub(crate) fn to_item(&self) -> Item {
         let origin = origin(Kind::Service, &self.service);
         let mut item = Item::section(&origin);
@@ -139,7 +140,7 @@ impl Upstream {
     }
 }
 
-/// The Service of the upstream with this [`Upstream::name`], as `NAMESPACE_NAME`.
+/// Returns the `NAMESPACE_NAME` of the Service from an [`Upstream::name`].
 pub(crate) fn service_key(upstream: &str) -> &str {
     upstream
         .match_indices('_')
@@ -147,12 +148,12 @@ pub(crate) fn service_key(upstream: &str) -> &str {
         .map_or(upstream, |(end, _)| &upstream[..end])
 }
 
-/// How the configuration names a port of a Service, whose addresses come from [`super::endpoints_with`].
+/// Formats the configuration's target for a Service port. Its addresses come from [`super::endpoints_with`].
 pub(crate) fn target(service: &Name, port: u16) -> String {
     format!("service:{service}:{port}")
 }
 
-/// The inverse of [`target`].
+/// Parses a Service name and port from the format of [`target`].
 pub(crate) fn parse_target(text: &str) -> Option<(Name, u16)> {
     let (namespace, rest) = text.strip_prefix("service:")?.split_once('/')?;
     let (name, port) = rest.split_once(':')?;

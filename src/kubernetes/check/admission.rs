@@ -29,7 +29,7 @@ pub(crate) fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), St
     }
 }
 
-/// Follows `ValidateIngressSpec` of Kubernetes (pkg/apis/networking/validation).
+/// Validates an Ingress spec like `ValidateIngressSpec` in Kubernetes (pkg/apis/networking/validation).
 fn validate_ingress(spec: &Value) -> Result<(), String> {
     if spec["rules"][0].is_null() && spec["defaultBackend"].is_null() {
         return Err("an Ingress needs `spec.rules` or `spec.defaultBackend`".to_owned());

@@ -58,7 +58,8 @@ pub(crate) fn add_classes(objects: &mut Objects, options: &Options) -> Vec<Strin
     assumptions
 }
 
-/// The Helm chart gives each release a controller name of its own. Unless the configuration names one, all count as Weir's.
+/// Adopts the classes of all releases of Weir's Helm chart, each of which has its own controller name, unless the configuration
+/// sets a name. Returns the assumptions made.
 fn adopt_chart_classes(objects: &mut Objects, options: &Options) -> Vec<String> {
     let mut assumptions = Vec::new();
     if options.controller != Options::default().controller {

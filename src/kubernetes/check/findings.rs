@@ -1,4 +1,4 @@
-//! Derives the verdict for each object from the Events, statuses and routes of the translation.
+//! Derives the result for each object from the Events, statuses and routes of the translation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ pub(super) struct Findings<'a> {
     /// The Ingresses of Weir's classes.
     ingresses: BTreeMap<&'a Name, IngressReview>,
     outcomes: RouteOutcomes,
-    /// The notes that no object has claimed yet.
+    /// The translation's notes that are not yet attributed to an object.
     pub(super) notes: BTreeSet<&'a str>,
 }
 
@@ -44,7 +44,7 @@ impl<'a> Findings<'a> {
                 .push(&event.message);
         }
         for gap in &translation.unenforced {
-            // Events usually repeat these.
+            // Events usually report the same problems.
             findings
                 .problems
                 .entry((gap.kind, &gap.name))
@@ -53,7 +53,7 @@ impl<'a> Findings<'a> {
         findings
     }
 
-    /// `None` for an object that only supports others, and has no problem.
+    /// Returns the result for one object, or `None` for a supporting object, such as a Secret, that has no problem.
     pub(super) fn evaluate(
         &mut self,
         key: &ObjectKey,
@@ -72,7 +72,7 @@ impl<'a> Findings<'a> {
         let differences = ingress.iter().flat_map(|one| &one.differences);
         let differences = differences.map(|text| (*text).to_owned()).collect();
         let mut shadowed = ingress.map(|one| one.shadowed.clone()).unwrap_or_default();
-        // Those of a protected Ingress have Events.
+        // For a protected Ingress, Events already report the shadowed paths.
         shadowed.retain(|text| !reasons.iter().any(|reason| reason.starts_with(text)));
         let outcome = self.outcomes.take(key);
         let result = if let Some(error) = self.take_parse_error(key) {
@@ -134,7 +134,8 @@ impl<'a> Findings<'a> {
     }
 }
 
-/// An Ingress that seems to be written for ingress-nginx would lose its controller.
+/// Returns the result and reason for an Ingress that Weir does not adopt. One that seems to be written for ingress-nginx counts
+/// as closed, because it would lose its controller.
 fn unadopted_ingress(ingress: &serde_json::Value) -> (CheckResult, String) {
     let mut annotations = ingress["metadata"]["annotations"]
         .as_object()

@@ -8,10 +8,10 @@ use super::admission::validate;
 use super::syntax::{ParsedDocument, parse};
 use crate::resources::{Kind, Name};
 
-/// The largest input: 10,000 Ingresses with their Services and Secrets take about half of it.
+/// The maximum size of an input, in bytes. 10,000 Ingresses with their Services and Secrets take about half of it.
 pub const MANIFEST_BYTES_MAX: usize = 256 << 20;
 
-/// The most errors of one input. Text that has more is not a manifest.
+/// The maximum number of errors per input. Text with more errors is not a manifest.
 const ERRORS_MAX: usize = 100;
 
 /// Kinds that route requests for a controller that Weir replaces, but that Weir does not read.
@@ -27,7 +27,7 @@ const UNSUPPORTED_KINDS: [&str; 7] = [
 
 /// One object of the input that concerns Weir.
 pub(crate) struct Document {
-    /// As it was written.
+    /// The `kind` as written in the manifest.
     pub(crate) kind: String,
     pub(crate) name: Name,
     /// The kind and the object, or why Weir cannot read it.
@@ -38,9 +38,9 @@ pub(crate) struct Document {
 #[derive(Default)]
 pub(crate) struct Input {
     pub(crate) documents: Vec<Document>,
-    /// The number of all Kubernetes objects in it.
+    /// The number of Kubernetes objects of any kind in the file.
     pub(crate) count: usize,
-    /// Why some parts cannot be checked.
+    /// The errors that prevent parts of the file from being checked.
     pub(crate) errors: Vec<String>,
     pub(crate) warnings: Vec<String>,
 }
@@ -113,7 +113,7 @@ fn flatten(mut value: Value, list: Option<(&str, &Value)>, objects: &mut Vec<Val
             flatten(items, kind.map(|kind| (kind, &value["apiVersion"])), objects);
         }
         (_, Some(_)) => objects.push(value),
-        // Not an object, like the values of a chart.
+        // Not a Kubernetes object; for example, the values file of a chart.
         (_, None) => {}
     }
 }
@@ -149,14 +149,14 @@ fn read_document(mut object: Value) -> Result<Option<Document>, String> {
     Ok(Some(Document { kind, name, content }))
 }
 
-/// Whether no API server has this kind, so that it may be a slip for one that Weir reads.
+/// Whether no API server could have `kind`, so that it may be a typo for a kind that Weir reads.
 fn is_misspelled(kind: &str) -> bool {
     let is_other_case =
         |known: &Kind| known.resource().kind != kind && known.resource().kind.eq_ignore_ascii_case(kind);
     !kind.bytes().all(|byte| byte.is_ascii_alphanumeric()) || Kind::ALL.iter().any(is_other_case)
 }
 
-/// The object as the API server would store it, without the status of its current controller.
+/// Returns the object as the API server would store it, without the status from its current controller.
 fn normalize(kind: Kind, mut object: Value) -> Value {
     let Some(fields) = object.as_object_mut() else {
         return object;
@@ -174,7 +174,7 @@ fn normalize(kind: Kind, mut object: Value) -> Value {
     object
 }
 
-/// In a map of strings, the API server stores a key without a value as an empty string.
+/// Replaces nulls in a map of strings with empty strings, as the API server does.
 fn empty_null_strings(map: Option<&mut Value>) {
     let values = map
         .and_then(Value::as_object_mut)
@@ -185,7 +185,7 @@ fn empty_null_strings(map: Option<&mut Value>) {
         .for_each(|value| *value = "".into());
 }
 
-/// Any other key without a value is the same as none.
+/// Removes keys with null values recursively, because they are equivalent to absent keys.
 fn remove_nulls(value: &mut Value) {
     match value {
         Value::Object(fields) => {

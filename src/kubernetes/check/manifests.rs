@@ -10,7 +10,7 @@ use crate::options::Options;
 use crate::resources::{Kind, Name, ObjectKey, Objects};
 use crate::translate::translate_with_outcomes;
 
-/// Sorts after every real `creationTimestamp`.
+/// A placeholder that sorts after every real `creationTimestamp`.
 const NOT_YET_CREATED: &str = "9999-12-31T23:59:59Z";
 
 /// Manifests from any number of files.
@@ -28,7 +28,7 @@ impl Manifests {
     /// Adds the objects in `text`, which is YAML or JSON from `source`.
     ///
     /// # Errors
-    /// The parts that cannot be parsed, each with `source` and its place. All other objects are added.
+    /// Returns a message with `source` and the location for each part that cannot be parsed. All other objects are added.
     pub fn add(&mut self, source: &str, text: &str) -> Result<(), Vec<String>> {
         let input = input::read(text);
         let located = |message: &String| format!("{source}: {message}");
@@ -72,7 +72,7 @@ impl Manifests {
         }
     }
 
-    /// The `creationTimestamp` that an undated manifest gets when it is applied: that of the object it replaces, or else the latest.
+    /// Returns the `creationTimestamp` for a manifest without one: that of the object it replaces, or else the latest possible.
     fn creation_time(&self, kind: Kind, name: &Name) -> String {
         let replaced = self.objects.metadata(kind, name);
         replaced.map_or_else(|| NOT_YET_CREATED.to_owned(), |one| one.creation_timestamp)
@@ -84,7 +84,7 @@ impl Manifests {
         self.count == 0
     }
 
-    /// Judges the objects as a controller with `options` would serve them.
+    /// Reports how a controller with `options` would serve the objects.
     #[must_use]
     pub fn check(mut self, options: &Options) -> ManifestReport {
         self.objects.mark_partial();

@@ -22,15 +22,15 @@ pub struct ManifestReport {
 #[derive(Debug, Serialize)]
 #[non_exhaustive]
 pub struct CheckedObject {
-    /// Its kind.
+    /// The object's Kubernetes kind.
     pub kind: String,
-    /// `NAMESPACE/NAME`, or `NAME`.
+    /// The object's name, as `NAMESPACE/NAME`, or `NAME` if it is cluster-scoped.
     pub name: String,
-    /// The file that defines it.
+    /// The file that defines the object.
     pub source: String,
-    /// How Weir serves it.
+    /// How Weir would serve the object.
     pub result: CheckResult,
-    /// Why it is not working.
+    /// The reasons why the result is not `Working`.
     pub reasons: Vec<String>,
     /// Minor differences from ingress-nginx, which do not affect the result.
     pub differences: Vec<String>,
@@ -43,12 +43,12 @@ pub struct CheckedObject {
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum CheckResult {
-    /// It belongs to another controller.
+    /// The object belongs to another controller.
     Skipped,
-    /// As it is written.
+    /// The object is served as written.
     Working,
-    /// With differences.
+    /// The object is served with differences.
     Different,
-    /// Some or all of its requests are rejected, or it is not served at all.
+    /// Some or all of the object's requests are rejected, or it is not served at all.
     Closed,
 }

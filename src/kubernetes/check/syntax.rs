@@ -6,7 +6,7 @@ use weir_config::yaml::{Bounds, Budget, serde_options};
 
 use super::input::MANIFEST_BYTES_MAX;
 
-/// Real manifests have more than 16 bytes per value.
+/// The size limits for parsing. Real manifests have more than 16 bytes per value.
 const BOUNDS: Bounds = Bounds {
     bytes: MANIFEST_BYTES_MAX,
     nodes: MANIFEST_BYTES_MAX / 16,
@@ -14,14 +14,14 @@ const BOUNDS: Bounds = Bounds {
 
 /// The values of one document.
 pub(crate) struct ParsedDocument {
-    /// Its first line, if the input is YAML.
+    /// The document's first line number, if the input is YAML.
     pub(crate) line: Option<u64>,
     pub(crate) values: Vec<Value>,
-    /// Describes its first duplicate key.
+    /// A warning about the document's first duplicate key.
     pub(crate) duplicate: Option<String>,
 }
 
-/// Each document of `text`, or its syntax error.
+/// Parses each document of `text`, and yields its values or its syntax error.
 pub(crate) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<ParsedDocument, String>> + '_> {
     // Several JSON values in a row are not YAML.
     if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {

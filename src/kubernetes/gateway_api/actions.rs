@@ -9,12 +9,12 @@ use crate::resources::spec::route::{BackendRef, Filter, Timeouts};
 use crate::resources::{Kind, Name, Problem, unsupported};
 use crate::route_model::{Action, Backend, WEIGHT_MAX};
 
-/// The most backends, copies and weight that a route can have.
+/// The maximum number of backends of a rule.
 const BACKENDS_MAX: usize = 64;
 
 const MIRRORS_MAX: usize = 16;
 
-/// Whose rule it is, and where its references lead.
+/// The route that a rule belongs to, and the resolver for its backend references.
 #[derive(Clone, Copy)]
 pub(crate) struct RuleContext<'c> {
     pub(crate) kind: Kind,
@@ -24,7 +24,7 @@ pub(crate) struct RuleContext<'c> {
 }
 
 impl Action {
-    /// Reads what a rule does. References that lead nowhere come to `unresolved`; their share of requests is refused.
+    /// Reads the action of a rule. Unresolvable references are added to `unresolved`, and their share of requests is rejected.
     pub(crate) fn read(
         filters: &[Filter],
         backends: &[BackendRef],
@@ -117,7 +117,7 @@ impl Action {
 }
 
 impl RuleContext<'_> {
-    /// What a request gets that has no backend: clients of gRPC take 503 for `UNAVAILABLE`.
+    /// Returns the status for a request without a backend. gRPC clients map 503 to `UNAVAILABLE`.
     pub(crate) fn error_status(self) -> u16 {
         if self.kind == Kind::GrpcRoute { 503 } else { 500 }
     }
@@ -129,7 +129,7 @@ impl RuleContext<'_> {
     }
 }
 
-/// What the filters of a single backend change in the header of its requests.
+/// Translates the filters of one `backendRef` to request header changes.
 fn backend_headers(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, Problem> {
     let Some(filter) = filters.first() else {
         return Ok(None);

@@ -8,20 +8,21 @@ use crate::resources::spec::route::ParentRef;
 use crate::resources::{GATEWAY_API, Hostname, Kind, Name, Objects, Problem};
 use crate::route_model::Route;
 
-/// A listener: the places of its Gateway and of itself in that.
+/// Identifies a listener by the index of its Gateway and its own index in that Gateway.
 pub(crate) type ListenerId = (usize, usize);
 
-/// What became of one parent that a route names.
+/// The result of attaching a route to one of its `parentRefs`.
 #[derive(Debug)]
 pub(crate) struct Attachment {
     pub(crate) parent: ParentRef,
-    /// The place of the Gateway.
+    /// The index of the Gateway.
     pub(crate) gateway: usize,
-    /// The listeners that take it, or why none does.
+    /// The indexes of the listeners that accept the route, or the reason why none does.
     pub(crate) select_listeners: Result<Vec<usize>, Problem>,
 }
 
-/// For each of `routes`, which are in the order of precedence, what became of those of its parents that are among `gateways`.
+/// Attaches each of `routes`, which are in order of precedence, to its parents among `gateways`. Returns the attachments of
+/// each route.
 pub(crate) fn attach_routes(routes: &[Route<'_>], gateways: &[Gateway<'_>], objects: &Objects) -> Vec<Vec<Attachment>> {
     let mut parents = BTreeMap::new();
     for (position, gateway) in gateways.iter().enumerate() {
@@ -51,7 +52,7 @@ pub(crate) fn attach_routes(routes: &[Route<'_>], gateways: &[Gateway<'_>], obje
     routes.iter().map(&mut attach).collect()
 }
 
-/// The listeners of `gateway`, or of its `set`, that take `route`. Each step leaves some of those that are left.
+/// Returns the listeners of `gateway`, or of its `set`, that accept `route`. Each step narrows the candidates.
 fn select_listeners(
     route: &Route<'_>,
     parent: &ParentRef,
@@ -98,15 +99,15 @@ fn require_any<T>(remaining: &[T], reason: &'static str, message: impl Fn() -> S
     }
 }
 
-/// The hosts that a route and a listener are both for.
+/// Returns the intersection of the hostnames of `route` and `listener`.
 fn common_hosts(route: &Route<'_>, listener: &Listener) -> Vec<Hostname> {
     let hosts = route.hostnames.iter();
     let shared = hosts.filter_map(|host| host.intersection(&listener.hostname));
     shared.cloned().collect()
 }
 
-/// The hosts of each listener, by the kind of the routes that have them: of an `HTTPRoute` and a `GRPCRoute` for one host, only
-/// the older is accepted.
+/// The hostnames in use on each listener, by route kind. Of an `HTTPRoute` and a `GRPCRoute` for one host, only the older is
+/// accepted.
 #[derive(Default)]
 struct HostClaims(BTreeMap<(ListenerId, Kind), BTreeSet<Hostname>>);
 
@@ -132,7 +133,7 @@ impl HostClaims {
     }
 }
 
-/// How many accepted routes each listener of the `gateway` at this place has.
+/// Returns the number of accepted routes for each listener of `gateway`, whose index is `position`.
 pub(crate) fn route_counts(
     position: usize,
     gateway: &Gateway<'_>,

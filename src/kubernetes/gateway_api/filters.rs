@@ -14,10 +14,10 @@ use crate::resources::spec::route::{
 use crate::resources::{Problem, unsupported};
 use crate::route_model::{RedirectAction, cors_origin_match};
 
-/// The changes of `modifier`. No field may be in two of them in the configuration: to remove one and then give it a value is
-/// to set it, and to set it and then add a value is to set both.
+/// Translates `modifier` to header changes. The configuration allows one change per header, so a removal followed by an
+/// addition becomes `set`, and `set` followed by `add` sets both values.
 pub(crate) fn header_changes(modifier: &HeaderModifier, origin: &Origin) -> Item {
-    // Of several with one name the first counts.
+    // Of several entries with the same name, the first wins.
     let first = |values: &'_ [NamedValue]| {
         let mut fields = BTreeMap::new();
         for one in values {
@@ -105,7 +105,7 @@ fn put_path(path: &PathModifier, item: &mut Item) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The share of requests that are copied, as the configuration has it: in thousandths at the finest.
+/// Returns the fraction of requests to mirror, as a decimal rounded to thousandths.
 pub(crate) fn mirror_fraction(mirror: &Mirror) -> Result<String, Problem> {
     let (part, whole) = match (&mirror.fraction, mirror.percent) {
         (Some(fraction), _) => (fraction.numerator, fraction.denominator.unwrap_or(100)),
@@ -118,7 +118,7 @@ pub(crate) fn mirror_fraction(mirror: &Mirror) -> Result<String, Problem> {
     Ok(format!("{}.{:03}", permille / 1000, permille % 1000))
 }
 
-/// What browsers are told. For a `*` in methods or headers, Weir allows those that the preflight requests.
+/// Translates a CORS filter. For a `*` in methods or headers, Weir allows those that the preflight requests.
 pub(crate) fn cors(spec: &Cors, origin: &Origin) -> Item {
     let is_any = |texts: &[String]| texts.iter().any(|text| text == "*");
     let mut item = Item::section(origin);
@@ -128,7 +128,7 @@ pub(crate) fn cors(spec: &Cors, origin: &Origin) -> Item {
         let origins = spec.allow_origins.iter().map(|text| cors_origin_match(text, origin));
         item.put("origins", Item::list(origin, origins));
     }
-    // What browsers send without asking is always allowed (Fetch standard, CORS-safelisted method).
+    // Methods that need no preflight are always allowed (Fetch standard, CORS-safelisted method).
     let safe = ["GET", "HEAD", "POST"];
     let named = spec.allow_methods.iter().map(String::as_str);
     let methods = named.chain(safe.into_iter().filter(|_| spec.allow_methods.is_empty()));

@@ -11,8 +11,8 @@ use crate::report::{Condition, Status, merge_conditions, updated_status};
 use crate::resources::spec::gateway::GatewayClassSpec;
 use crate::resources::{GATEWAY_API, Kind, Object, Problem, array_items};
 
-/// The features of Gateway API that are built, sorted: the conformance suite tries them all. `GatewayInfrastructure` wants what
-/// is made for a Gateway to be in its namespace, where no Service could select Weir's pods.
+/// The supported Gateway API features, sorted. The conformance suite tests all of them. `GatewayInfrastructure` is omitted: it
+/// requires generated resources to be in the Gateway's namespace, where no Service could select Weir's pods.
 const FEATURES: [&str; 35] = [
     "BackendTLSPolicy",
     "GRPCRoute",
@@ -51,12 +51,12 @@ const FEATURES: [&str; 35] = [
     "ReferenceGrant",
 ];
 
-/// The most addresses in the status of a Gateway.
+/// The maximum number of addresses in the status of a Gateway.
 const ADDRESSES_MAX: usize = 16;
 
 const ATTACHED_SETS: &str = "attachedListenerSets";
 
-/// That of a class of Weir's.
+/// Returns the status of a `GatewayClass` that Weir manages.
 pub(crate) fn class_status(class: &Object<'_, GatewayClassSpec>, options: &Options) -> Status<Value> {
     let problem = class.spec.parameters_ref.as_ref().map(|_| {
         let message = "GatewayClass parameters are not supported; remove `parametersRef`";
@@ -73,7 +73,7 @@ pub(crate) fn class_status(class: &Object<'_, GatewayClassSpec>, options: &Optio
     updated_status(Kind::GatewayClass, (class.name, &class.metadata), current, new)
 }
 
-/// Those of a Gateway and its `ListenerSet`s. Its listeners have as many routes as `attached` says.
+/// Returns the statuses of a Gateway and its `ListenerSet`s. `route_counts` has the number of routes attached to each listener.
 pub(crate) fn gateway_statuses(
     gateway: &Gateway<'_>,
     service: &ServiceState,
@@ -137,7 +137,7 @@ pub(crate) fn gateway_statuses(
     statuses
 }
 
-/// The conditions of the `ListenerSet` of `gateway` with this index, and whether it is accepted.
+/// Returns the conditions of the `ListenerSet` at `index` in `gateway`, and whether it is accepted.
 fn set_conditions(gateway: &Gateway<'_>, index: usize, service: &ServiceState) -> (Vec<Condition>, bool) {
     let listeners = gateway.listeners_of(Some(index)).map(|(_, listener)| listener);
     let (served, rejected): (Vec<_>, Vec<_>) = listeners.partition(|listener| is_served(listener, service));

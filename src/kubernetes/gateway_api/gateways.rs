@@ -8,22 +8,22 @@ use crate::options::Options;
 use crate::resources::spec::gateway::{GatewayClassSpec, GatewaySpec};
 use crate::resources::{Certificate, Keychain, Kind, Name, Object, Objects, Problem};
 
-/// A Gateway of a class of Weir's.
+/// A Gateway whose class Weir manages.
 #[derive(Debug)]
 pub(crate) struct Gateway<'o> {
     pub(crate) object: Object<'o, GatewaySpec>,
-    /// The `controllerName` of its class.
+    /// The `controllerName` of the Gateway's class.
     pub(crate) controller: String,
-    /// Its own, followed by those of its `sets`.
+    /// The Gateway's own listeners, followed by those of its `sets`.
     pub(crate) listeners: Vec<Listener>,
     pub(crate) sets: Vec<ListenerSet<'o>>,
-    /// The certificate that it presents to TLS backends, if it specifies one.
+    /// The certificate that the Gateway presents to TLS backends, if it specifies one.
     pub(crate) client_certificate: Option<Result<Certificate, Problem>>,
-    /// What keeps it from being accepted, beside its listeners.
+    /// The reason why the Gateway is not accepted, apart from problems of its listeners.
     pub(crate) problem: Option<Problem>,
 }
 
-/// The classes that are Weir's.
+/// Returns the `GatewayClass`es that Weir manages.
 pub(crate) fn classes<'o>(
     objects: &'o Objects,
     options: &Options,
@@ -34,7 +34,7 @@ pub(crate) fn classes<'o>(
     classes
 }
 
-/// The Gateways of `classes`.
+/// Reads and validates the Gateways of `classes`, oldest first.
 pub(crate) fn read<'o>(
     keychain: Keychain<'o>,
     classes: &[Object<'_, GatewayClassSpec>],
@@ -76,7 +76,7 @@ pub(crate) fn read<'o>(
     .collect()
 }
 
-/// What of a Gateway nothing can be made of.
+/// Returns the first unsupported setting of a Gateway, as a problem.
 fn spec_problem(spec: &GatewaySpec) -> Option<Problem> {
     if spec.infrastructure.parameters_ref.is_some() {
         let message = "Gateway parameters are not supported; remove `infrastructure.parametersRef`";
@@ -92,7 +92,7 @@ fn spec_problem(spec: &GatewaySpec) -> Option<Problem> {
 }
 
 impl<'o> Gateway<'o> {
-    /// The one that all Ingresses share, with their `certificates`.
+    /// Creates the synthetic Gateway that all Ingresses share, with their `certificates`.
     pub(crate) fn for_ingresses(
         name: &'o Name,
         certificates: Vec<Certificate>,
@@ -124,7 +124,7 @@ impl<'o> Gateway<'o> {
         }
     }
 
-    /// The listeners of one of its sets, or its own, with their indexes.
+    /// Returns the listeners of the `ListenerSet` with index `set`, or the Gateway's own for `None`, with their indexes.
     pub(crate) fn listeners_of(&self, set: Option<usize>) -> impl Iterator<Item = (usize, &Listener)> {
         self.listeners
             .iter()
@@ -132,7 +132,7 @@ impl<'o> Gateway<'o> {
             .filter(move |(_, one)| one.set == set)
     }
 
-    /// The kind and name of one of its sets, or its own.
+    /// Returns the kind and name of the `ListenerSet` with index `set`, or of the Gateway for `None`.
     pub(crate) fn owner(&self, set: Option<usize>) -> (Kind, &'o Name) {
         set.map_or((Kind::Gateway, self.object.name), |set| {
             (Kind::ListenerSet, self.sets[set].object.name)

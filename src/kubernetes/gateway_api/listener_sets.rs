@@ -12,14 +12,14 @@ use super::listeners::{Listener, Namespaces, listeners};
 use crate::resources::spec::gateway::{GatewaySpec, ListenerSetSpec};
 use crate::resources::{GATEWAY_API, Keychain, Kind, Name, Object, Objects, Lenient, Problem};
 
-/// The most listeners of a Gateway, including those of its sets. Comparing their hostnames takes quadratic time.
+/// The maximum number of listeners of a Gateway, including those of its sets. Comparing their hostnames takes quadratic time.
 const LISTENERS_MAX: usize = 1_000;
 
 /// A `ListenerSet` whose parent is one of Weir's Gateways.
 #[derive(Debug)]
 pub(crate) struct ListenerSet<'o> {
     pub(crate) object: Object<'o, ListenerSetSpec>,
-    /// Why none of its listeners was added to the Gateway.
+    /// The reason why none of the set's listeners was added to the Gateway.
     pub(crate) rejection: Option<Problem>,
 }
 

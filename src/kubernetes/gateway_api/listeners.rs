@@ -14,28 +14,29 @@ const ROUTE_KINDS: [Kind; 2] = [Kind::HttpRoute, Kind::GrpcRoute];
 /// The label that holds the name of a namespace.
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
-/// One of its listeners.
+/// A validated listener of a Gateway or `ListenerSet`.
 #[derive(Debug, Default)]
 pub(crate) struct Listener {
     pub(crate) name: String,
-    /// The index of its `ListenerSet` in the Gateway; `None` for the Gateway's own.
+    /// The index of the listener's `ListenerSet` in the Gateway; `None` for the Gateway's own listeners.
     pub(crate) set: Option<usize>,
     pub(crate) port: u16,
-    /// `None` is one that Weir does not speak.
+    /// The protocol, or `None` if Weir does not support it.
     pub(crate) protocol: Option<Protocol>,
     pub(crate) hostname: Hostname,
-    /// The kinds of routes that it takes.
+    /// The kinds of routes that may attach.
     pub(crate) route_kinds: Vec<Kind>,
     pub(crate) certificates: Vec<Certificate>,
-    /// The authorities of clients' certificates, as PEM; clients need none without.
+    /// The CA certificates that verify client certificates, as PEM. If `None`, clients need no certificate.
     pub(crate) client_ca: Option<String>,
-    /// What keeps it from being accepted.
+    /// The reason why the listener is not accepted.
     pub(crate) rejection: Option<Problem>,
-    /// What it refers to in vain.
+    /// The problem with a reference that cannot be resolved.
     pub(crate) unresolved: Option<Problem>,
-    /// Another listener that it cannot be told from.
+    /// The protocol or hostname conflict with another listener on the same port.
     pub(crate) conflict: Option<Problem>,
-    /// Whether a connection made for it may be used for a host of another.
+    /// Whether the hostname overlaps that of another HTTPS listener on the port, so that clients may reuse a connection for
+    /// both.
     pub(crate) has_overlap: bool,
     pub(crate) namespaces: Namespaces,
 }
@@ -50,7 +51,7 @@ pub(crate) enum Protocol {
 #[derive(Debug, Default)]
 pub(crate) enum Namespaces {
     All,
-    /// The object's own.
+    /// Only the object's own namespace.
     Same,
     Selected(LabelSelector),
     #[default]
@@ -132,7 +133,7 @@ fn listener(
     listener
 }
 
-/// The kinds of routes that a listener takes, and what is wrong with those that it names.
+/// Returns the route kinds that a listener accepts, and a problem if `named` has an unsupported kind.
 fn kinds(named: &[gateway::GroupKind], protocol: Option<Protocol>) -> (Vec<Kind>, Option<Problem>) {
     if protocol.is_none() {
         return (Vec::new(), None);
@@ -179,7 +180,7 @@ fn certificates(
     certificates
 }
 
-/// What clients that connect to `port` have to show.
+/// Returns the client certificate validation for `port`, if any.
 fn client_validation(spec: &GatewaySpec, port: u16) -> Option<&ClientValidation> {
     let frontend = &spec.tls.frontend;
     let per_port = frontend.per_port.iter().find(|one| one.port == port);
@@ -187,10 +188,11 @@ fn client_validation(spec: &GatewaySpec, port: u16) -> Option<&ClientValidation>
     tls.validation.as_ref()
 }
 
-/// The authorities that `client_validation` names.
+/// Returns the CA certificates that `client_validation` references, as PEM.
 ///
 /// # Errors
-/// What keeps the listener from being accepted: without them it would take everybody, or nobody.
+/// The mode is unsupported or no CA certificate is valid. The listener is then not accepted, because it would admit all clients
+/// or none.
 fn client_ca(
     validation: &ClientValidation,
     namespace: &str,
@@ -209,7 +211,7 @@ fn client_ca(
     bundle.ok_or_else(|| Problem::new("NoValidCACertificate", message))
 }
 
-/// Finds listeners of one port that no request could be told to be for.
+/// Marks the listeners that share a port and have different protocols or the same hostname.
 pub(super) fn mark_conflicts(listeners: &mut [Listener]) {
     let mut protocols = BTreeMap::<_, BTreeSet<_>>::new();
     let mut same = BTreeMap::<_, usize>::new();
@@ -254,14 +256,14 @@ impl Listener {
         self.rejection.is_none() && self.conflict.is_none()
     }
 
-    /// Whether Weir serves it.
+    /// Whether Weir serves the listener.
     pub(crate) fn is_programmed(&self) -> bool {
         let has_certificate = self.protocol != Some(Protocol::Https) || !self.certificates.is_empty();
         self.is_accepted() && has_certificate && !self.route_kinds.is_empty()
     }
 }
 
-/// The labels of a namespace. Its name is one of them, whoever may read the others.
+/// Returns the labels of a namespace. They include its name label even if the Namespace object cannot be read.
 fn labels(namespace: &str, objects: &Objects) -> BTreeMap<String, String> {
     let metadata = objects.metadata(Kind::Namespace, &Name::new("", namespace));
     let mut labels = metadata.unwrap_or_default().labels;

@@ -9,7 +9,7 @@ use crate::report::{Condition, StatusEntry, Status, shared_status};
 use crate::resources::unsupported;
 use crate::route_model::Route;
 
-/// That of a route; `None` where no parent is Weir's, and none was.
+/// Returns the status of a route, or `None` if Weir manages none of its current or previous parents.
 pub(crate) fn route_status(
     route: &Route<'_>,
     attachments: &[Attachment],
@@ -34,7 +34,7 @@ pub(crate) fn route_status(
     shared_status(route.kind, (route.name, &route.metadata), current, entries, options)
 }
 
-/// That some rules of an accepted route are not followed.
+/// Returns the `PartiallyInvalid` condition if some rules of the route are dropped.
 fn partially_invalid(route: &Route<'_>) -> Option<Condition> {
     let broken = route
         .rules

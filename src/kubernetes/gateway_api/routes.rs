@@ -11,7 +11,7 @@ use crate::resources::{
 };
 use crate::route_model::{Action, Match, Route, Rule, validate_rules};
 
-/// What both kinds of rules have.
+/// The fields that the rules of `HTTPRoute`s and `GRPCRoute`s have in common.
 struct RuleParts<'r> {
     name: Option<&'r str>,
     matches: Result<Vec<Match>, Problem>,
@@ -20,7 +20,7 @@ struct RuleParts<'r> {
     timeouts: Timeouts,
 }
 
-/// All routes.
+/// Reads all `HTTPRoute`s and `GRPCRoute`s, in order of precedence.
 pub(crate) fn read<'o>(
     objects: &'o Objects,
     backends: Resolver<'_>,
@@ -82,10 +82,10 @@ fn route<'o, R: Default + Clone>(
                 services.extend(referred.map(|one| one.backend.target(&object.name.namespace)));
                 read_rule(&parts, context, &mut unresolved)
             }
-            // Whom it would have been for nobody knows.
+            // The matches of an unreadable rule are unknown.
             Lenient::Invalid(error) => invalid_rule(Vec::new(), context, unsupported(error.as_str())),
         };
-        // A number is no name, or two rules could be called the same.
+        // A numeric name could collide with the index that labels another rule.
         let is_name =
             |name: &str| name.contains(|c: char| c.is_ascii_alphabetic()) && is_alphanumeric_or(name, "-.");
         let name = Some(std::mem::take(&mut rule.label));

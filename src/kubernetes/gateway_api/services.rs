@@ -12,14 +12,13 @@ use crate::report::UnenforcedSet;
 use crate::resources::spec::core::{LoadBalancerIngress, Service};
 use crate::resources::{Kind, Name, ObjectKey, Objects, fit_label, with_hash, matches_wildcard};
 
-/// The ports of the pods that Gateways can have: above those of Weir itself, and below those that Linux gives to outgoing
-/// connections.
+/// The pod ports available to Gateways: above Weir's own ports, and below Linux's ephemeral range.
 const POD_PORTS: RangeInclusive<u16> = 10_000..=32_767;
 
 /// The annotation with the namespace and name of a Service's Gateway.
 const GATEWAY_ANNOTATION: &str = "weir-gateway.github.io/gateway";
 
-/// On the Service of the Ingresses: the settings that the ConfigMap of ingress-nginx had last.
+/// The annotation on the Service of the Ingresses that stores the last settings from the ConfigMap of ingress-nginx.
 pub(crate) const NGINX_SETTINGS: &str = "weir-gateway.github.io/nginx-settings";
 
 /// The state of a Gateway's Service.
@@ -29,14 +28,14 @@ pub(crate) struct ServiceState {
     pub(crate) ports: BTreeMap<u16, u16>,
     /// The Service's addresses.
     pub(crate) addresses: Vec<LoadBalancerIngress>,
-    /// Whether these are cluster IPs, because the Service has no load balancer.
+    /// Whether the addresses are cluster IPs, because the Service has no load balancer.
     pub(crate) is_internal: bool,
-    /// Pod ports that the Service leads to, but that this pod cannot use for the Gateway.
+    /// The Service's target ports that this pod cannot use for the Gateway.
     pub(crate) blocked_ports: Vec<u16>,
 }
 
-/// Returns the entrance of each of `gateways`, in order. Existing port mappings are kept, so that no client reaches the wrong
-/// listener.
+/// Returns the Service state of each of `gateways`, in order. Existing port mappings are kept, so that no client reaches the
+/// wrong listener.
 pub(crate) fn service_states(gateways: &[Gateway<'_>], objects: &Objects, options: &Options) -> Vec<ServiceState> {
     let own_labels = options.service_labels();
     let is_own = |service: &Service| {
@@ -110,8 +109,8 @@ fn addresses(service: &Service) -> Vec<LoadBalancerIngress> {
     service.spec.cluster_ips.iter().map(address).collect()
 }
 
-/// The ports that clients may connect to, also where a listener cannot be served now: a Service without its ports would be
-/// removed, and its address with it.
+/// Returns the ports of `gateway`, including those of listeners that cannot be served now. A Service without ports would be
+/// deleted and lose its address.
 fn gateway_ports(gateway: &Gateway<'_>) -> BTreeSet<u16> {
     let supported = gateway.listeners.iter().filter(|one| one.protocol.is_some());
     supported.map(|listener| listener.port).collect()
@@ -207,7 +206,7 @@ pub(crate) fn ignored_keys(gateway: &Gateway<'_>, options: &Options) -> Option<(
     (!ignored.is_empty()).then(|| ((Kind::Gateway, gateway.object.name.clone()), message))
 }
 
-/// The Service that all Ingresses share.
+/// Returns the name of the Service that all Ingresses share.
 pub(crate) fn ingress_service(options: &Options) -> Name {
     let gateway = Name::new(&*options.namespace, INGRESS_GATEWAY);
     Name::new(&*options.namespace, service_name(&gateway, options))

@@ -8,7 +8,7 @@ use crate::options::Options;
 use crate::resources::Hostname;
 use crate::route_model::Route;
 
-/// The operator's rules for hosts with objects of several namespaces.
+/// The operator's rules for hosts that objects of several namespaces use.
 pub(crate) struct Tenancy {
     shared_hosts: Vec<Hostname>,
     pub(crate) is_exclusive: bool,
@@ -23,7 +23,8 @@ impl Tenancy {
         }
     }
 
-    /// The tenant of `namespace` on `host`: itself, or on a shared host the empty name that all namespaces have in common.
+    /// Returns the tenant of `namespace` on `host`: the namespace itself or, on a shared host, the empty string for all
+    /// namespaces.
     pub(crate) fn tenant<'n>(&self, host: &Hostname, namespace: &'n str) -> &'n str {
         if self.shared_hosts.iter().any(|shared| shared.covers(host)) {
             ""
@@ -32,7 +33,7 @@ impl Tenancy {
         }
     }
 
-    /// The same for the host of an Ingress rule.
+    /// Returns the tenant of `namespace` on the `host` of an Ingress rule.
     pub(crate) fn tenant_by_name<'n>(&self, host: &str, namespace: &'n str) -> &'n str {
         if self.shared_hosts.is_empty() {
             return namespace;
@@ -46,7 +47,7 @@ impl Tenancy {
 pub(crate) struct HostOwners<'n>(BTreeMap<Hostname, &'n str>);
 
 impl<'n> HostOwners<'n> {
-    /// The other tenant that has `host`, or the nearest wildcard above it.
+    /// Returns the owner of `host`, or else of the nearest wildcard that covers it, if that is a tenant other than `tenant`.
     pub(crate) fn other_owner(&self, host: &Hostname, tenant: &str) -> Option<&'n str> {
         let wildcards = host.wildcards();
         let owner = std::iter::once(host)

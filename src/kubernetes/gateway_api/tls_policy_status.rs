@@ -13,7 +13,7 @@ use crate::report::{ANCESTORS_MAX, Condition, StatusEntry, Status, shared_status
 use crate::resources::{GATEWAY_API, Kind, Name};
 use crate::route_model::Route;
 
-/// That of a policy for `gateways`; `None` where there are none, and were none.
+/// Returns the status of `policy`, with an entry for each of `gateways`, or `None` if it has and had no such entry.
 
 fn policy_status<'g>(
     policy: &TlsPolicy<'_>,
@@ -22,7 +22,7 @@ fn policy_status<'g>(
 ) -> Option<Status<Value>> {
     let entries = gateways.take(ANCESTORS_MAX).map(|gateway| {
         let name = gateway.object.name;
-        // The Gateway of the Ingresses is no object, so their Service stands for it.
+        // The Gateway of the Ingresses is not a Kubernetes object, so their Service represents it.
         let (group, kind, name, controller) = match name.name == INGRESS_GATEWAY {
             true => ("", "Service", &ingress_service(options), &options.controller),
             false => (GATEWAY_API, "Gateway", name, &gateway.controller),
@@ -44,7 +44,7 @@ fn policy_status<'g>(
 }
 
 impl TlsPolicies<'_> {
-    /// The statuses of the policies, which speak of each Gateway whose routes lead to their Services.
+    /// Returns the statuses of the policies, with an entry for each Gateway that routes to their Services.
     pub(crate) fn statuses(
         &self,
         routes: &[Route<'_>],

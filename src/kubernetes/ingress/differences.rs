@@ -13,9 +13,9 @@ struct Difference {
 }
 
 enum AppliesTo {
-    /// Every Ingress of ingress-nginx, or the object does not show which ones.
+    /// Applies to every Ingress of ingress-nginx, or the manifest does not show whether it applies.
     All,
-    /// The Ingresses with a path that passes this test, and their description for the manual.
+    /// Applies to Ingresses with a path that passes this test. The string describes them in the manual.
     Paths(
         #[cfg_attr(not(test), expect(dead_code, reason = "only the manual has it"))] &'static str,
         fn(&Ingress<'_>, &PathEntry<'_>, &Options) -> bool,
@@ -81,7 +81,7 @@ fn has_flag(ingress: &Ingress<'_>, flag: &str) -> bool {
         .is_some_and(|value| value == "true")
 }
 
-/// The differences for all Ingresses of ingress-nginx.
+/// Returns the differences that apply to all Ingresses of ingress-nginx.
 pub(crate) fn common() -> impl Iterator<Item = &'static str> {
     TABLE
         .iter()
@@ -89,7 +89,7 @@ pub(crate) fn common() -> impl Iterator<Item = &'static str> {
         .map(|row| row.text)
 }
 
-/// The further differences for an Ingress of ingress-nginx with these `paths`.
+/// Returns the additional differences for an Ingress of ingress-nginx with these `paths`.
 pub(crate) fn for_ingress(ingress: &Ingress<'_>, paths: &[PathEntry<'_>], options: &Options) -> Vec<&'static str> {
     let applies = |row: &&Difference| match row.scope {
         All => false,

@@ -1,6 +1,7 @@
 //! The settings that Ingresses with the same host share, because ingress-nginx merges them into one server.
 //!
-//! Between namespaces, settings flow in one direction only: to the guests of a host, from the namespaces that had it before them.
+//! Between namespaces, settings are inherited in one direction only: from the namespaces that used a host first to the later
+//! ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,37 +31,37 @@ pub(crate) struct Hosts<'i> {
 /// The settings of one host, for one group.
 #[derive(Default)]
 pub(crate) struct HostSettings<'i> {
-    /// The age of its oldest Ingress, and of its oldest one with TLS.
+    /// The age rank of the host's oldest Ingress, and of its oldest one with TLS. Lower is older.
     age: Option<usize>,
     tls_age: Option<usize>,
     tenant: &'i str,
-    /// The oldest Ingress of another namespace that had the host before this one.
+    /// The oldest Ingress of another namespace that used the host first.
     pub(crate) older_ingress: Option<&'i Name>,
-    /// Such a namespace has `tls` for the host.
+    /// Whether a namespace that used the host earlier has `tls` for it.
     pub(crate) older_has_tls: bool,
-    /// The Ingress of such a namespace that gets the TLS connections.
+    /// The Ingress of an earlier namespace that gets the host's TLS connections by passthrough.
     pub(crate) passthrough_by: Option<&'i Name>,
-    /// All of its paths are regular expressions.
+    /// Whether all paths of the host are regular expressions.
     pub(crate) has_patterns: bool,
     pub(crate) has_tls: bool,
-    /// Some of its paths may redirect to HTTPS.
+    /// Whether some paths of the host may redirect to HTTPS.
     pub(crate) may_redirect: bool,
-    /// Why all of its paths are closed.
+    /// The reason why all paths of the host are closed.
     pub(crate) closed_reason: Option<String>,
     pub(crate) aliases: Vec<Hostname>,
     /// The redirect of `app-root`.
     pub(crate) app_root: Option<&'i Item>,
     pub(crate) passthrough: Passthrough<'i>,
-    /// Its paths as they are written, with their lengths, which order regular expressions.
+    /// The host's paths as written, with their lengths, which order regular expressions.
     paths: BTreeSet<(usize, &'i str)>,
-    /// The oldest Ingress with each path, by [`owner_key`], and with a default backend.
+    /// The oldest Ingress with each path, by [`owner_key`].
     owners: BTreeMap<(&'i str, bool), (&'i Ingress<'i>, &'i IngressPath)>,
     default_owner: Option<&'i Name>,
     /// The oldest Ingress, whose annotations apply to requests that match no path.
     oldest: Option<&'i Name>,
-    /// Some path or default backend takes all requests, or another group answers the rest.
+    /// Whether a path, a default backend or another group handles all otherwise unmatched requests.
     is_covered: bool,
-    /// The oldest canary by path and path type, and that path in it.
+    /// The oldest canary Ingress and its path entry, by path and path type.
     canaries: BTreeMap<(&'i str, &'i str), (&'i Ingress<'i>, &'i IngressPath)>,
 }
 
@@ -101,7 +102,7 @@ impl<'i> Hosts<'i> {
         hosts.any(|host| host.tenant == tenant || host.age.is_some_and(|age| age < ingress.order))
     }
 
-    /// The settings of a host that `ingress` has.
+    /// Returns the settings of the host `name` for the group of `ingress`.
     pub(crate) fn get(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<&HostSettings<'i>> {
         self.by_name.get(name)?.get(&self.group(ingress, name))
     }
@@ -124,7 +125,7 @@ impl<'i> Hosts<'i> {
         host
     }
 
-    /// A host also uses the certificate of the wildcard host above it, unless that is a newer one of another namespace.
+    /// Enables TLS on hosts that a wildcard host with TLS covers, unless the wildcard is newer and from another namespace.
     fn inherit_wildcard_tls(&mut self) {
         let mut covered = Vec::new();
         for (name, groups) in &self.by_name {
@@ -151,7 +152,7 @@ impl<'i> Hosts<'i> {
         }
     }
 
-    /// Lets access controls hold on hosts where one tenant has Ingresses of several groups.
+    /// Keeps access controls effective on hosts where one tenant has Ingresses of several groups.
     fn share_protection(&mut self, ingresses: &'i [Ingress<'i>]) {
         for ingress in ingresses {
             let namespace = &*ingress.object.name.namespace;
@@ -193,7 +194,8 @@ impl<'i> Hosts<'i> {
         }
     }
 
-    /// ingress-nginx drops an alias that is the host of an Ingress. A newer Ingress of another namespace does not have that effect.
+    /// Drops each alias that is the host of an Ingress, as ingress-nginx does, unless that Ingress is newer and from another
+    /// namespace.
     fn drop_taken_aliases(&mut self) {
         let mut users = BTreeMap::<Hostname, Vec<_>>::new();
         for (name, groups) in &self.by_name {
@@ -213,7 +215,7 @@ impl<'i> Hosts<'i> {
     }
 }
 
-/// Passes the settings of each namespace on to those that came to the host `name` after it.
+/// Copies the settings of each namespace to the namespaces that started to use the host `name` later.
 fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
     let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
     for (group, host) in groups.iter_mut().filter(|(_, host)| host.age.is_some()) {
@@ -245,7 +247,7 @@ fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
     }
 }
 
-/// Only the oldest tenant answers the requests that match no path, and only if all of its Ingresses are of ingress-nginx.
+/// Leaves unmatched requests to the oldest tenant, and only if all of its Ingresses belong to ingress-nginx.
 fn assign_unmatched_requests(groups: &mut Groups<'_>) {
     let has_other_class = groups
         .iter()
@@ -295,8 +297,8 @@ impl<'i> HostSettings<'i> {
         }
     }
 
-    /// The other Ingress that takes all requests of `path`, or of the default backend. ingress-nginx then drops it, along with
-    /// its redirects.
+    /// Returns the other Ingress that takes all requests of `path`, or of the default backend for `None`. ingress-nginx drops a
+    /// shadowed path along with its redirects.
     pub(crate) fn shadowed_by(
         &self,
         ingress: &Ingress<'_>,
@@ -304,7 +306,7 @@ impl<'i> HostSettings<'i> {
     ) -> Option<&'i Name> {
         let owner = match path {
             Some(path) => self.owners.get(&owner_key(path)).and_then(|(owner, owner_path)| {
-                // In other classes, the route table settles equal paths, which conditions can tell apart.
+                // In other classes, the route table resolves equal paths, which may differ in their conditions.
                 let would_expose = owner_path.path_type != path.path_type && owner.may_restrict_access();
                 (ingress.options.is_nginx || would_expose).then_some(owner.object.name)
             }),
@@ -316,7 +318,7 @@ impl<'i> HostSettings<'i> {
         owner.filter(|owner| *owner != ingress.object.name)
     }
 
-    /// Adopts the host-wide settings of `other` that it does not have itself.
+    /// Merges the host-wide settings of `other` into these.
     fn inherit(&mut self, other: &Self) {
         self.has_patterns |= other.has_patterns;
         self.has_tls |= other.has_tls;
@@ -341,7 +343,7 @@ impl<'i> HostSettings<'i> {
         self.older_ingress.is_some() || self.paths.range(between).any(|(_, other)| *other != path)
     }
 
-    /// Its paths, each with its Ingress.
+    /// Returns the host's paths, each with the Ingress that owns it.
     pub(crate) fn owned_paths(&self) -> impl Iterator<Item = (&'i Ingress<'i>, &'i IngressPath)> {
         self.owners.values().copied()
     }
@@ -356,13 +358,14 @@ impl<'i> HostSettings<'i> {
         ingress.options.is_nginx && is_needed && !self.is_covered && self.oldest == Some(ingress.object.name)
     }
 
-    /// The canary of `path`, and its own entry for that path.
+    /// Returns the canary Ingress for `path`, with its entry for that path.
     pub(crate) fn canary(&self, path: &'i IngressPath) -> Option<(&'i Ingress<'i>, &'i IngressPath)> {
         self.canaries.get(&(&*path.path, &*path.path_type)).copied()
     }
 }
 
-/// The text of `path`, and whether it is exact. The types Prefix and ImplementationSpecific compete for the same requests.
+/// Returns the text of `path` and whether it is exact. The types Prefix and ImplementationSpecific compete for the same
+/// requests.
 fn owner_key(path: &IngressPath) -> (&str, bool) {
     (
         if is_root(path) { "/" } else { &path.path },

@@ -90,7 +90,7 @@ impl<'o> Ingresses<'o> {
             });
         }
         all.sort_by_cached_key(|one| {
-            // Among equally old ones, ingress-nginx prefers the last name.
+            // Among Ingresses of equal age, ingress-nginx prefers the name that sorts last.
             let reversed = one.options.is_nginx.then(|| Reverse(one.object.name.to_string()));
             (
                 one.object.metadata.creation_timestamp.clone(),
@@ -116,7 +116,7 @@ impl<'o> Ingresses<'o> {
         self.all.iter().any(|ingress| ingress.options.is_passthrough)
     }
 
-    /// Remarks that are no difference from the previous controller.
+    /// Returns the advisory messages, which do not describe a difference from the previous controller.
     pub(crate) fn advice(&self) -> impl Iterator<Item = (ObjectKey, String)> {
         self.all
             .iter()
@@ -133,8 +133,8 @@ impl<'o> Ingresses<'o> {
         })
     }
 
-    /// Returns their paths as routes of the shared `gateway`, and advisories about hosts that namespaces share. Longer paths come
-    /// first, as among the patterns of ingress-nginx.
+    /// Returns the paths of all Ingresses as routes of the shared `gateway`, and advisories about hosts that namespaces share.
+    /// Longer paths come first, as among the regex paths of ingress-nginx.
     pub(crate) fn routes(
         &self,
         backends: Resolver<'_>,
@@ -214,7 +214,7 @@ impl<'o> Ingresses<'o> {
         (routes, advice)
     }
 
-    /// The Ingresses that may restrict access.
+    /// Returns the names of the Ingresses that may restrict access.
     pub(crate) fn restricted(&self) -> BTreeSet<&'o Name> {
         let restricted = self.all.iter().filter(|ingress| ingress.may_restrict_access());
         restricted.map(|ingress| ingress.object.name).collect()

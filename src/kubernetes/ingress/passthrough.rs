@@ -4,15 +4,15 @@ use super::resource::{ACME_PREFIX, Ingress, is_root};
 use crate::resources::Name;
 use crate::resources::spec::ingress::IngressPath;
 
-/// What the Ingresses of one host say about TLS passthrough.
+/// The TLS passthrough settings of all Ingresses of one host.
 #[derive(Default)]
 pub(crate) struct Passthrough<'i> {
     is_requested: bool,
-    /// An Ingress of another namespace that had the host first.
+    /// An older Ingress of another namespace that has the same host.
     pub(crate) prior_owner: Option<&'i Name>,
     /// The oldest Ingress with the path `/`, whose backend gets the connections.
     owner: Option<&'i Name>,
-    /// The oldest Ingress with a default backend, which takes its place.
+    /// The oldest Ingress with a default backend. It gets the connections if no Ingress has the path `/`.
     fallback: Option<&'i Name>,
     ingresses: Vec<&'i Ingress<'i>>,
 }
@@ -37,10 +37,10 @@ impl<'i> Passthrough<'i> {
         self.ingresses.push(ingress);
     }
 
-    /// The Ingress whose backend gets the TLS connections of `host`, if passthrough is requested.
+    /// Returns the Ingress whose backend gets the TLS connections of `host`, if passthrough is requested.
     ///
     /// # Errors
-    /// Why TLS is terminated anyway.
+    /// Returns the reason why TLS is terminated despite the request.
     pub(crate) fn owner(&self, host: &str) -> Result<Option<&'i Name>, String> {
         // ingress-nginx compares the server name literally.
         if !self.is_requested || host.is_empty() || host.starts_with('*') {

@@ -13,18 +13,18 @@ pub(crate) struct Ingress<'o> {
     pub(super) object: Object<'o, IngressSpec>,
     pub(super) origin: Origin,
     pub(super) options: IngressOptions,
-    /// Its position among all, the oldest first.
+    /// The index among all Ingresses, sorted oldest first.
     pub(super) order: usize,
 }
 
 impl Ingress<'_> {
-    /// Its kind and name.
+    /// Returns the kind and name of the Ingress.
     pub(crate) fn key(&self) -> ObjectKey {
         (Kind::Ingress, self.object.name.clone())
     }
 
-    /// The hosts that its `defaultBackend` serves, with a label for each: those of its rules, or all if it has none. Kong uses it
-    /// for all hosts in any case.
+    /// Returns the hosts that `defaultBackend` serves, each with a route label: the hosts of the rules, or all hosts if there
+    /// are no rules. For Kong, it always serves all hosts.
     pub(super) fn default_hosts(&self) -> Vec<(String, &str)> {
         let rules = self.object.spec.rules.iter().enumerate();
         let mut hosts: BTreeMap<&str, usize> =
@@ -39,7 +39,8 @@ impl Ingress<'_> {
         hosts.into_iter().map(labeled).collect()
     }
 
-    /// Warns that another Ingress gets some of its requests. If it may restrict access, that is then not enforced.
+    /// Warns that another Ingress gets some of this one's requests. If this one may restrict access, also reports it as
+    /// unenforced.
     pub(crate) fn warn_shadowed(&self, message: String, diagnostics: &mut Diagnostics) {
         match self.may_restrict_access() {
             true => diagnostics.warn_unenforced(self.key(), message),
@@ -47,12 +48,12 @@ impl Ingress<'_> {
         }
     }
 
-    /// Whether it has an access control, or Kong plugins that may be one.
+    /// Whether the Ingress has an access control, or Kong plugins that may restrict access.
     pub(super) fn may_restrict_access(&self) -> bool {
         self.options.is_protected() || self.options.has_restricting_plugins
     }
 
-    /// Whether its `tls` section applies to `host`. In ingress-nginx, any section applies to all hosts of the Ingress.
+    /// Whether a `tls` entry applies to `host`. In ingress-nginx, any entry applies to all hosts of the Ingress.
     pub(super) fn has_tls_for(&self, host: &str) -> bool {
         let covers = |listed: &String| {
             Hostname::parse(listed)

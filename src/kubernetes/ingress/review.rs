@@ -9,14 +9,14 @@ use crate::options::Options;
 use crate::report::Diagnostics;
 use crate::resources::{Name, Objects};
 
-/// An Ingress of one of Weir's classes.
+/// The facts that `weir check` reports about an Ingress of one of Weir's classes.
 pub(crate) struct IngressReview {
     pub(crate) is_nginx: bool,
-    /// It has paths or a default backend, and is not a canary.
+    /// Whether the Ingress has paths or a default backend, and is not a canary.
     pub(crate) needs_routes: bool,
-    /// A sentence for each path that another Ingress takes.
+    /// A message for each path on which another Ingress takes precedence.
     pub(crate) shadowed: Vec<String>,
-    /// Its minor differences from ingress-nginx.
+    /// Descriptions of minor differences from the behavior of ingress-nginx.
     pub(crate) differences: Vec<&'static str>,
 }
 

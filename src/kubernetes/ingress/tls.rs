@@ -12,7 +12,8 @@ use crate::report::Diagnostics;
 use crate::resources::{Certificate, Hostname, Keychain, Kind, Name};
 
 impl Ingresses<'_> {
-    /// The default certificate, which must come first, and those that they name. Reports TLS hosts that have neither.
+    /// Returns the default certificate, which must come first, and the certificates that the Ingresses name. Warns about TLS
+    /// hosts that have neither.
     pub(crate) fn certificates(
         &self,
         keychain: Keychain<'_>,
@@ -56,7 +57,8 @@ impl Ingresses<'_> {
         certificates
     }
 
-    /// The certificates that they name, each for the hosts that no older one has. The oldest come first.
+    /// Returns the certificates that the Ingresses name, oldest first. Each is served for the hosts that no older certificate
+    /// has.
     fn named_certificates(
         &self,
         keychain: Keychain<'_>,
@@ -90,7 +92,7 @@ impl Ingresses<'_> {
                         continue;
                     }
                 };
-                // ingress-nginx also uses it for an unlisted host that it is valid for.
+                // ingress-nginx also uses the certificate for an unlisted host that it is valid for.
                 if ingress.options.is_nginx && !hosts.is_empty() && ingress.has_unlisted_host() {
                     for_unlisted
                         .entry(secret.clone())
@@ -117,14 +119,14 @@ impl Ingresses<'_> {
 #[derive(Default)]
 struct Certificates {
     list: Vec<Certificate>,
-    /// The last entry of each Secret with hosts, and the one without.
+    /// The index of the latest entry in `list`, by Secret and by whether the entry has no hosts.
     last_index: BTreeMap<(Name, bool), usize>,
 }
 
 impl Certificates {
-    /// Returns false if there is no room. One entry is reserved for the default certificate.
+    /// Adds `certificate` for `hosts`. Returns false if the list is full; one entry is reserved for the default certificate.
     fn add(&mut self, secret: Name, certificate: &Certificate, hosts: BTreeSet<Hostname>) -> bool {
-        /// The longest list in a configuration.
+        /// The maximum length of a list in a configuration.
         const HOSTS_MAX: usize = 1_000;
         let key = (secret, hosts.is_empty());
         let existing = self.last_index.get(&key).and_then(|index| self.list.get_mut(*index));
@@ -193,7 +195,7 @@ impl<'i> CertificateClaims<'i> {
         }
     }
 
-    /// The host `name`, if `ingress` may set its certificate.
+    /// Returns the parsed host `name`, if `ingress` may set its certificate.
     fn permitted_host(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<Hostname> {
         let (host, namespace) = (Hostname::parse(name)?, &*ingress.object.name.namespace);
         let is_user = self
@@ -204,7 +206,7 @@ impl<'i> CertificateClaims<'i> {
             .owners
             .other_owner(&host, self.tenancy.tenant(&host, namespace))
             .is_some();
-        // A guest must not replace the default or wildcard certificate that an older namespace relies on.
+        // A newer namespace must not replace the default or wildcard certificate that an older namespace relies on.
         let has_fallback = || self.has_default || host.wildcards().iter().any(|one| self.claimed_hosts.contains(one));
         let displaces = self
             .hosts
@@ -221,7 +223,7 @@ impl Ingress<'_> {
         rules.filter_map(|rule| Hostname::parse(&rule.host))
     }
 
-    /// The hosts that its `server-alias` and `from-to-www-redirect` add.
+    /// Returns the hosts that `server-alias` and `from-to-www-redirect` add.
     fn added_hosts(&self) -> impl Iterator<Item = Hostname> {
         let rules = self.object.spec.rules.iter();
         let redirected = rules.filter_map(|rule| Hostname::parse(&self.www_alias(&rule.host)?));

@@ -13,14 +13,14 @@ use crate::resources::spec::core::DataObject;
 use crate::resources::spec::kong::{Consumer, ConsumerGroup};
 use crate::resources::{Grants, Kind, Name, Object, ObjectKey, Objects, Problem, origin};
 
-/// Says of a Secret which kind of credential it is; a field says so where the label does not.
+/// The label that gives the credential type of a Secret, and the data key that is used if the label is missing.
 const CREDENTIAL_LABEL: &str = "konghq.com/credential";
 const CREDENTIAL_FIELD: &str = "kongCredType";
 
-/// The list of a consumer's ACL groups in a Kong file.
+/// The key of a consumer's ACL groups in a Kong file.
 const ACLS: &str = "acls";
 
-/// Kinds of credentials, and where a file of Kong's has them.
+/// The credential types, each with the key of its list in a Kong file.
 const CREDENTIAL_LISTS: [(&str, &str); 7] = [
     ("acl", ACLS),
     ("basic-auth", "basicauth_credentials"),
@@ -31,21 +31,21 @@ const CREDENTIAL_LISTS: [(&str, &str); 7] = [
     ("oauth2", "oauth2_credentials"),
 ];
 
-/// For whom a plugin is: what a file of Kong's calls it, and its name; nothing: everybody.
+/// The consumer or group that a plugin is scoped to, as its type and name in a Kong file; `None` for all clients.
 pub(crate) type ConsumerScope = Option<(&'static str, String)>;
 
-/// All who can call, and the plugins that they name.
+/// All Kong consumers and consumer groups, and the plugins that they reference.
 #[derive(Default)]
 pub(crate) struct Consumers {
     consumers: Vec<(ObjectKey, Item)>,
     groups: Vec<(ObjectKey, Item)>,
     /// By plugin: the consumers and groups that reference it, with their type and name in a Kong file.
     references: BTreeMap<ObjectKey, BTreeSet<(&'static str, String, ObjectKey)>>,
-    /// The plugins in `references` that a reference may scope on a route.
+    /// The referenced plugins that may be restricted to their consumers on a route.
     scopable: BTreeSet<ObjectKey>,
-    /// Consumers and groups that are left out, such as those whose name belongs to an older one.
+    /// The consumers and groups that are omitted, for example because an older one has the same name.
     pub(crate) rejected: BTreeMap<ObjectKey, Problem>,
-    /// Plugin and credential references that have no effect.
+    /// Messages about plugin and credential references that have no effect.
     pub(crate) unenforced: Vec<(ObjectKey, String)>,
     /// Consumers and groups that reference a missing plugin, by their type and name in a Kong file.
     missing_plugins: BTreeSet<(&'static str, String)>,
@@ -135,18 +135,20 @@ impl Consumers {
         self.consumers.is_empty() && self.groups.is_empty()
     }
 
-    /// Whether the reference of `caller` scopes `plugin` on the routes of `namespace`.
+    /// Whether the reference from the consumer or group `caller` restricts `plugin` to that caller on the routes of
+    /// `namespace`.
     fn is_scoped_by(&self, caller: &ObjectKey, plugin: &ObjectKey, namespace: &str) -> bool {
         self.scopable.contains(plugin) && caller.1.namespace == namespace
     }
 
-    /// Whether any reference scopes `plugin` on the routes of `namespace`.
+    /// Whether `plugin` is restricted to specific consumers or groups on the routes of `namespace`.
     pub(crate) fn is_scoped(&self, plugin: &ObjectKey, namespace: &str) -> bool {
         let mut references = self.references.get(plugin).into_iter().flatten();
         references.any(|(.., caller)| self.is_scoped_by(caller, plugin, namespace))
     }
 
-    /// Messages for the consumers and groups whose reference does not scope `plugin` on the routes of `namespace`.
+    /// Returns a warning for each consumer or group that references `plugin` without restricting it on the routes of
+    /// `namespace`.
     pub(crate) fn scope_warnings(&self, plugin: &ObjectKey, namespace: &str) -> Vec<(ObjectKey, String)> {
         let reason = if self.scopable.contains(plugin) {
             "on routes in other namespaces"
@@ -166,7 +168,7 @@ impl Consumers {
             .collect()
     }
 
-    /// The clients that `plugin` applies to on a route. Only references from `namespace` count.
+    /// Returns the clients that `plugin` applies to on a route. Only references from `namespace` count.
     pub(crate) fn route_scopes(
         &self,
         plugin: &ObjectKey,
@@ -179,7 +181,8 @@ impl Consumers {
         }
     }
 
-    /// The consumers that reference `plugin`, or else the groups, in the namespaces that `is_selected` accepts.
+    /// Returns the consumers that reference `plugin` in the namespaces that `is_selected` accepts. For a namespace without such
+    /// consumers, returns the groups that do.
     pub(crate) fn referrers(
         &self,
         plugin: &ObjectKey,
@@ -198,17 +201,17 @@ impl Consumers {
         named.map(|(scope_key, name, _)| Some((*scope_key, name.clone()))).collect()
     }
 
-    /// The plugins that they name.
+    /// Returns the plugins that consumers and groups reference.
     pub(crate) fn plugins(&self) -> impl Iterator<Item = &ObjectKey> {
         self.references.keys()
     }
 
-    /// All of them.
+    /// Returns the keys of all consumers and groups.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &ObjectKey> {
         self.consumers.iter().chain(&self.groups).map(|(key, _)| key)
     }
 
-    /// Adds those to `file` that are not `broken`.
+    /// Adds the consumers and groups that are not in `invalid` to the Kong `file`.
     pub(crate) fn add_to(&self, file: &mut Item, invalid: &BTreeMap<ObjectKey, Problem>) {
         for (key, all) in [("consumers", &self.consumers), ("consumer_groups", &self.groups)] {
             let valid = all.iter().filter(|(key, _)| !invalid.contains_key(key));
@@ -218,7 +221,8 @@ impl Consumers {
     }
 }
 
-/// The objects of `kind` that this controller manages. Of two with the same name or credential, the first wins.
+/// Returns the objects of `kind` that this controller manages, oldest first. Of two with the same name or credential, the first
+/// wins.
 fn oldest_first<'o, S: DeserializeOwned>(
     objects: &'o Objects,
     kind: Kind,
@@ -231,7 +235,7 @@ fn oldest_first<'o, S: DeserializeOwned>(
     all
 }
 
-/// As an element of `consumers`.
+/// Converts a `KongConsumer` to an element of `consumers` in a Kong file.
 fn consumer_item(
     object: &Object<'_, Consumer>,
     objects: &Objects,
@@ -259,7 +263,7 @@ fn consumer_item(
     let mut by_kind = BTreeMap::<_, Vec<_>>::new();
     let key = (Kind::KongConsumer, object.name.clone());
     let lacks = |scope_key, name: &str| consumers.missing_plugins.contains(&(scope_key, name.to_owned()));
-    // The reasons why it must not authenticate.
+    // The reasons why the consumer must not authenticate.
     let mut blockers = Vec::new();
     if lacks("consumer", object.spec.name()) || groups.iter().any(|group| lacks("consumer_group", group)) {
         blockers.push("a plugin of the consumer or of one of its groups is missing, so the consumer cannot authenticate".to_owned());
@@ -303,7 +307,7 @@ fn consumer_item(
     item
 }
 
-/// The list in [`CREDENTIAL_LISTS`] for the type of `secret`.
+/// Returns the key of the Kong credential list that `secret` belongs in.
 fn credential_list(secret: &DataObject) -> Option<&'static str> {
     let label = secret.metadata.labels.get(CREDENTIAL_LABEL).cloned();
     let kind = label.or_else(|| secret.decoded(CREDENTIAL_FIELD))?;
@@ -311,7 +315,7 @@ fn credential_list(secret: &DataObject) -> Option<&'static str> {
     Some(list)
 }
 
-/// `secret` as an element of `list`; `None` if it is invalid.
+/// Converts `secret` to an element of the credential list `list`; `None` if it is invalid.
 fn credential_item(secret: &DataObject, list: &str, origin: &Origin) -> Option<Item> {
     if secret.data.is_empty() || list == ACLS && secret.decoded("group")?.is_empty() {
         return None;

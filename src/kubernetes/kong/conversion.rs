@@ -15,22 +15,22 @@ use crate::validation::error_message;
 /// The result of translating Kong's objects.
 #[derive(Debug, Default)]
 pub(crate) struct KongConfig {
-    /// The route settings of each class.
+    /// The route settings of each plugin set, by its index.
     pub(super) classes: Vec<Item>,
     /// The configuration sections for all routes, consumers and groups.
     pub(crate) sections: Vec<(&'static str, Item)>,
     pub(super) rules: Vec<LimitRule>,
-    /// Each object in use, with its problem if it has one.
+    /// Each plugin, consumer and group in use, with its problem if it is invalid.
     pub(crate) results: BTreeMap<ObjectKey, Option<Problem>>,
     /// Messages about unsupported settings.
     pub(crate) warnings: Vec<(ObjectKey, String)>,
     /// Limits and access rules that are not enforced as written.
     pub(crate) unenforced: Vec<(ObjectKey, String)>,
-    /// An error that belongs to no object.
+    /// An error that cannot be attributed to any object.
     pub(crate) error: Option<String>,
 }
 
-/// A limit, and the classes that it is for.
+/// A rate limit rule, and the indexes of the plugin sets that it applies to.
 #[derive(Debug)]
 pub(super) struct LimitRule {
     pub(crate) item: Item,
@@ -38,7 +38,7 @@ pub(super) struct LimitRule {
 }
 
 impl KongConfig {
-    /// Repeats the conversion until every error is attributed to an object.
+    /// Converts the Kong file from `builder`, and repeats the conversion until every error is attributed to an object.
     pub(super) fn convert(mut self, builder: &mut KongFileBuilder<'_>) -> Self {
         let mut invalid = builder.plugins.invalid().clone();
         invalid.extend(builder.consumers.rejected.clone());
@@ -88,7 +88,7 @@ impl KongConfig {
             .iter()
             .filter_map(|(key, problem)| Some((key.clone(), problem.as_ref()?.message.clone())));
         let is_valid = |key: &ObjectKey| self.results.get(key).is_some_and(Option::is_none);
-        // A plugin that Weir does not have closes its routes, with a response that has the plugin as its origin.
+        // An unsupported plugin closes its routes, with a response that has the plugin as its origin.
         let routes = elements_at(&converted.document, "routes");
         let closing: BTreeSet<_> = routes
             .iter()
@@ -108,7 +108,7 @@ impl KongConfig {
             .extend(invalid.chain(partial.filter(|(key, _)| is_valid(key))));
     }
 
-    /// Closes every route that has a plugin, as the last resort for an error that no object is responsible for.
+    /// Makes every route with a plugin return 503. This is the last resort for an error that cannot be attributed to an object.
     fn close_routes(&mut self, builder: &KongFileBuilder<'_>, levels: &PluginLevels, reason: &str) {
         let mut closed = Item::section(&Origin::Nowhere);
         closed.put("respond", section_of(&Origin::Nowhere, &[("status", &503)]));
@@ -179,12 +179,12 @@ impl KongConfig {
         self.warnings.extend(new.collect::<Vec<_>>());
     }
 
-    /// Returns the route settings of `class`, if it has any.
+    /// Returns the route settings of the plugin set at index `class`, if it has any.
     pub(crate) fn route_settings(&self, class: usize) -> Option<&Item> {
         self.classes.get(class).filter(|settings| !settings.is_empty())
     }
 
-    /// Whether the routes of `class` require authentication.
+    /// Whether routes with the plugin set at index `class` require authentication.
     pub(crate) fn requires_auth(&self, class: usize) -> bool {
         let of_all = self.sections.iter().find(|(key, _)| *key == "all_routes");
         let of_class = self.route_settings(class).and_then(|settings| settings.get("auth"));
@@ -192,7 +192,7 @@ impl KongConfig {
         auth.is_some_and(|auth| auth.as_text() != Some("off"))
     }
 
-    /// Returns the rate limit rules. `names` has the proxy routes of each class.
+    /// Returns the rate limit rules. `names` maps each plugin set to the names of its proxy routes.
     pub(crate) fn to_rules(&self, names: &BTreeMap<usize, Vec<&str>>) -> Vec<Item> {
         let rules = self.rules.iter().filter_map(|rule| {
             let routes = rule.classes.iter().filter_map(|class| names.get(class)).flatten();
@@ -205,7 +205,7 @@ impl KongConfig {
     }
 }
 
-/// Parses the class from a route name such as `r7`.
+/// Parses the plugin set index from a route name such as `r7`.
 fn parse_class(name: &str) -> Option<usize> {
     name.strip_prefix('r')?.parse().ok()
 }
@@ -233,7 +233,7 @@ fn rule_name((_, name): &ObjectKey, level: PluginLevel, selector: Option<&str>) 
     text
 }
 
-/// Kong keeps the counts of a plugin apart for each route or Service that it is attached to.
+/// Returns the rule's `by` setting. Kong keeps separate counters for each route or Service that a plugin is attached to.
 fn counter_key(level: PluginLevel, by: &str) -> String {
     let scope = match level {
         PluginLevel::Route => "route",

@@ -1,4 +1,4 @@
-//! Builds a Kong declarative configuration file with one route for each class.
+//! Builds a Kong declarative configuration file with one route for each plugin set.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::document::section_of;
 use crate::resources::{ObjectKey, Problem};
 use crate::validation::error_message;
 
-/// The input of one conversion.
+/// Builds a Kong declarative configuration file from the plugins and consumers.
 pub(super) struct KongFileBuilder<'r> {
     pub(super) plugins: &'r mut Plugins,
     pub(super) consumers: &'r Consumers,
@@ -22,11 +22,11 @@ pub(super) struct KongFileBuilder<'r> {
     pub(super) referrers: &'r BTreeSet<(ObjectKey, String)>,
 }
 
-/// The level at which each plugin applies to each class.
+/// The attachment level of each plugin, by plugin set index and plugin.
 pub(super) type PluginLevels = BTreeMap<(usize, ObjectKey), PluginLevel>;
 
 impl KongFileBuilder<'_> {
-    /// Builds the Kong file, without the `broken` objects.
+    /// Builds the Kong file, without the `invalid` objects.
     pub(super) fn to_file(&self, invalid: &BTreeMap<ObjectKey, Problem>) -> (Item, PluginLevels) {
         let origin = Origin::Nowhere;
         let mut file = section_of(&origin, &[("_format_version", &"3.0")]);
@@ -51,8 +51,8 @@ impl KongFileBuilder<'_> {
         (file, levels)
     }
 
-    /// Returns an instance of each plugin for each class, consumer and group. As in Kong's controller, a plugin that both a consumer
-    /// and a route reference applies only to their combination.
+    /// Returns an instance of each plugin for each plugin set, consumer and group. As in Kong's controller, a plugin that both
+    /// a consumer and a route reference applies only to their combination.
     fn plugin_instances(&self, invalid: &BTreeMap<ObjectKey, Problem>) -> (Vec<Item>, PluginLevels) {
         let (mut plugin_instances, mut levels) = (Vec::new(), PluginLevels::new());
         let mut taken = BTreeSet::new();
@@ -94,8 +94,8 @@ impl KongFileBuilder<'_> {
         (plugin_instances, levels)
     }
 
-    /// The plugins that apply wherever a consumer or group calls: those that no route references. A route of another namespace
-    /// cannot switch off one that limits or restricts the consumer.
+    /// Returns the plugin instances that apply to a consumer or group on all routes, because no route references them. A route
+    /// of another namespace cannot switch off a plugin that limits or restricts the consumer.
     fn consumer_plugins(&self, invalid: &BTreeMap<ObjectKey, Problem>) -> Vec<Item> {
         let attached: BTreeSet<_> = self.referrers.iter().map(|(key, _)| key).collect();
         let (shared, own): (Vec<_>, Vec<_>) = self.consumers.plugins().partition(|key| attached.contains(key));

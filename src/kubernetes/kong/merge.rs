@@ -4,10 +4,10 @@ use weir_config::document::Item;
 
 use crate::document::{put_all, put_unless_empty};
 
-/// Keys that hold changes of fields, by what is done to them.
+/// The route keys that modify headers or query parameters. Each holds a section per operation, such as `set` or `remove`.
 const MODIFIER_KEYS: [&str; 3] = ["request_headers", "request_query", "response_headers"];
 
-/// Keys that are valid only on a route that forwards requests.
+/// The keys that are valid only on a route that forwards requests.
 const FORWARDING_KEYS: [&str; 5] = [
     "preserve_host",
     "request_headers",
@@ -16,7 +16,7 @@ const FORWARDING_KEYS: [&str; 5] = [
     "strip_prefix",
 ];
 
-/// Adds `terms` to `route`. A plugin overrides the route's own settings, because Kong runs it after routing.
+/// Merges the plugin `settings` into `route`. A plugin overrides the route's own settings, because Kong runs it after routing.
 pub(crate) fn merge_plugin_settings(route: &mut Item, settings: &Item) {
     let forwards = route.get("upstream").or(route.get("upstreams")).is_some();
     if let Some(rewrite) = settings.get("rewrite") {
@@ -40,7 +40,7 @@ pub(crate) fn merge_plugin_settings(route: &mut Item, settings: &Item) {
         let merged = match existing.cloned() {
             Some(existing) if added.as_text().is_none() && MODIFIER_KEYS.contains(&key) => merge_modifiers(existing, added),
             Some(mut existing) if added.as_text().is_none() && key == "rewrite" => {
-                // Only one of them may change the path.
+                // Only one of the two rewrites may change the path.
                 if added
                     .keys()
                     .any(|part| matches!(part, "prefix" | "path" | "regex"))
@@ -58,7 +58,7 @@ pub(crate) fn merge_plugin_settings(route: &mut Item, settings: &Item) {
     }
 }
 
-/// `known` without what it does to the fields of `said`, and that.
+/// Merges two sets of header or query changes. For each name that `added` changes, the change in `existing` is dropped.
 fn merge_modifiers(mut existing: Item, added: &Item) -> Item {
     let fields = |item: &Item| -> Vec<String> {
         let listed = item.elements().iter().filter_map(Item::as_text);

@@ -1,8 +1,8 @@
 //! Translates Kong's plugins and consumers.
 //!
-//! Routes with the same plugins form a *class*. The objects are converted to a Kong file with one route per class, and read by the
-//! Kong file converter. An error is attributed to its object by its origin. That object is omitted, or closes its routes if it may
-//! restrict access, and the conversion is repeated.
+//! Routes with the same plugins share a *plugin set*, whose index is called their *class*. The objects are converted to a Kong
+//! file with one route per plugin set, and read by the Kong file converter. An error is attributed to its object by its origin.
+//! That object is omitted, or closes its routes if it may restrict access, and the conversion is repeated.
 //!
 //! Limits use the cluster's sync mode and ignore `policy`, which is often `local` only because there was no Redis.
 //!
@@ -10,8 +10,8 @@
 //! - `service_annotations`: applies a Service's `path` and `host-header` to a rule.
 //! - `plugins`: `KongPlugin` and `KongClusterPlugin`.
 //! - `consumers`: `KongConsumer` and `KongConsumerGroup`.
-//! - `plugin_set`: the plugins of one class.
-//! - `translate`: the entry point, which assigns each rule its class.
+//! - `plugin_set`: the plugins of one route rule.
+//! - `translate`: the entry point, which assigns each rule its plugin set.
 //! - `declarative_config`: builds the Kong file.
 //! - `conversion`: converts that file to route settings and limits.
 //! - `merge`: merges those settings into a proxy route.

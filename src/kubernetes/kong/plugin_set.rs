@@ -1,4 +1,4 @@
-//! The set of plugins that applies to a route rule. Rules with the same set form a class.
+//! The set of Kong plugins that applies to a route rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use super::consumers::Consumers;
 use super::plugins::{Plugins, PluginRef};
 use crate::resources::ObjectKey;
 
-/// The kind of attachment of a plugin. Kong keeps separate counters for each.
+/// The level at which a plugin is attached. Kong keeps separate counters for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PluginLevel {
     Route,
@@ -14,20 +14,20 @@ pub(super) enum PluginLevel {
     Global,
 }
 
-/// The plugins of a rule of a route.
+/// The Kong plugins that apply to one route rule, from the route and from its Services.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PluginSet {
     pub(super) route: BTreeSet<ObjectKey>,
     pub(super) service: BTreeSet<ObjectKey>,
-    /// A referenced plugin is missing or not permitted, and may restrict access.
+    /// Whether all requests must be rejected, for example because a referenced plugin is missing or not permitted.
     pub(super) is_closed: bool,
-    /// The namespace of its routes, if consumers or groups there scope one of its plugins.
+    /// The namespace of the routes, if one of the plugins is scoped to consumers or groups in that namespace.
     pub(super) namespace: Option<String>,
 }
 
 impl PluginSet {
-    /// Finds protective plugins of one type at one level, of which only one can run, and returns messages about them. A conflict
-    /// between access rules closes the class.
+    /// Returns a message for each pair of limiting or access control plugins with the same type and level, of which only one
+    /// can run. A conflict between access control plugins sets `is_closed`.
     pub(super) fn check_conflicts(&mut self, plugins: &Plugins, consumers: &Consumers) -> Vec<String> {
         let mut messages = Vec::new();
         let none = BTreeMap::new();

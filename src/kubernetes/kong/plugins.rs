@@ -13,7 +13,7 @@ use crate::resources::spec::kong::{ConfigSource, Plugin};
 use crate::resources::{Grants, Kind, Name, ObjectKey, Objects, Problem, array_items, split_list, origin};
 use crate::validation::{has_all_addresses, error_message};
 
-/// By it an object names plugins.
+/// The annotation that lists the plugins of an object.
 const PLUGINS_ANNOTATION: &str = "konghq.com/plugins";
 
 /// Access control plugins that Kong refuses to scope to a consumer, because they identify or select the consumer.
@@ -64,19 +64,19 @@ const WINDOW_SETTINGS: [&str; 8] = [
     "window_size",
 ];
 
-/// A plugin that an object names, if it is there and the object may.
+/// A resolved plugin reference: the key of the plugin, if it exists and the reference is permitted.
 pub(crate) type PluginRef = Result<ObjectKey, MissingPlugin>;
 
-/// There is none that the object may name.
+/// The referenced plugin does not exist, or the reference is not permitted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MissingPlugin;
 
-/// All plugins.
+/// All `KongPlugin`s and `KongClusterPlugin`s.
 #[derive(Default)]
 pub(crate) struct Plugins {
     by_key: BTreeMap<ObjectKey, ParsedPlugin>,
     invalid: BTreeMap<ObjectKey, Problem>,
-    /// The settings that were removed from rate limiting plugins, as messages.
+    /// Messages about the settings that were removed from rate limiting plugins.
     pub(crate) dropped_settings: Vec<(ObjectKey, String)>,
     global: Vec<ObjectKey>,
 }
@@ -127,32 +127,32 @@ impl Plugins {
         plugins
     }
 
-    /// Those for all requests.
+    /// Returns the global plugins, which apply to all requests.
     pub(crate) fn global(&self) -> impl Iterator<Item = &ObjectKey> {
         self.global.iter()
     }
 
-    /// Those whose configuration is not there.
+    /// Returns the plugins whose configuration could not be loaded.
     pub(crate) fn invalid(&self) -> &BTreeMap<ObjectKey, Problem> {
         &self.invalid
     }
 
-    /// What Kong calls the one at `key`.
+    /// Returns the type of the plugin `key`, such as `rate-limiting`.
     pub(crate) fn kind(&self, key: &ObjectKey) -> &str {
         self.by_key.get(key).map_or(INVALID_PLUGIN, |plugin| &plugin.kind)
     }
 
-    /// Whether it is a rate limiting plugin.
+    /// Whether `key` is a rate limiting plugin.
     pub(crate) fn is_limit(&self, key: &ObjectKey) -> bool {
         LIMIT_PLUGINS.contains(&self.kind(key))
     }
 
-    /// Whether it is known to limit or restrict requests.
+    /// Whether the plugin is known to limit or restrict requests.
     pub(crate) fn protects(&self, key: &ObjectKey) -> bool {
         self.is_limit(key) || self.authenticates(key) || RESTRICTING_PLUGINS.contains(&self.kind(key))
     }
 
-    /// Whether a route may rely on it for protection. That includes transformers, which can remove a trusted header.
+    /// Whether a route may rely on the plugin for protection. That includes transformers, which can remove a trusted header.
     fn may_restrict(&self, key: &ObjectKey) -> bool {
         let Some(plugin) = self.by_key.get(key) else {
             return true;
@@ -168,12 +168,13 @@ impl Plugins {
         !(plugin.is_disabled || is_harmless)
     }
 
-    /// Whether it cannot be scoped to a consumer.
+    /// Whether `key` is an authentication or access control plugin that cannot be scoped to a consumer.
     pub(crate) fn authenticates(&self, key: &ObjectKey) -> bool {
         AUTH_PLUGINS.contains(&self.kind(key))
     }
 
-    /// Whether a consumer's reference may remove it for the other clients of a route. Any other type may restrict access.
+    /// Whether a consumer's reference may restrict the plugin to that consumer on a route. Only rate limiting and transformer
+    /// plugins qualify, because any other type may restrict access.
     pub(crate) fn is_scopable(&self, key: &ObjectKey) -> bool {
         self.is_limit(key) || TRANSFORMER_PLUGINS.contains(&self.kind(key))
     }
@@ -184,7 +185,7 @@ impl Plugins {
         !consumer.is_empty() && configs.any(|config| config["anonymous"] == consumer)
     }
 
-    /// Whether it takes effect. One that does not must not override a plugin of the same type at a wider scope.
+    /// Whether the plugin takes effect. An inactive plugin must not override one of the same type at a wider scope.
     pub(crate) fn is_active(&self, key: &ObjectKey, invalid: &BTreeMap<ObjectKey, Problem>) -> bool {
         let is_disabled = self.by_key.get(key).is_some_and(|plugin| plugin.is_disabled);
         !(is_disabled || invalid.contains_key(key) && self.is_limit(key))
@@ -219,7 +220,8 @@ impl Plugins {
         is_reduced
     }
 
-    /// As an element of `plugins`. One that is broken limits nobody, or lets nobody in.
+    /// Converts a plugin to an element of `plugins` in a Kong file. An invalid rate limiting plugin is disabled, and any other
+    /// invalid plugin closes its routes.
     pub(crate) fn to_item(&self, key: &ObjectKey, invalid: &BTreeMap<ObjectKey, Problem>) -> Item {
         let mut item = Item::section(&origin(key.0, &key.1));
         let Some(plugin) = self.by_key.get(key) else {
@@ -235,7 +237,7 @@ impl Plugins {
         item
     }
 
-    /// Those that `referrer` names in its `annotations`.
+    /// Resolves the plugin references in the `annotations` of `referrer`.
     pub(crate) fn resolve_annotation(
         &self,
         referrer: &ObjectKey,
@@ -247,7 +249,7 @@ impl Plugins {
         self.resolve_list(referrer, named.unwrap_or_default(), grants, warnings)
     }
 
-    /// Those that the Service called `name` names.
+    /// Resolves the plugin references in the annotations of the Service `name`.
     pub(crate) fn resolve_service(
         &self,
         name: &Name,
@@ -260,7 +262,8 @@ impl Plugins {
         self.resolve_annotation(&referrer, &metadata.annotations, grants, warnings)
     }
 
-    /// Reads `NAME, NAMESPACE:NAME`. What has no namespace is beside the object, or in none.
+    /// Resolves a list such as `NAME, NAMESPACE:NAME`. A bare name refers to a plugin in the referrer's namespace, or else to a
+    /// cluster plugin.
     pub(crate) fn resolve_list(
         &self,
         referrer: &ObjectKey,
@@ -311,13 +314,13 @@ impl Restrictions {
         }
     }
 
-    /// Whether the `annotations` of `referrer` name such a plugin, or a missing one.
+    /// Whether the `annotations` of `referrer` reference a plugin that is missing, or that may limit or restrict requests.
     pub(crate) fn is_restricted(&self, referrer: &ObjectKey, annotations: &BTreeMap<String, String>) -> bool {
         let Self { plugins, grants } = self;
         self.any_restricts(&plugins.resolve_annotation(referrer, annotations, grants, &mut Vec::new()))
     }
 
-    /// The same for the Service `name`.
+    /// Whether the Service `name` references a plugin that is missing, or that may limit or restrict requests.
     pub(crate) fn is_service_restricted(&self, name: &Name, objects: &Objects) -> bool {
         let Self { plugins, grants } = self;
         self.any_restricts(&plugins.resolve_service(name, objects, grants, &mut Vec::new()))
@@ -331,13 +334,13 @@ impl Restrictions {
     }
 }
 
-/// A Secret holds at most 1 MiB.
+/// The size limits for YAML in a Secret, which holds at most 1 MiB.
 const SECRET_BOUNDS: yaml::Bounds = yaml::Bounds {
     bytes: 1 << 20,
     nodes: 250_000,
 };
 
-/// What a plugin is to do, of which parts may stand in Secrets.
+/// Returns the configuration of a plugin, including the parts that `configFrom` and `configPatches` load from Secrets.
 fn load_config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Value, String> {
     let secret = |source: &ConfigSource| {
         let reference = &source.secret_key_ref;
@@ -348,7 +351,7 @@ fn load_config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Va
         if !texts.data.contains_key(key) {
             return Err(format!("Secret `{name}` has no key `{key}`"));
         }
-        // Without the text: it is a secret.
+        // The message omits the text, which is secret.
         let invalid = || format!("key `{key}` of Secret `{name}` is not valid JSON or YAML");
         let text = texts.decoded(key).ok_or_else(invalid)?;
         let checked = yaml::Budget::new(SECRET_BOUNDS).check(&text);
@@ -371,7 +374,7 @@ fn load_config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Va
     Ok(config)
 }
 
-/// Puts `value` where the JSON pointer `path` leads (RFC 6901), and makes what is missing on the way.
+/// Sets `value` at the JSON pointer `path` (RFC 6901), and creates missing parents. Returns false if the path is invalid.
 fn set_at_pointer(root: &mut Value, path: &str, value: Value) -> bool {
     let mut target = root;
     if !path.is_empty() && !path.starts_with('/') {

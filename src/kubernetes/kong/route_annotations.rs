@@ -1,7 +1,7 @@
 //! Kong's annotations on `HTTPRoute`s, `GRPCRoute`s and Ingresses.
 //!
-//! Each annotation takes effect or adds a note, which becomes an Event. One that narrows a match is never dropped: if it cannot be
-//! applied, the rule keeps its own matches and returns 503, so that its requests do not reach a less protected route.
+//! Each annotation takes effect or adds a warning, which becomes an Event. One that narrows a match is never dropped: if it
+//! cannot be applied, the rule keeps its own matches and returns 503, so that its requests do not reach a less protected route.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,10 +20,10 @@ const FORCE_SSL_REDIRECT: &str = "ingress.kubernetes.io/force-ssl-redirect";
 /// Kong's response to plain HTTP on an HTTPS-only route, unless a redirect status is set.
 const UPGRADE_REQUIRED: u16 = 426;
 
-/// The response of a rule whose match annotations cannot be applied.
+/// The response status of a rule whose match annotations cannot be applied.
 const UNAVAILABLE: u16 = 503;
 
-/// The annotations with Kong's prefix, without it.
+/// The `konghq.com/` annotations of an object, keyed without that prefix.
 type Annotations<'a> = BTreeMap<&'a str, &'a str>;
 
 /// Applies the annotations of `route` and of its Services to its hostnames and rules.
@@ -63,7 +63,7 @@ pub(crate) fn apply(route: &mut Route<'_>) {
     }
 }
 
-/// The note for an annotation that does not work exactly as in Kong.
+/// Returns a warning if the annotation does not work exactly as in Kong.
 fn annotation_warning(key: &str, value: &str, is_ingress: bool) -> Option<String> {
     let effect = match (key, &*value.to_ascii_lowercase()) {
         ("plugins" | "tags" | "methods" | "host-aliases" | "headers-separator", _)
@@ -181,7 +181,8 @@ fn with_methods(matches: &[Match], methods: &str) -> Vec<Match> {
     restricted.collect()
 }
 
-/// The most matches that a route can have. One more makes the rule invalid, so a longer list is never silently truncated.
+/// The maximum number of matches in a route. One more makes the rule invalid, so a longer method list is never silently
+/// truncated.
 const METHODS_MAX: usize = 64;
 
 /// Restricts `matches` to requests whose header `name` has one of `values`.
@@ -205,7 +206,8 @@ fn with_header(matches: Vec<Match>, name: &str, values: &[&str]) -> Result<Vec<M
     Ok(restricted)
 }
 
-/// Kong matches any of `values` case-insensitively. A single value that starts with `~*` is an unanchored regular expression.
+/// Compiles a pattern that matches any of `values` case-insensitively, as Kong does. A single value that starts with `~*` is an
+/// unanchored regular expression.
 fn header_pattern(values: &[&str]) -> Result<Pattern, String> {
     let compile = |text: &str| Pattern::try_new(text).map_err(|error| error.to_string());
     if let [value] = values
@@ -231,7 +233,7 @@ fn header_pattern(values: &[&str]) -> Result<Pattern, String> {
     ))
 }
 
-/// Removes the matched path before forwarding. Returns a note if that is not possible.
+/// Removes the matched path before forwarding. Returns a warning if that is not possible.
 fn strip_path(rule: &mut Rule, origin: &Origin) -> Option<String> {
     let all = |test: fn(&Path) -> bool| rule.matches.iter().all(|one| test(&one.path));
     let keys = &mut rule.action.filters.forward;
@@ -256,7 +258,7 @@ fn strip_path(rule: &mut Rule, origin: &Origin) -> Option<String> {
     None
 }
 
-/// The response status for plain HTTP, or `None` if the route accepts it.
+/// Returns the response status for plain HTTP requests, or `None` if the route accepts them.
 fn plain_http_status(annotations: &Annotations<'_>, is_forced: bool) -> Option<u16> {
     let is_plain = |protocol: &str| {
         ["http", "grpc", "ws"]

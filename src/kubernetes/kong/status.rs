@@ -8,7 +8,7 @@ use crate::options::Options;
 use crate::report::{Condition, UnenforcedSet, Status, merge_conditions, updated_status};
 use crate::resources::{Kind, Name, Objects, Problem};
 
-/// Those of Kong's objects that have a say, by what is wrong with each.
+/// Returns the desired status of each Kong plugin, consumer and group in `results`.
 pub(crate) fn statuses<'a>(
     results: &'a BTreeMap<(Kind, Name), Option<Problem>>,
     unenforced: &'a UnenforcedSet,

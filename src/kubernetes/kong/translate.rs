@@ -1,4 +1,4 @@
-//! Reads Kong's objects, assigns each route rule the class of its plugins, and starts the conversion.
+//! Reads Kong's objects, assigns each route rule its plugin set, and starts the conversion.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +11,10 @@ use crate::options::Options;
 use crate::resources::{Grants, Name, Objects};
 use crate::route_model::Route;
 
-/// The most sets of plugins. Each is one route of a Kong file, which can have 5,000.
+/// The maximum number of plugin sets. Each is one route of a Kong file, which can have 5,000.
 const PLUGIN_SETS_MAX: usize = 4_999;
 
-/// Reads Kong's objects, and sets the class of each rule of `routes`.
+/// Translates Kong's objects, and assigns each rule of `routes` the index of its plugin set.
 pub(crate) fn translate<'r, 'o: 'r>(
     objects: &Objects,
     grants: &Grants,
@@ -27,14 +27,14 @@ pub(crate) fn translate<'r, 'o: 'r>(
     let mut differences = Vec::new();
     let mut classes = BTreeMap::from([(PluginSet::default(), 0)]);
     let mut referrers = BTreeSet::new();
-    // If there are too many classes, the oldest routes keep theirs.
+    // If there are too many plugin sets, the oldest routes keep theirs.
     let mut routes: Vec<_> = routes.collect();
     routes.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
     for route in routes {
         let referrer = route.key();
         let annotations = &route.metadata.annotations;
         let of_route = plugins.resolve_annotation(&referrer, annotations, grants, &mut differences);
-        // Kong sends clients to https before it runs a plugin.
+        // Kong redirects clients to HTTPS before it runs a plugin.
         for rule in route.rules.iter_mut().filter(|rule| !rule.is_for_plain_http()) {
             let mut class = PluginSet::default();
             class.add(&of_route, PluginLevel::Route);

@@ -14,7 +14,7 @@ use crate::route_model::Route;
 use crate::route_table::PolicyTargetId;
 use crate::validation::is_enforcing;
 
-/// The kinds of objects that limits are attached to.
+/// The kinds of objects that a `LimitPolicy` can target.
 const TARGET_KINDS: [Kind; 5] = [
     Kind::Gateway,
     Kind::HttpRoute,
@@ -23,33 +23,33 @@ const TARGET_KINDS: [Kind; 5] = [
     Kind::Service,
 ];
 
-/// The longest rule name that still fits into a configuration name, after the policy's namespace and name.
+/// The maximum length of a rule name, so that it fits into a configuration name after the policy's namespace and name.
 const LABEL_BYTES_MAX: usize = 190;
 
-/// All policies.
+/// All `LimitPolicy` objects, indexed by target.
 pub(crate) struct LimitPolicies<'o> {
     pub(super) policies: Vec<Policy<'o>>,
-    /// The policies of each object, or of its named section.
+    /// The policies that target each object, or a named section of it.
     by_target: HashMap<(Kind, Name, Option<String>), BTreeSet<PolicyTargetId>>,
 }
 
-/// One LimitPolicy.
+/// One parsed `LimitPolicy`.
 pub(super) struct Policy<'o> {
     pub(super) object: Object<'o, LimitPolicySpec>,
     pub(super) rules: Vec<PolicyRule>,
-    /// The invalid parts and their effects.
+    /// Messages that describe the invalid parts and their effects.
     pub(super) problems: Vec<String>,
 }
 
-/// One rule, without its scope.
+/// One rule of a `LimitPolicy`, before it is bound to routes or upstreams.
 pub(super) struct PolicyRule {
-    /// Its name in the policy, or its index.
+    /// The rule's name in the policy, or else its index.
     pub(super) label: String,
-    /// `None` if no part of it is valid.
+    /// The rule's configuration; `None` if no part of it is valid.
     pub(super) item: Option<Item>,
-    /// Whether it has a `deny` list that cannot be enforced.
+    /// Whether the rule has a `deny` list that cannot be enforced, so that its routes must reject all requests.
     pub(super) closes_routes: bool,
-    /// Whether a more specific policy replaces it.
+    /// Whether the rule is a default, which a policy with a more specific target replaces.
     pub(super) is_default: bool,
 }
 
@@ -149,7 +149,7 @@ impl<'o> Policy<'o> {
         }
     }
 
-    /// Whether any of its rules is enforceable.
+    /// Whether the policy has at least one enforceable rule.
     pub(super) fn has_rules(&self) -> bool {
         self.rules.iter().any(|rule| rule.item.is_some())
     }

@@ -12,7 +12,7 @@ const WRONG_GROUP_ERROR: &str = "group must be gateway.networking.k8s.io for Gat
 const SERVICE_SECTION_ERROR: &str = "sectionName is not supported for Services";
 const DUPLICATE_NAME_ERROR: &str = "rule names must be unique";
 
-/// The OpenAPI schema of `spec`.
+/// Returns the OpenAPI schema of `spec`.
 pub(crate) fn spec_schema() -> Value {
     let text = |description: &str| json!({"type": "string", "description": description});
     let mut rule = rule_object_schema();
@@ -64,7 +64,7 @@ pub(crate) fn validate(spec: &Value) -> Result<(), String> {
         .map_err(rejected)
 }
 
-/// Checks `value` against the keywords that [`spec_schema`] uses. An error has the place and the problem.
+/// Checks `value` against the schema keywords that [`spec_schema`] uses. An error holds the field path and the message.
 fn check_schema(value: &Value, schema: &Value, path: &str) -> Result<(), (String, String)> {
     if let Some(problem) = problem(value, schema) {
         return Err((path.to_owned(), problem));
@@ -88,7 +88,7 @@ fn check_schema(value: &Value, schema: &Value, path: &str) -> Result<(), (String
     Ok(())
 }
 
-/// The problem of `value` itself, apart from its fields and items.
+/// Returns the schema violation of `value` itself, without checking its fields and items.
 fn problem(value: &Value, schema: &Value) -> Option<String> {
     let expected = schema["type"].as_str()?;
     let has_type = match expected {
@@ -146,7 +146,7 @@ fn problem(value: &Value, schema: &Value) -> Option<String> {
     (!pattern.matches(text.as_bytes())).then(|| format!("it must match `{}`", pattern.as_str()))
 }
 
-/// The equivalent of the CEL expressions in [`spec_schema`].
+/// Checks `spec` as the CEL expressions in [`spec_schema`] do.
 fn check_cel_rules(spec: &Value) -> Result<(), (String, String)> {
     for (index, target) in array_items(&spec["targetRefs"]).enumerate() {
         let group = match target["kind"].as_str() {

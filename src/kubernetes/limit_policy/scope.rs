@@ -21,20 +21,20 @@ enum TargetLevel {
     Service,
 }
 
-/// The scope of one rule of a policy.
+/// The proxy routes and upstreams that one rule of a policy applies to.
 #[derive(Default)]
 struct RuleScope {
-    /// Routes of the proxy.
+    /// The names of the proxy routes.
     routes: Vec<String>,
-    /// The upstreams of the proxy by Service, each with whether a route to it authenticates.
+    /// The proxy's upstreams by Service, each with whether a route to it requires authentication.
     upstreams: BTreeMap<Name, BTreeMap<String, bool>>,
-    /// Whether any of these routes authenticates.
+    /// Whether any of the routes requires authentication.
     requires_auth: bool,
 }
 
 impl LimitPolicies<'_> {
-    /// Returns the rules for the routes in `table`, and the targets in use. `common` has the other configuration sections, and
-    /// `requires_auth` returns whether a route authenticates.
+    /// Returns the rate limit rules for the routes in `table`, and the effects of the policies. `common` has the other
+    /// configuration sections.
     pub(crate) fn rules(
         &mut self,
         table: &RouteTable<'_>,
@@ -62,7 +62,7 @@ impl LimitPolicies<'_> {
         (rules, effects)
     }
 
-    /// The routes and upstreams that each rule of each policy applies to.
+    /// Returns the scope of each rule, by policy index and rule index, and the targets in use.
     fn scopes(
         &self,
         table: &RouteTable<'_>,
@@ -76,7 +76,7 @@ impl LimitPolicies<'_> {
             let (route, label) = (&routes[route], &*routes[route].rules[rule].label);
             let has_auth = requires_auth(one);
             let attached = self.policies_for(one, route, label);
-            // An invalid policy must not switch off the defaults above it.
+            // An invalid policy must not switch off the defaults of less specific targets.
             let effective = attached
                 .iter()
                 .filter(|(policy, _)| self.policies[**policy].has_rules());
@@ -110,8 +110,8 @@ impl LimitPolicies<'_> {
         (scopes, effects)
     }
 
-    /// Returns the level and targets by which each policy applies to `one`. Service policies are scoped by upstream, and are included
-    /// only because they replace defaults.
+    /// Returns the level and targets by which each policy applies to the proxy route `one`. Service policies are scoped by
+    /// upstream, and are included only because they replace defaults.
     fn policies_for(
         &self,
         one: &ProxyRoute<'_>,
@@ -186,9 +186,9 @@ impl LimitPolicies<'_> {
 /// The effect of the policies on the routing table.
 #[derive(Default)]
 pub(crate) struct PolicyEffects {
-    /// The targets that some route uses.
+    /// The policy targets that at least one route uses.
     pub(super) used_targets: BTreeSet<PolicyTargetId>,
-    /// Routes and upstreams with a `deny` list that cannot be enforced.
+    /// The routes and upstreams with a `deny` list that cannot be enforced.
     closed_routes: BTreeSet<String>,
     closed_upstreams: BTreeSet<String>,
 }
@@ -204,8 +204,8 @@ impl PolicyEffects {
 }
 
 impl RuleScope {
-    /// Returns `rule` once for all routes, which share its counters, and once for each Service. Names key the counters, so they depend
-    /// only on the policy and the target.
+    /// Returns one copy of `rule` for all routes, which share its counters, and one for each Service. Counters are keyed by
+    /// rule name, so the names depend only on the policy and the target.
     fn scoped_rules(&self, rule: &Item, has_one_target: bool) -> Vec<Item> {
         let origin = rule.origin();
         let mut rules = Vec::new();

@@ -13,7 +13,8 @@ use crate::resources::spec::gateway::PolicyTarget;
 use crate::resources::spec::limit_policy::LimitPolicySpec;
 use crate::resources::{Kind, Name, Object, Objects, Problem, array_items};
 
-/// That of a `LimitPolicy`, from each target's reference, conditions and whether a route uses it; `None` where there are none, and were none.
+/// Returns the status of a `LimitPolicy`. `entries` has each target's reference, its conditions and whether a route uses it.
+/// Returns `None` if Weir has no entries to write or remove.
 
 fn policy_status(
     policy: &Object<'_, LimitPolicySpec>,
@@ -72,7 +73,7 @@ impl LimitPolicies<'_> {
         }
     }
 
-    /// The statuses of the policies: whether each is enforced, by target.
+    /// Returns the status of each policy, which shows for each target whether the policy is enforced.
     pub(crate) fn statuses(
         &self,
         (effects, unenforced): (&PolicyEffects, &UnenforcedSet),
@@ -104,7 +105,7 @@ impl LimitPolicies<'_> {
     }
 }
 
-/// The conditions of one target of a policy. `gap` describes the policy's invalid parts.
+/// Returns the conditions for one target of a policy. `issue` describes the policy's invalid parts.
 fn conditions(rejection: Option<&Problem>, is_used: bool, issue: Option<&str>) -> Vec<Condition> {
     let unused = (!is_used).then(|| {
         let message = "no route served by Weir uses this target, or more specific policies override all of its default rules";
@@ -121,7 +122,7 @@ fn conditions(rejection: Option<&Problem>, is_used: bool, issue: Option<&str>) -
     conditions
 }
 
-/// The problem of a `target` that does not exist or is not supported.
+/// Returns a problem if `target` does not exist or is not supported.
 fn target_problem(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<Problem> {
     let (group, kind, name) = (&target.group, &target.kind, &target.name);
 
@@ -145,7 +146,7 @@ fn target_problem(target: &PolicyTarget, namespace: &str, objects: &Objects) -> 
     None
 }
 
-/// The problem of a `target` that is a Gateway of another controller.
+/// Returns a problem if `target` is a Gateway of another controller.
 fn foreign_gateway(target: &PolicyTarget, namespace: &str, gateways: &[Gateway<'_>]) -> Option<Problem> {
     let name = Name::new(namespace, &*target.name);
     let is_own = gateways.iter().any(|gateway| *gateway.object.name == name);
@@ -155,7 +156,7 @@ fn foreign_gateway(target: &PolicyTarget, namespace: &str, gateways: &[Gateway<'
     })
 }
 
-/// The problem of a `target` whose `sectionName` matches no listener or rule.
+/// Returns a message if the `sectionName` of `target` matches no listener or rule.
 fn missing_section(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<String> {
     let section = target.section_name.as_ref()?;
     let (kind, name) = (target_kind(target)?, Name::new(namespace, &*target.name));

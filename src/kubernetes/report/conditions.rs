@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::options::Options;
 use crate::resources::Problem;
 
-/// The types of conditions that are written here. What has another type is somebody else's.
+/// The condition types that Weir writes. Conditions of other types belong to other controllers.
 const MANAGED_TYPES: [&str; 7] = [
     "Accepted",
     "Programmed",
@@ -16,7 +16,7 @@ const MANAGED_TYPES: [&str; 7] = [
     "Enforced",
 ];
 
-/// One condition.
+/// A Kubernetes status condition, without its generation and timestamp.
 #[derive(Clone, Debug)]
 pub(crate) struct Condition {
     r#type: &'static str,
@@ -25,7 +25,7 @@ pub(crate) struct Condition {
 }
 
 impl Condition {
-    /// That it is so, or what keeps it from being so.
+    /// Creates a condition that is `True`, or `False` with the reason and message of `problem`.
     pub(crate) fn new(r#type: &'static str, problem: Option<&Problem>) -> Self {
         let ok = || Problem::new(r#type, "");
         Self {
@@ -35,7 +35,7 @@ impl Condition {
         }
     }
 
-    /// That it is so, with a reason to say more.
+    /// Creates a `True` condition with the reason and message of `problem`.
     pub(crate) fn true_with(r#type: &'static str, problem: Problem) -> Self {
         Self {
             r#type,
@@ -44,7 +44,7 @@ impl Condition {
         }
     }
 
-    /// That it is not so, which is good.
+    /// Creates a `False` condition for a type where that is the healthy state, such as `Conflicted`.
     pub(crate) fn false_with(r#type: &'static str, reason: &'static str) -> Self {
         Self {
             r#type,
@@ -54,8 +54,8 @@ impl Condition {
     }
 }
 
-/// The conditions `new` in the place of those that `known` has of Weir's. The time of one is that of its last change, and what
-/// others have written stays as and where it is.
+/// Replaces Weir's conditions in `current` with `new`. `lastTransitionTime` changes only when the status does, and the
+/// conditions of other controllers keep their content and order.
 pub(crate) fn merge_conditions(current: &Value, new: Vec<Condition>, generation: i64, options: &Options) -> Value {
     let type_of = |condition: &Value| condition["type"].as_str().unwrap_or_default().to_owned();
     let mut conditions = current.as_array().cloned().unwrap_or_default();

@@ -9,7 +9,7 @@ pub(crate) type Warnings = Vec<(ObjectKey, String)>;
 /// The messages about objects that a translation collects.
 #[derive(Default)]
 pub(crate) struct Diagnostics {
-    /// Each becomes a warning Event.
+    /// The warnings, each of which becomes an Event.
     pub(crate) warnings: Warnings,
     /// The limits and access rules that are not enforced as written.
     pub(crate) unenforced: UnenforcedSet,

@@ -8,27 +8,27 @@ use super::status::Status;
 use crate::options::Options;
 use crate::resources::{Json, Kind, Manifest, Name, ObjectKey, Objects, array_items};
 
-/// The most Events per translation, because the API server keeps each for an hour. Advisories are dropped first.
+/// The maximum number of Events per translation, because the API server keeps each for an hour. Advisories are dropped first.
 const EVENTS_MAX: usize = 1_000;
 
-/// The reason of Events that report no difference from the previous controller.
+/// The `reason` of informational Events, which do not indicate a difference from the previous controller.
 pub(crate) const ADVISORY: &str = "Advisory";
 
-/// Conditions that indicate a problem when they are false, and when they are true.
+/// The condition types that indicate a problem when false, and those that do when true.
 const BAD_IF_FALSE: [&str; 3] = ["Accepted", "ResolvedRefs", "Programmed"];
 const BAD_IF_TRUE: [&str; 2] = ["Conflicted", "PartiallyInvalid"];
 
-/// Reasons of transient conditions.
+/// The reasons of transient conditions, which produce no Event.
 const TRANSIENT_REASONS: [&str; 2] = ["AddressNotAssigned", "Pending"];
 
-/// An Event about an object.
+/// A Kubernetes Event about an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Event {
     /// The object's kind.
     pub kind: Kind,
     /// The object's name.
     pub name: Name,
-    /// Its `metadata.uid`.
+    /// The object's `metadata.uid`.
     pub uid: String,
     /// The Event's `reason`.
     pub reason: String,
@@ -77,12 +77,12 @@ impl<'o> StatusCollector<'o> {
         advice.for_each(|(key, message)| self.add_event(key, ADVISORY, message));
     }
 
-    /// Returns the changed statuses and all Events, including those for the messages in `told`.
+    /// Returns the changed statuses and all Events, including one for each of the `warnings`.
     pub(crate) fn finish(mut self, warnings: Vec<(ObjectKey, String)>) -> (Vec<Status>, Vec<Event>) {
         for (key, message) in warnings {
             self.add_event(key, "NoEquivalent", message);
         }
-        // `weir check` sends them nowhere, and needs all.
+        // `weir check` does not send the Events to the API server, and needs all of them.
         let mut events = Vec::from_iter(self.events);
         if events.len() > EVENTS_MAX && !self.objects.is_partial() {
             events.sort_by_key(|event| event.reason == ADVISORY);

@@ -19,12 +19,12 @@ pub struct Status<S = Json> {
     pub status: S,
 }
 
-/// The most ancestors in the status of a policy.
+/// The maximum number of ancestors in the status of a policy.
 pub(crate) const ANCESTORS_MAX: usize = 16;
-/// The most parents in the status of a route.
+/// The maximum number of parents in the status of a route.
 const PARENTS_MAX: usize = 32;
 
-/// Returns the `known` status of an object, with the fields of `new` replaced.
+/// Returns the `current` status of an object, with its top-level fields replaced by those in `new`.
 pub(crate) fn updated_status(
     kind: Kind,
     object: (&Name, &Metadata),
@@ -43,15 +43,15 @@ pub(crate) fn updated_status(
     }
 }
 
-/// What one of several controllers says of an object, for what that refers to.
+/// One controller's conditions for one parent of a route, or for one ancestor of a policy.
 pub(crate) struct StatusEntry {
     pub(crate) controller: String,
     pub(crate) reference: Value,
     pub(crate) conditions: Vec<Condition>,
 }
 
-/// Returns the status of a route or policy, in which each controller has its own entries. Those of others stay as and where they
-/// are. `None` if Weir has no entry, and had none.
+/// Returns the status of a route or policy, in which each controller has its own entries. The entries of other controllers keep
+/// their content and order. Returns `None` if Weir has no entries to write or remove.
 pub(crate) fn shared_status(
     kind: Kind,
     object: (&Name, &Metadata),

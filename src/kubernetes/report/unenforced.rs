@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::resources::{Kind, Name, ObjectKey};
 
-/// The most messages per object: a status condition has a limited size.
+/// The maximum number of messages per object, because a status condition has a limited size.
 const MESSAGES_MAX: usize = 8;
 
 /// An object with a limit or access rule that is not enforced as written.
@@ -18,7 +18,7 @@ pub struct Unenforced {
     pub message: String,
 }
 
-/// Collects the problems by object.
+/// Collects messages about unenforced limits and access rules, by object.
 #[derive(Debug, Default)]
 pub(crate) struct UnenforcedSet(BTreeMap<ObjectKey, BTreeSet<String>>);
 
@@ -34,7 +34,7 @@ impl UnenforcedSet {
         entries.into_iter().for_each(|(key, message)| self.add(key, message));
     }
 
-    /// All problems of one object.
+    /// Returns all messages about the object `key`, joined into one.
     pub(crate) fn message_for(&self, key: &ObjectKey) -> Option<String> {
         self.0.get(key).map(join_messages)
     }

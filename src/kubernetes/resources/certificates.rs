@@ -17,7 +17,7 @@ use super::problem::Problem;
 use super::reference_grants::Grants;
 use super::spec::core::DataObject;
 
-/// Most certificates of a chain, and most bytes of PEM, that the proxy takes.
+/// The maximum number of certificates in a chain, and the maximum PEM size, that the proxy accepts.
 const CHAIN_MAX: usize = 16;
 const PEM_BYTES_MAX: usize = 1 << 20;
 
@@ -26,18 +26,18 @@ const PEM_BYTES_MAX: usize = 1 << 20;
 pub(crate) struct Certificate {
     pub(crate) cert: String,
     pub(crate) key: String,
-    /// The hosts that it is served for; none: those of its listener.
+    /// The hosts that the certificate is served for. If empty, the hosts of its listener apply.
     pub(crate) hosts: Vec<Hostname>,
 }
 
-/// Without the key.
+/// Omits the private key.
 impl std::fmt::Debug for Certificate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Certificate")
     }
 }
 
-/// Where references lead.
+/// Loads the certificates that objects refer to, subject to `ReferenceGrant`s.
 #[derive(Clone, Copy)]
 pub(crate) struct Keychain<'o> {
     pub(crate) objects: &'o Objects,
@@ -45,8 +45,8 @@ pub(crate) struct Keychain<'o> {
 }
 
 impl Keychain<'_> {
-    /// The certificate that an object of the kind `from` in `namespace` refers to. `invalid` is the reason for all problems except
-    /// a missing `ReferenceGrant`.
+    /// Loads the certificate that an object of the kind `from` in `namespace` refers to. `invalid` is the condition reason for
+    /// all problems except a missing `ReferenceGrant`.
     pub(crate) fn certificate_for(
         self,
         reference: &Reference,
@@ -87,8 +87,8 @@ impl Keychain<'_> {
         certificate.map_err(|reason| Problem::new(invalid, format!("invalid TLS Secret `{name}`: {reason}")))
     }
 
-    /// The authorities that an object of the kind `from` in `namespace` refers to, as PEM. `reasons` are for a reference that
-    /// leads nowhere, and for one to another kind than `ConfigMap`.
+    /// Loads the CA certificates that an object in `namespace` refers to, as PEM. `reasons` are the condition reasons for a
+    /// missing or invalid `ConfigMap`, and for a reference to another kind.
     pub(crate) fn ca_certificates(
         self,
         reference: &Reference,
@@ -106,7 +106,8 @@ impl Keychain<'_> {
         })
     }
 
-    /// Concatenates the valid [`Self::ca_certificates`] of `references`. The first invalid one is stored in `unresolved`.
+    /// Concatenates the CA certificates of the valid `references`. The problem of the first invalid one is stored in
+    /// `unresolved`.
     pub(crate) fn ca_bundle(
         self,
         references: &[Reference],
@@ -124,7 +125,7 @@ impl Keychain<'_> {
         (!bundle.is_empty()).then_some(bundle)
     }
 
-    /// The CA certificates in a Secret of Kong's format, which has them under `cert`.
+    /// Loads the CA certificates from a Secret in Kong's format, which has them under `cert`.
     pub(crate) fn kong_ca_certificates(self, name: &Name) -> Result<String, Problem> {
         let secret = self.objects.parse::<DataObject>(Kind::Secret, name);
         let found = secret.and_then(|secret| extract_pem(secret.decoded("cert")?.into_bytes()));
@@ -134,7 +135,7 @@ impl Keychain<'_> {
         })
     }
 
-    /// The CA certificates and the client certificate in a `proxy-ssl-secret` of ingress-nginx. It may lack either.
+    /// Loads the CA certificates and the client certificate from a `proxy-ssl-secret` of ingress-nginx. Both are optional.
     pub(crate) fn proxy_secret(self, name: &Name) -> Result<(Option<String>, Option<Certificate>), Problem> {
         if self.objects.is_assumed(Kind::Secret, name) {
             return Ok((Some("assumed.crt".to_owned()), None));
@@ -153,7 +154,7 @@ impl Keychain<'_> {
         ))
     }
 
-    /// The certificate in the Secret `name`, which the caller may use.
+    /// Loads the certificate in the Secret `name`. The caller must be permitted to use that Secret.
     pub(crate) fn named_certificate(self, name: &Name) -> Result<Certificate, Problem> {
         self.certificate_for(
             &Reference::named(&name.name),
@@ -205,7 +206,7 @@ fn is_ca_bundle(pem: &str) -> bool {
     all.all(|one| one.is_ok_and(|one| store.add(one).is_ok())) && !store.is_empty()
 }
 
-/// Whether the proxy can serve `cert` with `key`.
+/// Checks that the proxy can serve `cert` with `key`.
 fn check_key_pair(cert: &str, key: &str) -> Result<(), String> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(cert.as_bytes()).collect();
     let chain = chain.map_err(|error| format!("`tls.crt` is not valid PEM: {error}"))?;

@@ -4,27 +4,27 @@ use std::fmt;
 
 use super::names::is_alphanumeric_or;
 
-/// Longest name that a host can have, and longest label of it (RFC 1035 §2.3.4).
+/// The maximum lengths of a hostname and of one of its labels (RFC 1035 §2.3.4).
 const NAME_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 
-/// Which hosts a listener or a route is for.
+/// The hostname pattern of a listener or route.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Hostname {
-    /// All of them.
+    /// Matches every host.
     #[default]
     Any,
-    /// Those below this one, by one label or more.
+    /// Matches the subdomains of this name, at any depth.
     Wildcard(String),
-    /// Those exactly one label below this one: the wildcard of an Ingress.
+    /// Matches the subdomains exactly one label below this name, like the wildcard of an Ingress.
     OneLabelWildcard(String),
-    /// This one.
+    /// Matches only this name.
     Exact(String),
 }
 
 impl Hostname {
-    /// Reads a hostname as Gateway API writes it; `None` where no host can have it. The schema lets labels pass that are too
-    /// long, and names of digits alone.
+    /// Parses a Gateway API hostname. Returns `None` if it is invalid, including the overlong labels and all-numeric names that
+    /// the schema allows.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let lower = text.to_ascii_lowercase();
         let name = lower.strip_prefix("*.").unwrap_or(&lower);
@@ -41,7 +41,7 @@ impl Hostname {
         })
     }
 
-    /// Whether it is for every host that `other` is for.
+    /// Whether this pattern matches every host that `other` matches.
     pub(crate) fn covers(&self, other: &Self) -> bool {
         let is_below = |name: &str, parent: &str| {
             let above = name.strip_suffix(parent);
@@ -62,7 +62,7 @@ impl Hostname {
         }
     }
 
-    /// The wildcards that overlap it and are at least as wide, the narrowest first.
+    /// Returns the wildcards that overlap this pattern and are at least as wide, narrowest first.
     pub(crate) fn wildcards(&self) -> Vec<Self> {
         let parent = match self {
             Self::Any => None,
@@ -77,7 +77,7 @@ impl Hostname {
             .collect()
     }
 
-    /// The hosts that both are for. Of two that share any, one covers the other.
+    /// Returns the pattern for the hosts that both match. If two patterns overlap, one always covers the other.
     pub(crate) fn intersection<'h>(&'h self, other: &'h Self) -> Option<&'h Self> {
         if self.covers(other) {
             Some(other)
@@ -86,7 +86,8 @@ impl Hostname {
         }
     }
 
-    /// Greater for what goes first where a host is in both: the characters of a name, then those of a wildcard.
+    /// Returns the sort key for overlapping patterns; greater goes first. It is the length of an exact name, then the length of
+    /// a wildcard.
     pub(crate) fn precedence(&self) -> (usize, usize) {
         match self {
             Self::Any => (0, 0),

@@ -1,50 +1,50 @@
 //! The supported resource kinds, with their API groups, versions and names.
 
-/// A kind of object that is read.
+/// A Kubernetes resource kind that Weir reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
-    /// Whose Gateways these are.
+    /// A `GatewayClass`, which assigns Gateways to a controller.
     GatewayClass,
-    /// Where clients connect.
+    /// A `Gateway`, which defines the listeners that clients connect to.
     Gateway,
-    /// Where requests go.
+    /// An `HTTPRoute`, which routes HTTP requests to backends.
     HttpRoute,
-    /// Where calls of gRPC go.
+    /// A `GRPCRoute`, which routes gRPC calls to backends.
     GrpcRoute,
-    /// What may be referred to from other namespaces.
+    /// A `ReferenceGrant`, which permits references from other namespaces.
     ReferenceGrant,
-    /// How backends are spoken to by TLS.
+    /// A `BackendTLSPolicy`, which configures TLS to backends.
     BackendTlsPolicy,
-    /// A backend.
+    /// A `Service`, used as a backend.
     Service,
-    /// The pods of a backend.
+    /// An `EndpointSlice`, which lists the pod addresses of a Service.
     EndpointSlice,
-    /// Certificates and credentials.
+    /// A `Secret` with certificates or credentials.
     Secret,
-    /// Authorities of certificates.
+    /// A `ConfigMap` with CA certificates or the settings of ingress-nginx.
     ConfigMap,
-    /// Whose labels Gateways may select routes by.
+    /// A `Namespace`, whose labels a Gateway can select routes by.
     Namespace,
-    /// Whose Ingresses these are.
+    /// An `IngressClass`, which assigns Ingresses to a controller.
     IngressClass,
-    /// Where requests for hosts and paths go.
+    /// An `Ingress`, which routes requests by host and path.
     Ingress,
-    /// What may pass, and how much of it.
+    /// A `LimitPolicy`, which attaches rate limit rules to other objects.
     LimitPolicy,
-    /// What Kong does with requests, for the objects that name it.
+    /// A `KongPlugin`, which applies to the objects that reference it.
     KongPlugin,
-    /// The same, for all namespaces, or for all requests.
+    /// A `KongClusterPlugin`: a plugin that any namespace can reference, or that applies to all requests.
     KongClusterPlugin,
-    /// Whom callers prove to be.
+    /// A `KongConsumer`: an API client with credentials.
     KongConsumer,
-    /// Several of them.
+    /// A `KongConsumerGroup`: a named group of consumers.
     KongConsumerGroup,
-    /// Additional listeners of a Gateway.
+    /// A `ListenerSet`, which adds listeners to a Gateway.
     ListenerSet,
 }
 
 impl Kind {
-    /// All of them.
+    /// All supported kinds.
     pub const ALL: [Self; 19] = [
         Self::GatewayClass,
         Self::Gateway,
@@ -67,8 +67,7 @@ impl Kind {
         Self::ListenerSet,
     ];
 
-    /// Its resource: the API group, empty for the core, the version, the plural that its address has, and its name in
-    /// manifests.
+    /// Returns the API group, version and names of this kind.
     #[must_use]
     pub fn resource(self) -> Resource {
         let (group, version, plural, kind) = match self {
@@ -105,26 +104,26 @@ impl Kind {
     }
 }
 
-/// The group of Weir's own objects.
+/// The API group of Weir's custom resources.
 pub(crate) const WEIR_GROUP: &str = "weir-gateway.github.io";
 
-/// The group of Kong's objects.
+/// The API group of Kong's custom resources.
 const KONG_GROUP: &str = "configuration.konghq.com";
 
-/// The group of the Gateway API.
+/// The API group of the Gateway API.
 pub(crate) const GATEWAY_API: &str = "gateway.networking.k8s.io";
 
-/// How the API server calls a kind.
+/// The API group, version and names of a resource kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resource {
-    /// The API group; empty for the core.
+    /// The API group; empty for the core group.
     pub group: &'static str,
-    /// The version that is read.
+    /// The API version that Weir reads.
     pub version: &'static str,
-    /// Its name in addresses.
+    /// The plural name that is used in URLs.
     pub plural: &'static str,
-    /// Its name in manifests.
+    /// The `kind` that is used in manifests.
     pub kind: &'static str,
-    /// Whether its objects are in namespaces.
+    /// Whether the objects are namespaced rather than cluster-scoped.
     pub is_namespaced: bool,
 }

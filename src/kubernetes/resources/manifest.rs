@@ -7,15 +7,15 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
-/// JSON as text, with sorted keys: equal values are equal texts. A copy shares it.
+/// A JSON value stored as text with sorted keys, so that equal values have equal text. Clones share the text.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Json(Option<Arc<str>>);
 
 impl Json {
-    /// `null`.
+    /// The JSON value `null`.
     pub(crate) const NULL: Self = Self(None);
 
-    /// The same as a tree.
+    /// Parses the text into a [`Value`].
     #[must_use]
     pub fn to_value(&self) -> Value {
         self.parse().unwrap_or_default()
@@ -44,35 +44,35 @@ impl fmt::Debug for Json {
     }
 }
 
-/// One version of an object. A copy shares it.
+/// One version of a Kubernetes object. Clones share the data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
-    /// All but the version and the status.
+    /// The object without its `resourceVersion` and `status`.
     content: Json,
     version: Option<Arc<str>>,
     status: Json,
 }
 
 impl Manifest {
-    /// Its `metadata.resourceVersion`.
+    /// Returns `metadata.resourceVersion`.
     #[must_use]
     pub fn version(&self) -> Option<&str> {
         self.version.as_deref()
     }
 
-    /// Its `status`.
+    /// Returns the object's `status`.
     #[must_use]
     pub fn status(&self) -> &Json {
         &self.status
     }
 
-    /// Whether another version of it differs in its status at most.
+    /// Whether `other` is equal apart from its `resourceVersion` and `status`.
     #[must_use]
     pub fn has_same_content(&self, other: &Self) -> bool {
         self.content == other.content
     }
 
-    /// The whole of it as a tree.
+    /// Returns the complete object as a [`Value`].
     #[must_use]
     pub fn to_value(&self) -> Value {
         let mut object = self.content.to_value();
@@ -85,10 +85,10 @@ impl Manifest {
         object
     }
 
-    /// What `T` reads of it, which has neither version nor status; or why it cannot.
+    /// Deserializes the object, without its `resourceVersion` and `status`, as `T`.
     pub(crate) fn parse<T: DeserializeOwned>(&self) -> Result<T, String> {
         self.content.parse().map_err(|error| {
-            // Nobody has seen the text that this is a place in.
+            // The position refers to the stored text, which the user never sees.
             let position = format!(" at line {} column {}", error.line(), error.column());
             error.to_string().trim_end_matches(&position).to_owned()
         })

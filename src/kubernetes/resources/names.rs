@@ -2,7 +2,7 @@
 
 use sha2::{Digest as _, Sha256};
 
-/// Longest name of a Service, and longest value of a label.
+/// The maximum length of a Service name or a label value.
 const LABEL_BYTES_MAX: usize = 63;
 
 /// Returns `text` if it fits into a label, or else its beginning with a hash.
@@ -24,7 +24,7 @@ pub(crate) fn has_name_characters(text: &str) -> bool {
     is_alphanumeric_or(text, "-.") && !text.contains(|c: char| c.is_ascii_uppercase())
 }
 
-/// The beginning of `readable` with a hash of `whole`, as long as a label can be.
+/// Returns `readable` with a hash of `whole` appended, truncating `readable` so that the result fits into a label.
 pub(crate) fn with_hash(readable: &str, whole: &str) -> String {
     let digest = Sha256::digest(whole.as_bytes());
     let hash: String = digest.iter().take(5).map(|byte| format!("{byte:02x}")).collect();

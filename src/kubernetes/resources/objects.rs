@@ -9,17 +9,17 @@ use weir_config::Origin;
 use super::kind::Kind;
 use super::manifest::Manifest;
 
-/// The namespace of an object, empty where it is in none, and its name.
+/// The namespace and name of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name {
-    /// The namespace.
+    /// The namespace; empty for a cluster-scoped object.
     pub namespace: String,
-    /// The name in it.
+    /// The name within the namespace.
     pub name: String,
 }
 
 impl Name {
-    /// `name` in `namespace`.
+    /// Creates the name of the object `name` in `namespace`.
     pub fn new(namespace: impl Into<String>, name: impl Into<String>) -> Self {
         Self {
             namespace: namespace.into(),
@@ -37,15 +37,15 @@ impl fmt::Display for Name {
     }
 }
 
-/// Which object of all.
+/// The kind and name that identify an object.
 pub(crate) type ObjectKey = (Kind, Name);
 
-/// What errors in the configuration call an object.
+/// Returns the origin that identifies an object in configuration errors.
 pub(crate) fn origin(kind: Kind, name: &Name) -> Origin {
     Origin::Object(format!("{} {name}", kind.resource().kind).into())
 }
 
-/// The object that something came from.
+/// Returns the key of the object that `origin` identifies, if there is one.
 pub(crate) fn origin_key(origin: &Origin) -> Option<ObjectKey> {
     let Origin::Object(text) = origin else { return None };
     let (kind_name, name) = text.split_once(' ')?;
@@ -54,31 +54,31 @@ pub(crate) fn origin_key(origin: &Origin) -> Option<ObjectKey> {
     Some((kind, Name::new(namespace, name)))
 }
 
-/// All objects that are known. A copy shares them.
+/// All known Kubernetes objects, by kind and name. Clones share the object data.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Objects {
     by_kind: BTreeMap<Kind, BTreeMap<Name, Manifest>>,
-    /// They are the input of `weir check`, which may lack objects that the cluster has.
+    /// Whether the objects are the input of `weir check`, which may lack objects that the cluster has.
     is_partial: bool,
 }
 
 impl Objects {
-    /// Puts an object in the place of the one of that name.
+    /// Inserts an object, replacing any with the same kind and name.
     pub fn insert(&mut self, kind: Kind, name: Name, object: Manifest) {
         self.by_kind.entry(kind).or_default().insert(name, object);
     }
 
-    /// Takes an object out.
+    /// Removes an object and returns it.
     pub fn remove(&mut self, kind: Kind, name: &Name) -> Option<Manifest> {
         self.by_kind.get_mut(&kind)?.remove(name)
     }
 
-    /// All of a kind, sorted by name.
+    /// Returns all objects of `kind`, sorted by name.
     pub fn iter(&self, kind: Kind) -> impl Iterator<Item = (&Name, &Manifest)> {
         self.by_kind.get(&kind).into_iter().flatten()
     }
 
-    /// The one of that kind and name.
+    /// Returns the object with this kind and name.
     #[must_use]
     pub fn get(&self, kind: Kind, name: &Name) -> Option<&Manifest> {
         self.by_kind.get(&kind)?.get(name)
@@ -92,12 +92,12 @@ impl Objects {
         self.is_partial
     }
 
-    /// Whether this object is only missing from the input of `weir check`, and counts as valid. Never true in a cluster.
+    /// Whether the object is missing from the input of `weir check`, and so is assumed to be valid. Never true in a cluster.
     pub(crate) fn is_assumed(&self, kind: Kind, name: &Name) -> bool {
         self.is_partial && self.get(kind, name).is_none()
     }
 
-    /// What `T` reads of the one of that kind and name; `None` also where it cannot.
+    /// Deserializes the object with this kind and name as `T`. Returns `None` if it is missing or invalid.
     pub(crate) fn parse<T: DeserializeOwned>(&self, kind: Kind, name: &Name) -> Option<T> {
         self.get(kind, name)?.parse().ok()
     }

@@ -10,18 +10,18 @@ use super::kind::Kind;
 use super::manifest::{Json, Manifest};
 use super::objects::{Name, Objects};
 
-/// An object whose status is written.
+/// A parsed Kubernetes object with a spec of type `S`.
 #[derive(Clone, Debug)]
 pub(crate) struct Object<'o, S> {
     pub(crate) name: &'o Name,
     pub(crate) metadata: Metadata,
     pub(crate) spec: S,
-    /// As it is now.
+    /// The current `status`.
     pub(crate) status: &'o Json,
 }
 
 impl<'o, S> Object<'o, S> {
-    /// One that the API server does not have.
+    /// Creates a synthetic object, which does not exist in the API server.
     pub(crate) fn new(name: &'o Name, spec: S) -> Self {
         Self {
             name,
@@ -37,7 +37,7 @@ impl<'o, S> Object<'o, S> {
 pub(crate) struct Metadata {
     pub(crate) generation: i64,
     pub(crate) resource_version: String,
-    /// RFC 3339 in whole seconds of UTC, which sorts as text.
+    /// The creation time in RFC 3339, in whole seconds of UTC, so that it sorts as text.
     pub(crate) creation_timestamp: String,
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) annotations: BTreeMap<String, String>,
@@ -46,7 +46,7 @@ pub(crate) struct Metadata {
 
 static NO_STATUS: Json = Json::NULL;
 
-/// An object by its parts.
+/// The `metadata` and `spec` of an object.
 #[derive(Deserialize)]
 struct ObjectParts<S> {
     metadata: Metadata,
@@ -54,7 +54,7 @@ struct ObjectParts<S> {
 }
 
 impl Manifest {
-    /// Returns its metadata, if that can be parsed.
+    /// Returns the object's metadata, if it can be parsed.
     pub(crate) fn metadata(&self) -> Option<Metadata> {
         Some(parts::<Option<IgnoredAny>>(self).ok()?.metadata)
     }
@@ -75,7 +75,7 @@ impl Objects {
         parse_objects(self, kind, notes, parts)
     }
 
-    /// Collects the result of [`Self::parse_each`].
+    /// Parses all objects of `kind`. Invalid ones are skipped, and reported in `notes`.
     pub(crate) fn parse_all<S: DeserializeOwned>(&self, kind: Kind, notes: &mut Vec<String>) -> Vec<Object<'_, S>> {
         self.parse_each(kind, notes).collect()
     }
@@ -107,7 +107,7 @@ fn parts<S: DeserializeOwned>(object: &Manifest) -> Result<ObjectParts<S>, Strin
     Ok(parts)
 }
 
-/// Returns the non-empty `annotations` whose keys start with `prefix`, without it and with trimmed values.
+/// Returns the non-empty `annotations` whose keys start with `prefix`, with the prefix removed and the values trimmed.
 pub(crate) fn with_prefix<'a>(
     annotations: &'a BTreeMap<String, String>,
     prefix: &str,
@@ -117,7 +117,7 @@ pub(crate) fn with_prefix<'a>(
     entries.filter(|(_, value)| !value.is_empty()).collect()
 }
 
-/// The parts of an annotation that lists some.
+/// Splits a comma-separated annotation value into its trimmed, non-empty items.
 pub(crate) fn split_list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty())
 }
@@ -140,16 +140,16 @@ fn parse_objects<'o, S>(
     })
 }
 
-/// The start of the note about an object that cannot be parsed.
+/// Returns the prefix of the message about an object that cannot be parsed.
 pub(crate) fn invalid_prefix(kind: Kind, name: &Name) -> String {
     format!("ignoring invalid {} {name}: ", kind.resource().kind)
 }
 
-/// A part of an object that may be another than this version knows.
+/// A part of an object, such as a listener or rule, that may fail to parse without invalidating the whole object.
 #[derive(Clone, Debug)]
 pub(crate) enum Lenient<T> {
     Valid(T),
-    /// Why it could not be read.
+    /// The part could not be parsed; holds the error message.
     Invalid(String),
 }
 
@@ -169,7 +169,7 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Lenient<T> {
     }
 }
 
-/// A reference to another object, as certificates, authorities and backends are referred to.
+/// A reference to another object, such as a certificate Secret, a CA `ConfigMap` or a backend Service.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Reference {
@@ -189,7 +189,7 @@ impl Reference {
         }
     }
 
-    /// What it refers to, from an object in `namespace`.
+    /// Returns the name of the referenced object, for a referrer in `namespace`.
     pub(crate) fn target(&self, namespace: &str) -> Name {
         Name::new(self.namespace.as_deref().unwrap_or(namespace), &*self.name)
     }

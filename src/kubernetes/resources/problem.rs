@@ -1,6 +1,6 @@
 //! The reason and message that describe an invalid part of an object.
 
-/// Why something is not as its object asks for: a reason that Gateway API has a word for, and what to do in a sentence.
+/// The cause of an invalid part of an object: a Gateway API condition reason, and a message for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub(crate) reason: &'static str,
@@ -16,7 +16,7 @@ impl Problem {
     }
 }
 
-/// That a value is none that Weir knows.
+/// Returns a problem with the reason `UnsupportedValue`.
 pub(crate) fn unsupported(message: impl Into<String>) -> Problem {
     Problem::new("UnsupportedValue", message)
 }

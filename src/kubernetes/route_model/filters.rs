@@ -5,19 +5,19 @@ use weir_config::document::Item;
 
 use crate::document::section_of;
 
-/// The keys of a route that filters come to.
+/// The proxy route settings that the filters of a rule translate to.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Filters {
-    /// For every request, whatever becomes of it.
+    /// The settings for all requests, whether or not they are forwarded.
     pub(crate) common: Vec<(&'static str, Item)>,
-    /// Only for requests that go upstream.
+    /// The settings for forwarded requests only.
     pub(crate) forward: Vec<(&'static str, Item)>,
-    /// Instead of an upstream.
+    /// The redirect that is returned instead of forwarding.
     pub(crate) redirect: Option<RedirectAction>,
 }
 
 impl Filters {
-    /// The `rewrite` section, which is added if there is none. The caller must not leave it empty.
+    /// Returns the `rewrite` section, adding it if there is none. The caller must not leave it empty.
     pub(crate) fn rewrite(&mut self, origin: &Origin) -> &mut Item {
         let index = self.forward.iter().position(|(key, _)| *key == "rewrite");
         let index = index.unwrap_or_else(|| {
@@ -28,15 +28,15 @@ impl Filters {
     }
 }
 
-/// Where clients are sent.
+/// The redirect that a rule responds with.
 #[derive(Clone, Debug)]
 pub(crate) struct RedirectAction {
     pub(crate) item: Item,
-    /// Whether the port is that of the listener.
+    /// Whether the redirect URL uses the port of the listener.
     pub(crate) uses_listener_port: bool,
 }
 
-/// An origin, in whose host a `*` stands for any number of labels.
+/// Converts a CORS origin to a match. A `*` in its host matches any number of labels.
 pub(crate) fn cors_origin_match(text: &str, origin: &Origin) -> Item {
     if !text.contains('*') {
         return Item::text(origin, text);

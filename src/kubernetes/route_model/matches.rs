@@ -10,44 +10,44 @@ use crate::document::{put_unless_empty, section_of};
 use crate::resources::spec::route::{GrpcMatch, HttpMatch, NamedValue};
 use crate::resources::{Problem, is_alphanumeric_or, unsupported};
 
-/// Conditions that a request has to meet all of.
+/// A set of conditions that a request must all meet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Match {
     pub(crate) path: Path,
     pub(crate) method: Option<String>,
-    /// By name in lower case.
+    /// The header conditions, by lowercase name.
     pub(crate) headers: BTreeMap<String, ValueMatch>,
     pub(crate) query: BTreeMap<String, ValueMatch>,
-    /// Only requests over `from_http`.
+    /// Whether only plain HTTP requests match.
     pub(crate) is_plain_http: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Path {
     Exact(String),
-    /// Whole segments.
+    /// Matches a prefix of whole path segments.
     Prefix(String),
-    /// Characters.
+    /// Matches a string prefix, regardless of segment boundaries.
     StartsWith(String),
     Regex(String),
 }
 
 impl Path {
-    /// Whether it is one HTTP-01 challenge, which must be served over plain HTTP (RFC 8555 §8.3).
+    /// Whether this is the exact path of an ACME HTTP-01 challenge, which must be served over plain HTTP (RFC 8555 §8.3).
     pub(crate) fn is_acme_challenge(&self) -> bool {
         let is_token = |token: &str| !token.is_empty() && is_alphanumeric_or(token, "-_");
         matches!(self, Self::Exact(path) if path.strip_prefix("/.well-known/acme-challenge/").is_some_and(is_token))
     }
 }
 
-/// What a value is compared with.
+/// A condition on the value of a header or query parameter.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum ValueMatch {
     Exact(String),
     Regex(String),
 }
 
-/// Without the text: it may be a credential.
+/// Omits the value, which may be a credential.
 impl std::fmt::Debug for ValueMatch {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
@@ -58,7 +58,7 @@ impl std::fmt::Debug for ValueMatch {
 }
 
 impl Default for Match {
-    /// Every request.
+    /// Returns a match for every request.
     fn default() -> Self {
         Self {
             path: Path::Prefix("/".to_owned()),
@@ -97,7 +97,7 @@ impl Match {
         })
     }
 
-    /// Calls of gRPC are requests for `/SERVICE/METHOD`.
+    /// Converts a gRPC match. gRPC calls are requests for `/SERVICE/METHOD`.
     pub(crate) fn from_grpc(spec: &GrpcMatch) -> Result<Self, Problem> {
         let (service, method) = (&*spec.method.service, &*spec.method.method);
         let or_any = |text: &str| match text {
@@ -121,7 +121,7 @@ impl Match {
         })
     }
 
-    /// Its regular expressions.
+    /// Returns the regular expressions in the path, header and query conditions.
     pub(crate) fn patterns(&self) -> impl Iterator<Item = &str> {
         let conditions = self.headers.values().chain(self.query.values());
         let values = conditions.filter_map(|one| match one {
@@ -142,12 +142,12 @@ impl Match {
         }
     }
 
-    /// Whether it has a condition on the method, a header or a query parameter.
+    /// Whether the match has a condition on the method, a header or a query parameter.
     pub(crate) fn has_conditions(&self) -> bool {
         self.method.is_some() || !self.headers.is_empty() || !self.query.is_empty()
     }
 
-    /// As an element of a route's `matches`.
+    /// Converts the match to an element of a route's `matches`.
     pub(crate) fn to_item(&self, origin: &Origin, priority: u16) -> Item {
         let mut item = Item::section(origin);
         match &self.path {
@@ -185,7 +185,7 @@ impl ValueMatch {
     }
 }
 
-/// The conditions by name, of which the first of each counts.
+/// Converts header or query matches to conditions by name. If a name repeats, the first match is used.
 fn value_matches(
     values: &[NamedValue],
     name: impl Fn(&str) -> String,
@@ -202,7 +202,7 @@ fn value_matches(
     Ok(conditions)
 }
 
-/// A path in the one form that requests have.
+/// Normalizes `path` in the same way as request paths.
 pub(crate) fn normalize_path(path: &str) -> Result<String, Problem> {
     let result = normalize(path, EscapedSlashes::Refuse);
     result.map(String::from).map_err(|error| {
@@ -211,7 +211,7 @@ pub(crate) fn normalize_path(path: &str) -> Result<String, Problem> {
     })
 }
 
-/// A prefix without the slash at its end, which says nothing.
+/// Removes the insignificant trailing slash from a path prefix other than `/`.
 pub(crate) fn trim_trailing_slash(prefix: &str) -> &str {
     match prefix.strip_suffix('/') {
         Some(shorter) if !shorter.is_empty() => shorter,

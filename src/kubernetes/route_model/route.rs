@@ -9,7 +9,7 @@ use crate::resources::spec::route::ParentRef;
 use crate::resources::{Hostname, Json, Kind, Metadata, Name, ObjectKey, Problem, origin, unsupported};
 use crate::validation::dry_run;
 
-/// A route of either kind.
+/// The common form of an `HTTPRoute`, a `GRPCRoute` or a part of an Ingress.
 #[derive(Debug)]
 pub(crate) struct Route<'o> {
     pub(crate) kind: Kind,
@@ -18,29 +18,30 @@ pub(crate) struct Route<'o> {
     pub(crate) status: &'o Json,
     pub(crate) parents: Vec<ParentRef>,
     pub(crate) hostnames: Vec<Hostname>,
-    /// On these hostnames, a route with a higher tier goes first, whatever it matches. The default is 0.
+    /// The rank of the route on each hostname; 0 by default. A route with a higher rank takes precedence, regardless of its
+    /// matches.
     pub(crate) host_ranks: BTreeMap<Hostname, usize>,
     pub(crate) rules: Vec<Rule>,
-    /// The first reference that leads nowhere.
+    /// The problem of the first reference that could not be resolved.
     pub(crate) unresolved: Option<Problem>,
-    /// The Services that it refers to.
+    /// The Services that the route refers to.
     pub(crate) services: BTreeSet<Name>,
-    /// About annotations that do not work as written.
+    /// Warnings about annotations that do not work as written.
     pub(crate) warnings: Vec<String>,
 }
 
 impl Route<'_> {
-    /// Its kind and name.
+    /// Returns the kind and name of the route's object.
     pub(crate) fn key(&self) -> ObjectKey {
         (self.kind, self.name.clone())
     }
 
-    /// What errors name in the configuration.
+    /// Returns the origin that identifies the route in configuration errors.
     pub(crate) fn origin(&self) -> Origin {
         origin(self.kind, self.name)
     }
 
-    /// All that is wrong with it.
+    /// Returns the messages about invalid rules and about the first unresolved reference.
     pub(crate) fn problem_messages(&self) -> impl Iterator<Item = String> + '_ {
         let broken = self.rules.iter().filter_map(|rule| rule.problem.as_ref());
         broken
@@ -48,7 +49,7 @@ impl Route<'_> {
             .map(|problem| problem.message.clone())
     }
 
-    /// The notes about its own annotations and those of its Services, each with its object.
+    /// Returns the warnings about the annotations of the route and of its Services, each with its object.
     pub(crate) fn annotation_warnings(&self) -> impl Iterator<Item = (ObjectKey, String)> {
         let own = self.warnings.iter().map(|note| (self.key(), note.clone()));
         let upstreams = self.rules.iter().flat_map(|rule| rule.action.upstreams());
@@ -58,14 +59,14 @@ impl Route<'_> {
         }))
     }
 
-    /// Why none of its rules can be followed; `None` where one can.
+    /// Returns the first rule's problem if all rules are invalid, and `None` otherwise.
     pub(crate) fn rejection(&self) -> Option<&Problem> {
         let problems: Option<Vec<_>> = self.rules.iter().map(|rule| rule.problem.as_ref()).collect();
         problems?.first().copied()
     }
 }
 
-/// Has all rules judged. What one does may be wrong, then its requests are refused; or what it matches, then it is left out.
+/// Validates all rules. A rule with an invalid action rejects its requests, and a rule with invalid matches is omitted.
 pub(crate) fn validate_rules(routes: &mut [Route<'_>]) {
     let all = routes.iter().enumerate();
     let all = all.flat_map(|(route_index, route)| (0..route.rules.len()).map(move |index| (route_index, index)));
@@ -81,7 +82,7 @@ pub(crate) fn validate_rules(routes: &mut [Route<'_>]) {
     }
 }
 
-/// What is wrong with the rules at `places`: those of a route, and of the rule in it.
+/// Validates the rules at `indexes`, which are pairs of route index and rule index, and returns their problems.
 fn rule_problems(routes: &[Route<'_>], indexes: &[(usize, usize)]) -> BTreeMap<(usize, usize), Problem> {
     let (mut items, mut owners) = (Vec::new(), Vec::new());
     for (route_index, index) in indexes {
@@ -94,6 +95,6 @@ fn rule_problems(routes: &[Route<'_>], indexes: &[(usize, usize)]) -> BTreeMap<(
     }
     let problems = owners.into_iter().zip(dry_run::problems(&items));
     let problems = problems.filter_map(|(owner, problem)| Some((owner, unsupported(problem?))));
-    // The first that is told of a rule is that of its conditions.
+    // Keeps the first problem of each rule, which is that of its matches.
     problems.rev().collect()
 }

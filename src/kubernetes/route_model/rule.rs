@@ -12,44 +12,44 @@ use crate::validation::dry_run;
 
 pub(crate) const WEIGHT_MAX: u32 = 1_000_000;
 
-/// One rule, as far as it could be followed.
+/// One translated rule of a route.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
-    /// What tells it from the others of its route: its name, else its number.
+    /// The identifier of the rule within its route: its name, or else its index.
     pub(crate) label: String,
-    /// The label under which `by: route` counts it, if it is a variant of another rule.
+    /// The label under which `by: route` counts this rule's requests, if it is a variant of another rule.
     pub(crate) counter_label: Option<String>,
-    /// Empty where it is left out.
+    /// The request matches; empty if the rule is omitted from the route table.
     pub(crate) matches: Vec<Match>,
     pub(crate) action: Action,
-    /// Which of Kong's plugins hold for it: see [`crate::kong::KongConfig`].
+    /// The index of the rule's set of Kong plugins in [`crate::kong::KongConfig`].
     pub(crate) plugin_set: usize,
-    /// What of it cannot be done. Its requests are answered with an error then, or by other rules if it is left out.
+    /// The reason why the rule is invalid. Its requests then get an error response, or go to other rules if it is omitted.
     pub(crate) problem: Option<Problem>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Action {
     pub(crate) filters: Filters,
-    /// Who shares the requests that go upstream.
+    /// The weighted backends that requests are forwarded to.
     pub(crate) backends: Vec<Backend>,
-    /// Who gets copies of them, and of which share.
+    /// The upstreams that requests are mirrored to, each with the fraction of requests that it gets.
     pub(crate) mirrors: Vec<(Upstream, String)>,
-    /// The names of the `KongPlugin`s in its `ExtensionRef` filters.
+    /// The names of the `KongPlugin`s in the rule's `ExtensionRef` filters.
     pub(crate) plugins: Vec<String>,
-    /// The authentication service, and the `external_auth` section without its name.
+    /// The authentication service, and the `external_auth` section without `upstream`.
     pub(crate) external_auth: Option<Box<(Upstream, Item)>>,
-    /// The answer where there is no backend.
+    /// The response status if there is no usable backend.
     pub(crate) error_status: u16,
 }
 
-/// One of several that share the requests of a rule.
+/// A weighted backend of a rule.
 #[derive(Clone, Debug)]
 pub(crate) struct Backend {
-    /// Where they go; without, they are refused.
+    /// The upstream to forward to. If `None`, this backend's share of the requests is rejected.
     pub(crate) upstream: Option<Upstream>,
     pub(crate) weight: u32,
-    /// What changes in the header of what goes there.
+    /// The request header changes for this backend.
     pub(crate) headers: Option<Item>,
 }
 
@@ -65,18 +65,18 @@ impl Rule {
         }
     }
 
-    /// Whether it only redirects or rejects the plain HTTP requests of an HTTPS-only rule.
+    /// Whether the rule only redirects or rejects the plain HTTP requests of an HTTPS-only rule.
     pub(crate) fn is_for_plain_http(&self) -> bool {
         !self.matches.is_empty() && self.matches.iter().all(|one| one.is_plain_http)
     }
-    /// Takes it out of the table of routes, which is full.
+    /// Omits the rule because the route table is full.
     pub(crate) fn omit(&mut self) {
         self.matches.clear();
         let message = "the maximum number of routes, matches or backends has been reached";
         self.problem = Some(unsupported(message));
     }
 
-    /// Answers its requests with an error, since `problem` keeps them from what they ask for.
+    /// Makes the rule respond to its requests with an error, and records `problem` as the reason.
     pub(crate) fn reject(&mut self, problem: Problem) {
         self.action = Action::error(self.action.error_status);
         self.problem = Some(problem);
@@ -84,7 +84,7 @@ impl Rule {
 }
 
 impl Action {
-    /// An answer of `status` to everybody.
+    /// Creates an action that responds to every request with `status`.
     pub(crate) fn error(status: u16) -> Self {
         Self {
             error_status: status,
@@ -92,7 +92,7 @@ impl Action {
         }
     }
 
-    /// Sends everybody elsewhere.
+    /// Creates an action that redirects every request, as the `redirect` section `item` specifies.
     pub(crate) fn redirect(item: Item) -> Self {
         let mut action = Self::error(404);
         action.filters.redirect = Some(RedirectAction {
@@ -102,26 +102,26 @@ impl Action {
         action
     }
 
-    /// The upstreams that it needs.
+    /// Returns the upstreams of the backends and mirrors, or nothing if the action does not forward.
     pub(crate) fn upstreams(&self) -> impl Iterator<Item = &Upstream> {
         let backends = self.backends.iter().filter_map(|one| one.upstream.as_ref());
         let mirrors = self.mirrors.iter().map(|(upstream, _)| upstream);
         backends.chain(mirrors).filter(|_| self.forwards())
     }
 
-    /// Its backends and mirrors.
+    /// Returns the upstreams of the backends and mirrors for modification.
     pub(crate) fn upstreams_mut(&mut self) -> impl Iterator<Item = &mut Upstream> {
         let backends = self.backends.iter_mut().filter_map(|one| one.upstream.as_mut());
         backends.chain(self.mirrors.iter_mut().map(|(upstream, _)| upstream))
     }
 
-    /// Its upstreams with the authentication service, to which a Service's policies and plugins do not attach.
+    /// Returns [`Self::upstreams`] and the authentication service, to which a Service's policies and plugins do not attach.
     pub(crate) fn all_upstreams(&self) -> impl Iterator<Item = &Upstream> {
         self.upstreams()
             .chain(self.external_auth.as_deref().map(|(service, _)| service))
     }
 
-    /// Adds `external_auth` to `route`, with the name that `name` gives its service.
+    /// Adds the `external_auth` section to `route`. `name` returns the upstream name of the authentication service.
     fn put_external_auth(&self, route: &mut Item, name: impl FnOnce(&Upstream) -> String) {
         if let Some((service, settings)) = self.external_auth.as_deref() {
             let mut settings = settings.clone();
@@ -130,14 +130,14 @@ impl Action {
         }
     }
 
-    /// The regular expression by which it changes the path.
+    /// Returns the regular expression of the path rewrite or redirect, if there is one.
     pub(crate) fn path_pattern(&self) -> Option<&str> {
         let rewrite = self.filters.forward.iter().find(|(key, _)| *key == "rewrite");
         let redirect = self.filters.redirect.as_ref().map(|redirect| &redirect.item);
         text_at(redirect.or(rewrite.map(|(_, item)| item))?, "regex")
     }
 
-    /// Whether it answers all requests with a server error.
+    /// Whether the action responds to all requests with a 5xx status.
     pub(crate) fn is_server_error(&self) -> bool {
         self.filters.redirect.is_none() && !self.forwards() && self.error_status >= 500
     }
@@ -147,14 +147,14 @@ impl Action {
         self.filters.redirect.is_none() && self.backends.iter().any(takes)
     }
 
-    /// Adds to `route` what holds for every request, whoever answers it.
+    /// Adds the settings to `route` that apply whether or not a request is forwarded.
     pub(crate) fn put_common(&self, route: &mut Item) {
         for (key, item) in &self.filters.common {
             route.put(*key, item.clone());
         }
     }
 
-    /// Adds to `route` what becomes of its requests. `port` is where clients of the listener connect.
+    /// Adds the action's settings to `route`. `port` is the client-facing port of the listener.
     pub(crate) fn put_into(&self, route: &mut Item, port: Option<u16>) {
         let origin = route.origin().clone();
         self.put_common(route);
@@ -190,7 +190,8 @@ impl Action {
         }
     }
 
-    /// Routes with all in it that came from texts of the object, for [`dry_run::problems`]. What was worked out is right.
+    /// Returns routes with all user-supplied values of the action, for [`dry_run::problems`] to validate. Computed values are
+    /// known to be valid, and are omitted.
     pub(crate) fn dry_run_routes(&self, matches: &[Match], origin: &Origin) -> Vec<Item> {
         let mut route = Item::section(origin);
         let matches = matches.iter().map(|one| one.to_item(origin, 0));
@@ -225,7 +226,7 @@ impl Action {
 }
 
 impl Backend {
-    /// A backend with the default weight and without header changes.
+    /// Creates a backend with the default weight and without header changes.
     pub(crate) fn new(upstream: Option<Upstream>) -> Self {
         Self {
             upstream,

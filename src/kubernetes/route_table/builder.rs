@@ -11,7 +11,7 @@ use crate::route_model::{Route, Rule};
 
 /// The maximum number of listeners.
 const LISTENERS_MAX: usize = 1_000;
-/// The longest name of a listener.
+/// The maximum length of a listener name.
 const LISTENER_NAME_BYTES_MAX: usize = 253;
 
 /// A variant of a rule. Listeners with equal variants share one proxy route.
@@ -25,7 +25,7 @@ struct RuleVariant {
     limits: BTreeSet<PolicyTargetId>,
     /// The index of the Gateway whose client certificate the backends get.
     client_gateway: Option<usize>,
-    /// The backends are called over TLS because the listener has it.
+    /// Whether the backends are called over TLS because the listener uses TLS.
     uses_listener_tls: bool,
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn build<'r>(
         match (table.capacity.try_reserve(&new), source) {
             (true, _) => table.routes.extend(new),
             (false, Ok(rule)) => drop(table.omitted_rules.insert(rule)),
-            // Without its closing routes, a port would let one listener answer for the hosts of another.
+            // Without its 404 routes, a port would let one listener serve the hosts of another.
             (false, Err(socket)) => {
                 table.unserved_gateways.insert(sockets[socket].gateway);
                 dropped.insert(sockets[socket].name.clone());
@@ -115,7 +115,7 @@ fn sockets(gateways: &[Gateway<'_>], entrances: &[ServiceState], unserved: &mut 
             let listeners = listeners.filter(|(_, one)| one.port == *port && one.is_programmed());
             let listeners: Vec<_> = listeners.map(|(index, _)| index).collect();
             let is_served = gateway.problem.is_none() && !listeners.is_empty();
-            // The two ports of the Ingresses come last, and always have room.
+            // The two ports of the Ingresses come last, and capacity is reserved for them.
             if is_served && sockets.len() >= LISTENERS_MAX - 2 && gateway.object.name.name != INGRESS_GATEWAY {
                 unserved.insert(position);
             } else if is_served {

@@ -1,4 +1,5 @@
-//! Tracks what is left of the maxima that all routes share. The proxy would refuse a configuration that exceeds one.
+//! Tracks the remaining capacity under the size limits that all routes share. The proxy would reject a configuration that
+//! exceeds one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,15 +12,15 @@ use crate::route_model::Match;
 /// The remaining capacity of the route table.
 #[derive(Debug)]
 pub(super) struct Capacity {
-    /// In the order of [`Self::try_reserve`].
+    /// The remaining routes, host matches, listener matches, patterns, large patterns and upstreams.
     remaining: [usize; 6],
     upstreams: BTreeSet<String>,
-    /// Keeping them saves compiling them again for the configuration.
+    /// The compiled patterns, retained so that the configuration need not compile them again.
     patterns: BTreeMap<String, Pattern>,
 }
 
 impl Default for Capacity {
-    /// With one route and match reserved for the placeholder.
+    /// Returns the full capacity, less one route and one match for the placeholder route.
     fn default() -> Self {
         Self {
             remaining: [
@@ -37,7 +38,7 @@ impl Default for Capacity {
 }
 
 impl Capacity {
-    /// Takes what `routes` need, if that much is left.
+    /// Reserves the capacity that `routes` need. Returns false and reserves nothing if too little remains.
     pub(super) fn try_reserve(&mut self, routes: &[ProxyRoute<'_>]) -> bool {
         let pairs = |route: &ProxyRoute<'_>| route.hosts.len() * route.matches.len();
         let upstreams = routes.iter().flat_map(|route| route.action.all_upstreams());

@@ -12,13 +12,13 @@ use crate::route_model::{Action, Match, Route, Rule};
 /// The highest priority of a match.
 const PRIORITY_MAX: usize = 10_000;
 
-/// The precedence of a host: by the listener's hostname, then by the route's. A wildcard for one label precedes one for any depth. The
-/// route's tier breaks ties.
+/// The precedence of a host: by the listener's hostname, then by the route's. A wildcard for one label precedes one for any
+/// depth. The route's rank on the host breaks ties.
 type HostPrecedence = ((usize, usize), (usize, usize), (bool, usize));
 
-/// The assignment of one socket's hosts to routes.
+/// The assignment of the hosts on one Gateway port to routes.
 pub(super) struct HostClaims {
-    /// By route index: its hosts, each with the priority of its matches.
+    /// The hosts of each route, by route index, each with the priority of its matches.
     hosts: BTreeMap<usize, BTreeMap<Hostname, u16>>,
     /// Hosts whose unmatched requests must not reach a less specific listener, each with the priority of its 404 route.
     isolated_hosts: BTreeMap<Hostname, u16>,
@@ -82,7 +82,7 @@ impl HostClaims {
         }
     }
 
-    /// Claims the free matches of `rule`, and returns the hosts grouped by priority and match indexes.
+    /// Claims the matches of `rule` that no earlier rule has, and returns the hosts grouped by priority and match indexes.
     pub(super) fn claim(
         &mut self,
         route: usize,
@@ -104,7 +104,7 @@ impl HostClaims {
         free
     }
 
-    /// Returns the 404 routes for the unmatched requests of the closed hosts.
+    /// Returns the 404 routes that keep unmatched requests from reaching a less specific listener.
     pub(super) fn not_found_routes(&self, socket: &GatewayPort) -> Vec<ProxyRoute<'static>> {
         let everything = Match::default();
         let mut hosts = BTreeMap::<u16, Vec<_>>::new();

@@ -34,7 +34,7 @@ pub(super) struct GatewayPort {
     pub(super) gateway: usize,
     pub(super) port: u16,
     pub(super) pod_port: u16,
-    /// The indexes of its listeners in the Gateway.
+    /// The indexes of the Gateway's listeners on this port.
     pub(super) listeners: Vec<usize>,
     /// Whether the Gateway presents a certificate to TLS backends.
     pub(super) has_client_certificate: bool,
@@ -45,10 +45,10 @@ pub(super) struct GatewayPort {
 #[derive(Debug)]
 pub(crate) struct ProxyRoute<'r> {
     pub(crate) name: String,
-    /// Its key for `by: route`, if that is not its name.
+    /// The key under which `by: route` counts requests, if it differs from `name`.
     pub(super) counter_key: Option<String>,
     pub(crate) origin: Origin,
-    /// [`Hostname::Any`] occurs only alone.
+    /// The hosts to match. [`Hostname::Any`] is never combined with others.
     pub(crate) hosts: Vec<Hostname>,
     /// The names of the listeners.
     pub(crate) listeners: Vec<String>,
@@ -56,9 +56,9 @@ pub(crate) struct ProxyRoute<'r> {
     pub(crate) priority: u16,
     /// The client-facing port, if a redirect includes it.
     pub(super) port: Option<u16>,
-    /// The limits that are attached to its Gateway or listener.
+    /// The `LimitPolicy` targets on the route's Gateway or listener.
     pub(crate) limits: BTreeSet<PolicyTargetId>,
-    /// The index of its set of Kong plugins.
+    /// The index of the route's set of Kong plugins.
     pub(crate) plugin_set: usize,
     /// The route index and rule index; `None` for the 404 route of a host.
     pub(crate) source: Option<(usize, usize)>,
@@ -66,8 +66,8 @@ pub(crate) struct ProxyRoute<'r> {
 }
 
 impl RouteTable<'_> {
-    /// Closes the unprotected Ingress paths of each host where a path of a `restricted` Ingress was left out, because they would
-    /// get its requests. Returns the reason for each, by the indexes of the route and its rule.
+    /// Makes the unprotected Ingress paths of a host return 503 if a path of a `restricted` Ingress on that host was omitted,
+    /// because they would get its requests. Returns the reasons, by route index and rule index.
     pub(crate) fn close_exposed(
         &mut self,
         routes: &[Route<'_>],
@@ -120,7 +120,8 @@ impl RouteTable<'_> {
         names
     }
 
-    /// The names by which rate limits count its routes and upstreams, however other objects split them.
+    /// Returns the stable names under which rate limits count the routes and upstreams, even if other objects cause them to be
+    /// split.
     pub(crate) fn counter_names(&self) -> CounterNames {
         let mut names = CounterNames::default();
         for route in &self.routes {
@@ -129,7 +130,7 @@ impl RouteTable<'_> {
             }
             for upstream in route.action.upstreams() {
                 let name = upstream.name();
-                // The slash keeps it apart from the upstreams of the configuration file.
+                // The slash distinguishes the name from the upstreams of the configuration file.
                 let group = format!("service/{}", service_key(&name));
                 names.add_upstream(name, upstream.counter_key(), group);
             }
@@ -179,7 +180,7 @@ impl RouteTable<'_> {
 }
 
 impl ProxyRoute<'_> {
-    /// Converts it to an element of `routes`.
+    /// Converts the route to an element of `routes`.
     pub(crate) fn to_item(&self, kong: &KongConfig) -> Item {
         let mut item = section_of(&self.origin, &[("name", &self.name)]);
         item.put("listeners", Item::texts(&self.origin, &self.listeners));
@@ -206,13 +207,13 @@ impl ProxyRoute<'_> {
 }
 
 impl GatewayPort {
-    /// Returns its listeners.
+    /// Returns the Gateway listeners on this port.
     pub(super) fn listeners_in<'g>(&self, gateways: &'g [Gateway<'_>]) -> impl Iterator<Item = &'g Listener> {
         let all = &gateways[self.gateway].listeners;
         self.listeners.iter().map(|index| &all[*index])
     }
 
-    /// Converts it to an element of `listen`.
+    /// Converts the port to an element of `listen`.
     fn to_item(&self, gateways: &[Gateway<'_>], options: &Options) -> Item {
         let gateway = &gateways[self.gateway];
         let origin = origin(Kind::Gateway, gateway.object.name);
@@ -252,5 +253,5 @@ impl GatewayPort {
     }
 }
 
-/// A policy index and a target index.
+/// One target of a `LimitPolicy`: the index of the policy, and the index in its `targetRefs`.
 pub(crate) type PolicyTargetId = (usize, usize);

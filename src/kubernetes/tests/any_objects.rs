@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use weir_config::{Config, RouteConfig};
 use weir_kubernetes::{Translation, ControllerOptions as Options, Kind, Name, Objects, translate};
 
-/// Panics if a node refuses the configuration that `objects` come to.
+/// Panics if a node would reject the configuration that `objects` translate to.
 fn assert_resolves(objects: &Objects, options: &Options, context: &str) -> Translation {
     let answer = translate(objects, options);
     assert!(answer.configuration.is_some(), "{context}: {:?}", answer.notes);
@@ -166,7 +166,7 @@ impl Generator {
         })
     }
 
-    /// Something of almost any kind.
+    /// Returns a random JSON value of almost any type.
     fn value(&mut self) -> Value {
         match self.0.random_range(0..9) {
             0 => json!(self.0.random_range(0..9)),
@@ -472,7 +472,7 @@ fn any_objects_yield_a_valid_configuration() {
     assert!(rules > 20, "too few objects were broken: {rules}");
 }
 
-/// The number of seeds to try; `WEIR_TEST_SEEDS` overrides it for a longer search.
+/// Returns the number of seeds to try; `WEIR_TEST_SEEDS` overrides it for a longer search.
 fn seeds(default: u64) -> u64 {
     std::env::var("WEIR_TEST_SEEDS").map_or(default, |text| text.parse().expect("it is a number"))
 }
@@ -492,7 +492,7 @@ const TENANT: &str = "
 - [LimitPolicy, web, {spec: {targetRefs: [{kind: Service, name: web}], rules: [{windows: 9/minute, deny: [10.0.0.0/8]}]}}]
 ";
 
-/// Everything in `config` that determines how the tenant's requests are handled.
+/// Returns everything in `config` that determines how the tenant's requests are handled.
 fn tenant_config(config: &Config) -> String {
     let (mut routes, others): (Vec<_>, Vec<_>) = config
         .routes

@@ -33,7 +33,7 @@ fn options() -> Options {
     }
 }
 
-/// The result of the object `name`, and its reasons.
+/// Returns the check result of the object `name`, and its reasons.
 fn result(report: &ManifestReport, name: &str) -> (CheckResult, String) {
     let object = report.objects.iter().find(|one| one.name.ends_with(name));
     let object = object.unwrap_or_else(|| panic!("no {name} in {report:?}"));

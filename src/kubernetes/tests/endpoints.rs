@@ -1,4 +1,4 @@
-//! The pods behind backends.
+//! The resolution of backends to pod addresses.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -54,7 +54,7 @@ fn the_valid_parts_of_a_policy_are_enforced() {
     assert_eq!(with_policy("{windows: 5/minute}").unenforced(), [""; 0]);
 }
 
-/// The limits of all rules, as the node would enforce them.
+/// Returns the limits of all rules, as the node would enforce them.
 fn limits(cluster: &Cluster) -> String {
     let config = crate::translate::pipeline::translate(&cluster.objects, &cluster.options)
         .configuration

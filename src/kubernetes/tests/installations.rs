@@ -10,7 +10,7 @@ use crate::translate::pipeline::translate;
 
 const INGRESS_LISTENER: &str = "weir_ingress__80";
 
-/// A cluster with `objects`, in which `to(NAME)` is an Ingress backend.
+/// Returns a cluster with `objects`, in which `to(NAME)` expands to an Ingress backend.
 fn cluster(objects: &str) -> Cluster {
     let class = "- {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}";
     let objects = ["one", "two", "three"]

@@ -6,7 +6,7 @@ use super::Cluster;
 use crate::resources::{Kind, Name};
 use crate::translate::pipeline::{Translation, translate};
 
-/// A cluster with an Ingress and a Gateway that have the old controller's address, and no Services of Weir for them yet.
+/// Returns a cluster with an Ingress and a Gateway that have the old controller's address, and no Weir Services yet.
 fn taken_over() -> Cluster {
     let mut cluster = Cluster::new("");
     cluster.put(

@@ -26,7 +26,7 @@ use crate::options::Options;
 use crate::resources::{Kind, Name, Objects};
 use crate::translate::pipeline::translate_with_document;
 
-/// What all tests share, in the shape of what the conformance suite of Gateway API begins with.
+/// The objects that all tests share, modeled on the base manifests of the Gateway API conformance suite.
 const BASE_OBJECTS: &str = r#"
 - {kind: GatewayClass, namespace: "", name: weir, spec: {controllerName: weir-gateway.github.io/gateway}}
 - {kind: Namespace, namespace: "", name: app, labels: {team: backend}}
@@ -45,16 +45,16 @@ const BASE_OBJECTS: &str = r#"
 - {kind: Service, namespace: web, name: one, spec: {ports: [{port: 8080, targetPort: 3000}]}}
 "#;
 
-/// Objects, and what was made of them.
+/// An in-memory cluster: its objects, and the configuration that they translate to.
 struct Cluster {
     objects: Objects,
     options: Options,
-    /// The configuration, as a file would have it.
+    /// The generated configuration, in the format of a configuration file.
     document: Value,
 }
 
 impl Cluster {
-    /// One with [`BASE_OBJECTS`] and `objects`, a list in YAML, after all that was asked for is done.
+    /// Creates a cluster with [`BASE_OBJECTS`] and the YAML list `objects`, and reconciles it.
     fn new(objects: &str) -> Self {
         let mut cluster = Self {
             objects: Objects::default(),
@@ -76,7 +76,7 @@ impl Cluster {
         cluster
     }
 
-    /// Adds objects, or puts them in the place of those of their names.
+    /// Adds the objects in a YAML list, replacing any with the same kind and name.
     fn put(&mut self, objects: &str) {
         let list: Vec<Value> = serde_saphyr::from_str(objects).unwrap();
         for mut object in list {
@@ -103,7 +103,8 @@ impl Cluster {
         }
     }
 
-    /// The objects that a node loads. Every test thereby checks that [`crate::references`] returns all that the translation reads.
+    /// Returns the objects that a node loads. Every test thereby checks that [`crate::references`] returns all that the
+    /// translation reads.
     fn loaded_objects(&self) -> Objects {
         let referenced = crate::references(&self.objects, &self.options);
         let mut loaded = self.objects.clone();
@@ -117,7 +118,7 @@ impl Cluster {
         loaded
     }
 
-    /// Carries out what is answered. That must come to an end: what was written is what was asked for.
+    /// Applies the desired statuses and Services until nothing changes. Panics if that does not converge.
     fn settle(&mut self) {
         for round in 0.. {
             let (document, answer) = translate_with_document(&self.loaded_objects(), &self.options);
@@ -147,7 +148,7 @@ impl Cluster {
         }
     }
 
-    /// The proxy's route with this name.
+    /// Returns the proxy route with this name.
     fn route(&self, name: &str) -> Value {
         let mut routes = elements(&self.document["routes"]).into_iter();
         routes
@@ -155,7 +156,7 @@ impl Cluster {
             .unwrap_or_else(|| panic!("no route {name}: {}", self.document))
     }
 
-    /// The upstream of `route`.
+    /// Returns the upstream of `route`.
     fn upstream_of(&self, route: &Value) -> Value {
         let mut upstreams = elements(&self.document["upstreams"]).into_iter();
         upstreams
@@ -163,7 +164,7 @@ impl Cluster {
             .unwrap_or_default()
     }
 
-    /// The Events of all objects.
+    /// Returns the Events of all objects.
     fn events(&self) -> Vec<String> {
         let events = crate::translate::pipeline::translate(&self.objects, &self.options).events;
         events
@@ -172,7 +173,7 @@ impl Cluster {
             .collect()
     }
 
-    /// The objects that are reported as not enforced as written.
+    /// Returns the objects that are reported as not enforced as written.
     fn unenforced(&self) -> Vec<String> {
         let unenforced = crate::translate::pipeline::translate(&self.objects, &self.options).unenforced;
         unenforced
@@ -189,9 +190,8 @@ impl Cluster {
         found.unwrap_or_else(|| panic!("there is no {object}")).to_value()
     }
 
-    /// The conditions of an object such as `HTTPRoute app/one`, in short: what is true by its type, with another reason in
-    /// brackets, and what is not as `TYPE=REASON`. Those of a route's parents, and of a Gateway's listeners with their routes,
-    /// follow their names.
+    /// Summarizes the conditions of an object such as `HTTPRoute app/one`. A true condition appears as `TYPE` or
+    /// `TYPE(REASON)`, and a false one as `TYPE=REASON`. The conditions of each parent or listener follow its name.
     fn conditions(&self, object: &str) -> String {
         let status = &self.object(object)["status"];
         let mut parts = Vec::new();
@@ -214,14 +214,15 @@ impl Cluster {
         parts.join("; ")
     }
 
-    /// Who answers a request to the `listener` called `NAMESPACE_GATEWAY_PORT`, such as `GET a.test/x?y=1 version:two`.
+    /// Returns the upstream, redirect or status for a request such as `GET a.test/x?y=1 version:two`. `listener` has the form
+    /// `NAMESPACE_GATEWAY_PORT`.
     fn send(&self, listener: &str, request: &str) -> String {
         self.route_for(listener, request)
             .as_ref()
             .map_or("404".to_owned(), outcome)
     }
 
-    /// The route that takes such a request. Scheme conditions count only if it has the word `scheme:SCHEME`.
+    /// Returns the route that matches `request`. Scheme conditions apply only if the request contains `scheme:SCHEME`.
     fn route_for(&self, listener: &str, request: &str) -> Option<Value> {
         let request = Request::parse(request);
         let routes = elements(&self.document["routes"]);
@@ -256,7 +257,7 @@ impl Cluster {
 /// The precedence of a match: by path, method, headers, query and scheme.
 type MatchRank = ((u8, usize), bool, usize, usize, bool);
 
-/// What a request asks for.
+/// A parsed test request.
 struct Request {
     method: String,
     host: String,
@@ -290,7 +291,7 @@ impl Request {
         }
     }
 
-    /// A name goes before a wildcard, and a longer one before a shorter.
+    /// Returns the precedence of `host` if it matches: exact names before wildcards, and longer wildcards before shorter ones.
     fn host_rank(&self, host: &str) -> Option<(bool, usize)> {
         if let Some(parent) = host.strip_prefix("?.") {
             let is_child = self.host.split_once('.').is_some_and(|(_, rest)| rest == parent);
@@ -354,7 +355,7 @@ impl Request {
     }
 }
 
-/// What a route does, in short.
+/// Summarizes the action of a route: its upstreams, redirect or response status.
 fn outcome(route: &Value) -> String {
     if let Some(name) = route.get("upstream") {
         return text(name);
@@ -385,7 +386,7 @@ fn summarize(conditions: &Value) -> String {
     conditions.join(" ").replace(" Conflicted=NoConflicts", "")
 }
 
-/// The elements of a list, or the one value that stands for it.
+/// Returns the elements of a list. A single value counts as a list of one, and `null` as an empty list.
 fn elements(value: &Value) -> Vec<Value> {
     match value {
         Value::Null => Vec::new(),
@@ -403,7 +404,7 @@ fn kind_of(name: &str) -> Kind {
     found.unwrap_or_else(|| panic!("there is no kind `{name}`"))
 }
 
-/// A certificate for `names` and its key, as PEM.
+/// Returns a self-signed certificate for `names` and its key, as PEM.
 fn certificate(names: &[&str]) -> (String, String) {
     let key = KeyPair::generate().unwrap();
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
@@ -411,13 +412,13 @@ fn certificate(names: &[&str]) -> (String, String) {
     (cert.pem(), key.serialize_pem())
 }
 
-/// A test of the conformance suite: objects in its shape, what they are told, and who answers requests.
+/// A conformance test: its objects, their expected conditions, and the expected results of requests.
 struct ConformanceCase {
-    /// What the suite calls it.
+    /// The name of the test in the conformance suite.
     name: &'static str,
     objects: &'static str,
     conditions: &'static [(&'static str, &'static str)],
-    /// A listener with a request, and the answer.
+    /// Pairs of `LISTENER REQUEST` and the expected result.
     requests: &'static [(&'static str, &'static str)],
 }
 
@@ -435,7 +436,7 @@ fn check(cases: &[ConformanceCase]) {
     }
 }
 
-/// Panics if a node refuses the configuration of `cluster`.
+/// Panics if a node would reject the configuration of `cluster`.
 fn assert_resolves(cluster: &Cluster, context: &str) {
     let answer = crate::translate::pipeline::translate(&cluster.objects, &cluster.options);
     assert!(answer.configuration.is_some(), "{context}: {:?}", answer.notes);

@@ -1,4 +1,4 @@
-//! Conditions of a node affect only the resources that depend on them.
+//! Conflicts with a node's ports, CA certificates or overrides affect only the resources that depend on them.
 
 use super::{Cluster, assert_resolves, elements, text};
 

@@ -7,7 +7,7 @@ use super::ingress::nginx::single_ingress;
 
 const NEVER: u64 = u64::MAX;
 
-/// The seconds that the backend of the only forwarding route can stay silent: before the response headers, and within the body.
+/// Returns the backend timeouts of the only forwarding route, in seconds: before the response headers, and within the body.
 fn timeout_seconds(cluster: &Cluster) -> [u64; 2] {
     let config = crate::translate::pipeline::translate(&cluster.objects, &cluster.options)
         .configuration

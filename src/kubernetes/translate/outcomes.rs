@@ -15,23 +15,24 @@ const CLOSED_BY_POLICY: &str =
 const CLOSED_BY_PLUGIN: &str =
     "a Kong plugin of this route or of its Service rejects its requests; see that plugin";
 
-/// The proxy routes of each object.
+/// The outcome of each object's proxy routes.
 #[derive(Default)]
 pub(crate) struct RouteOutcomes(BTreeMap<ObjectKey, RouteOutcome>);
 
 #[derive(Default)]
 pub(crate) struct RouteOutcome {
     pub(crate) has_routes: bool,
-    /// Some of them answer with a server error.
+    /// Whether any of the object's proxy routes responds with a server error.
     pub(crate) has_errors: bool,
-    /// The causes of that which no Event of the object names.
+    /// The causes of those server errors that no Event of the object reports.
     pub(crate) causes: BTreeSet<String>,
-    /// It has a valid rule that a listener accepts.
+    /// Whether the object has a valid rule that a listener accepts.
     pub(crate) is_accepted: bool,
 }
 
 impl RouteOutcomes {
-    /// `rejected` has the errors of the rules that `config` replaces, by the indexes of the route and its rule.
+    /// Determines the outcomes. `rejected` has the errors of the rules that were replaced in `config`, by route index and rule
+    /// index.
     pub(crate) fn new(
         (routes, attachments): (&[Route<'_>], &[Vec<Attachment>]),
         table: &RouteTable<'_>,

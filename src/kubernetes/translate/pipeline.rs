@@ -49,13 +49,13 @@ pub fn translate(objects: &Objects, options: &Options) -> Translation {
     run_pipeline(objects, options, None, None)
 }
 
-/// The same, with the outcome for the routes of each object.
+/// Translates `objects`, and also returns the outcome of each object's routes.
 pub(crate) fn translate_with_outcomes(objects: &Objects, options: &Options) -> (Translation, RouteOutcomes) {
     let mut outcomes = RouteOutcomes::default();
     (run_pipeline(objects, options, None, Some(&mut outcomes)), outcomes)
 }
 
-/// The same, with the configuration as a tree that can be written out.
+/// Translates `objects`, and also returns the configuration as a document that can be serialized.
 #[cfg(test)]
 pub(crate) fn translate_with_document(objects: &Objects, options: &Options) -> (Item, Translation) {
     let mut document = Item::section(&Origin::Nowhere);

@@ -9,19 +9,19 @@ use weir_config::{Config, ConfigError, ConfigErrors, Origin, PathStep, HostInfo}
 use super::salvage::{root_causes, salvage};
 use crate::document::section_of;
 
-/// The most repair passes over the rules of one object. Rules that are still invalid afterwards are dropped.
+/// The maximum number of repair passes over the rules of one object. Rules that are still invalid afterwards are dropped.
 const PASSES_MAX: usize = 12;
 
-/// Parts that are tried at once: together they stay below every bound that routes share.
+/// The number of elements that are validated together. A batch of this size stays below every limit that routes share.
 pub(crate) const BATCH_SIZE: usize = 256;
 
-/// The upstream that all lead to here.
+/// The name of the placeholder upstream that all routes use in a dry run.
 pub(crate) const UPSTREAM: &str = "judged";
 
-/// The routes that rules may be for here: one that asks who calls, and one that does not.
+/// The names of the placeholder routes for rules in a dry run: one without authentication, and one with it.
 pub(crate) const ROUTES: [&str; 2] = ["open", "guarded"];
 
-/// What is wrong with each of `routes`, which have neither name nor hosts; `None` where nothing is.
+/// Validates `routes`, which have neither name nor hosts. Returns the error message of each, or `None` if it is valid.
 pub(crate) fn problems(routes: &[Item]) -> Vec<Option<String>> {
     find_problems(routes, &resolve_routes)
 }
@@ -113,7 +113,7 @@ pub(crate) fn salvage_rules(rules: Vec<Item>, common: &Item, mut report: impl Fn
     restored.collect()
 }
 
-/// Describes the effect of a rule's problems.
+/// Describes the effect of a rule's problems on its enforcement.
 pub(crate) fn describe_effect(checked: &CheckedRule) -> &'static str {
     match (checked.closes_routes, &checked.rule) {
         (true, _) => "`deny` cannot be enforced, so requests are rejected with 503",
@@ -132,7 +132,7 @@ fn find_problems<T>(parts: &[T], read: Validator<'_, T>) -> Vec<Option<String>> 
     problems
 }
 
-/// Halves that are fine take one look, however many parts are in them.
+/// Finds the invalid `parts` by bisection, so that a valid half of any size is validated only once.
 fn bisect<T>(parts: &[T], problems: &mut [Option<String>], read: Validator<'_, T>) {
     let Err(errors) = read(parts) else { return };
     if let [problem] = problems {
@@ -165,7 +165,7 @@ fn resolve_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
     let named = routes.iter().enumerate().map(|(index, route)| {
         let mut route = route.clone();
         route.set("name", index);
-        // So that none takes what another has.
+        // Each route gets its own host, so that routes cannot conflict.
         route.put("hosts", Item::texts(&origin, [format!("host{index}.judged")]));
         route
     });
@@ -174,7 +174,7 @@ fn resolve_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
     resolve(document)
 }
 
-/// Adds `routes`, and the [`UPSTREAM`] that they lead to.
+/// Adds `routes` to `document`, with the [`UPSTREAM`] that they forward to.
 fn put_routes(document: &mut Item, routes: impl IntoIterator<Item = Item>) {
     let mut upstream = section_of(&Origin::Nowhere, &[("name", &UPSTREAM)]);
     upstream.put("targets", Item::texts(&Origin::Nowhere, ["http://127.0.0.1:1"]));
@@ -190,7 +190,8 @@ fn resolve(document: Item) -> Result<Config, ConfigErrors> {
     Config::resolve(document.into_layer(), &surroundings)
 }
 
-/// What `error` says, with the key as an object has it: without the place of the part that the object became.
+/// Formats `error` for the Kubernetes object that caused it. The list and index of the generated element are removed from the
+/// key.
 pub(crate) fn error_message(error: &ConfigError) -> String {
     let key = error.key.split_once("].").map_or("", |(_, key)| key);
     let remedy = if error.remedy.is_empty() { "" } else { "; " };

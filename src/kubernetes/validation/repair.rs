@@ -26,10 +26,10 @@ const REPAIR_ORDER: [&str; 6] = [
     "rules",
 ];
 
-/// The status of a closed route.
+/// The response status of a closed route, which rejects all requests.
 const CLOSED_STATUS: u16 = 503;
 
-/// An element that is not served as written.
+/// A configuration element that was removed or changed because it is invalid.
 #[derive(Debug)]
 pub(crate) struct Rejection {
     pub(crate) list: &'static str,
@@ -40,14 +40,15 @@ pub(crate) struct Rejection {
 
 /// The outcome of [`validate`].
 pub(crate) struct Validated {
-    /// An error only if no element is at fault.
+    /// The validated configuration. It is an error only if no single element is at fault.
     pub(crate) config: Result<Config, ConfigErrors>,
     pub(crate) rejections: Vec<Rejection>,
     /// The document that `config` was read from, if it needed repairs.
     pub(crate) repaired: Option<Item>,
 }
 
-/// Validates the document that `assemble` returns. It is called again if repairs are needed, which saves a copy otherwise.
+/// Validates and repairs the document that `assemble` returns. `assemble` is called again if repairs are needed, which avoids a
+/// copy otherwise.
 pub(crate) fn validate(
     assemble: &dyn Fn() -> Item,
     reserved: &ReservedNames,
@@ -93,7 +94,7 @@ fn resolve(document: Item) -> Result<Config, ConfigErrors> {
     Config::resolve(document.into_layer(), &surroundings)
 }
 
-/// A route that matches the same requests as `route` and rejects them. It keeps `auth`, which rules may depend on.
+/// Returns a route that matches the same requests as `route` and rejects them. It keeps `auth`, which rules may depend on.
 pub(crate) fn closed_route(route: &Item) -> Item {
     let mut closed = Item::section(route.origin());
     for key in ["name", "listeners", "hosts", "matches", "auth"] {
@@ -105,7 +106,7 @@ pub(crate) fn closed_route(route: &Item) -> Item {
     closed
 }
 
-/// The route of a configuration that has no other: a configuration needs at least one.
+/// Returns the 404 route for a configuration without routes, because a configuration needs at least one.
 pub(crate) fn placeholder_route() -> Item {
     let mut route = section_of(&Origin::Nowhere, &[("name", &"none_")]);
     route.put("respond", section_of(&Origin::Nowhere, &[("status", &404)]));
@@ -260,14 +261,14 @@ impl Draft {
     }
 }
 
-/// The elements to remove from a `list` of this length that exceeds a maximum.
+/// Returns the indexes of the elements to remove from a `list` that exceeds a maximum.
 fn excess_range(list: &str, length: usize) -> Range<usize> {
     let maximum = match list {
         "consumers" => maxima::CONSUMERS,
         "rules" => maxima::RULES,
         _ => length,
     };
-    // If the maximum is not that of the length, several passes approach it.
+    // If the exceeded maximum is not the list's length limit, each pass removes a few more elements.
     let retained = if length > maximum {
         maximum
     } else {
@@ -276,7 +277,8 @@ fn excess_range(list: &str, length: usize) -> Range<usize> {
     retained..length
 }
 
-/// Only certificates are removed from a listener: without any other TLS setting it would be less secure than specified.
+/// Removes the invalid certificates from a listener. Returns `None` if none remain or for any other error, because dropping
+/// another TLS setting would make the listener less secure.
 fn repaired_listener(listener: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     let certificates = paths.iter().map(|path| match path {
         [tls, list, PathStep::Index(_), ..] if tls.is_key("tls") && list.is_key("certificates") => path.get(..3),
@@ -299,7 +301,7 @@ fn repaired_route(route: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     (repaired.to_yaml() != route.to_yaml()).then_some(repaired)
 }
 
-/// `element` with only the `known` names under `key`; `None` if it had some and none is left.
+/// Returns `element` with only the `known` names under `key`; `None` if it had names and none remain.
 fn retain_known(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<Item> {
     let mut result = element.clone();
     if texts_at(element, key).any(|one| !known.contains(one)) {

@@ -10,7 +10,8 @@ use weir_rules::Selector;
 use super::enforcement::is_shadow;
 use crate::document::{elements_at, text_at};
 
-/// Replaces the windows of a rule that has no valid one left but must still enforce its `deny` list.
+/// A limit that is never reached. It replaces the windows of a rule that has no valid one left but must still enforce its
+/// `deny` list.
 const UNREACHABLE_WINDOW: &str = "1000000000/second";
 
 /// The valid remainder of a rule.
@@ -80,8 +81,8 @@ fn weakens_deny(rule: &Item, path: &[PathStep]) -> bool {
     !is_redundant && !matches_nobody
 }
 
-/// Returns `item` without the values at `paths`, or `None` if it has to go as a whole: a path names it or a key that it lacks, or
-/// nothing is left of it.
+/// Returns `item` without the values at `paths`. Returns `None` if the whole item must be removed: a path names the item itself
+/// or a key that it lacks, or nothing remains.
 pub(crate) fn without_paths(item: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     if paths.is_empty() {
         return Some(item.clone());
@@ -114,8 +115,8 @@ pub(crate) fn without_paths(item: &Item, paths: &[&[PathStep]]) -> Option<Item> 
     (matched >= paths.len() && !rest.is_empty()).then_some(rest)
 }
 
-/// The errors to repair first, with their paths. An invalid part of one rule can make it appear to hide another rule, so errors of a
-/// rule as a whole wait until no other error is left.
+/// Returns the errors to repair first, with their paths. An invalid part of one rule can make it appear to hide another rule,
+/// so errors about a whole rule are returned only if no other error remains.
 pub(crate) fn root_causes(errors: &ConfigErrors) -> Vec<(&[PathStep], &ConfigError)> {
     let all = errors.with_paths().map(|(path, error)| (path.steps(), error));
     let (of_rules, of_parts): (Vec<_>, Vec<_>) =

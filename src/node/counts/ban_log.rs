@@ -5,10 +5,10 @@ use std::sync::{Mutex, PoisonError};
 use weir_core::decide::Limiter;
 use weir_core::{CountBy, KeyHash, Rule, UnixMillis};
 
-/// A distributed attack can cause thousands of bans per second.
+/// The maximum number of bans logged per minute. A distributed attack can cause thousands of bans per second.
 const LINES_PER_MINUTE_MAX: u32 = 100;
 
-/// The current minute and the number of bans in it.
+/// A rate-limited log of bans. Holds the current minute and the number of bans in it.
 #[derive(Default)]
 pub(super) struct BanLog(Mutex<(u64, u32)>);
 

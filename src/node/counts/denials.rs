@@ -10,7 +10,7 @@ use std::sync::{PoisonError, RwLock};
 use weir_core::UnixMillis;
 use weir_core::decide::DenialReason;
 
-/// The most rules with counters.
+/// The maximum number of rules with denial counters.
 const RULES_MAX: usize = 10_000;
 
 /// The denials of one rule for one reason.
@@ -20,11 +20,11 @@ pub struct DenialStats {
     pub rule: String,
     /// The reason; `None` for the requests that a shadow rule would have denied.
     pub reason: Option<DenialReason>,
-    /// The count since the start.
+    /// The number of denials since startup.
     pub count: u64,
 }
 
-/// The counts of the current rules that have denied.
+/// The denial counters of each current rule that has denied a request, by rule name.
 #[derive(Default)]
 pub(super) struct DenialCounters(RwLock<BTreeMap<String, RuleDenials>>);
 
@@ -32,9 +32,9 @@ pub(super) struct DenialCounters(RwLock<BTreeMap<String, RuleDenials>>);
 struct RuleDenials {
     denied: [AtomicU64; DenialReason::ALL.len()],
     shadowed: AtomicU64,
-    /// The last minute since 1970 in which it would have denied.
+    /// The last minute, counted from the Unix epoch, in which the shadow rule would have denied a request.
     shadowed_minute: AtomicU64,
-    /// The time of the last denial for lack of room, in Unix milliseconds.
+    /// The time of the last denial for lack of capacity, in Unix milliseconds.
     overflowed_at: AtomicU64,
 }
 
@@ -48,7 +48,7 @@ impl DenialCounters {
         });
     }
 
-    /// Returns the rules that denied a request for lack of room after `start`.
+    /// Returns the rules that denied a request for lack of capacity after `start`.
     pub(super) fn overflowed_since(&self, start: UnixMillis) -> Vec<String> {
         let rules = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let recent = rules

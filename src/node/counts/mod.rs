@@ -43,7 +43,7 @@ pub struct DecisionCounts {
     without_slot: AtomicU64,
 }
 
-/// The outcomes that one worker has counted.
+/// The numbers of requests that one worker has admitted and denied.
 #[derive(Default)]
 struct OutcomeCounts {
     admitted: AtomicU64,
@@ -52,7 +52,7 @@ struct OutcomeCounts {
     denied_without_share: AtomicU64,
 }
 
-/// The outcomes of an entry point since the start.
+/// The numbers of requests that an entry point has admitted and denied since startup.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct DecisionTotals {
@@ -64,15 +64,15 @@ pub struct DecisionTotals {
     pub denied_no_tokens: u64,
     /// Requests that were denied in a bounded window of which this node has no share.
     pub denied_without_share: u64,
-    /// Admissions under a concurrency limit that took no slot.
+    /// Requests that were admitted under a concurrency limit without taking a slot.
     pub without_slot: u64,
 }
 
-/// The decisions of one rule since the start, over all entry points.
+/// The decision counts of one rule since startup, summed over all entry points.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RuleStats {
-    /// `None` for a rule beyond the bound on names, and for the lists that apply to all rules.
+    /// Admitted requests. `None` for a rule beyond the limit on per-rule counters, and for the lists that apply to all rules.
     pub admitted: Option<u64>,
     /// Denials by the label of their reason.
     pub denied: BTreeMap<&'static str, u64>,
@@ -132,7 +132,7 @@ impl DecisionCounts {
         self.denials.stats()
     }
 
-    /// Reports any concurrency limit of `rule` as not enforced, now or whenever it gets one.
+    /// Marks `rule` so that any concurrency limit that it has, now or later, is reported as not enforced.
     pub fn mark_unenforced(&self, rule: &str) {
         self.unenforced.insert(rule, UnixMillis(u64::MAX));
     }
@@ -143,7 +143,7 @@ impl DecisionCounts {
         self.unenforced.current(rules, now)
     }
 
-    /// Returns the rules that recently denied a request because there was no room for its key.
+    /// Returns the rules that recently denied a request because there was no capacity for its key.
     pub(crate) fn overflowing_rules(&self, now: UnixMillis) -> Vec<String> {
         self.denials.overflowed_since(now.minus(EVENT_TTL))
     }
@@ -162,7 +162,7 @@ impl DecisionCounts {
         decision.windows.retain(|state| !state.is_concurrency());
     }
 
-    /// Adds the counts of each rule to `readings`. The hidden rules for limits that come with a request are left out.
+    /// Adds the counts of each rule to `stats`, except for the hidden rules that implement request-supplied limits.
     pub(crate) fn add_to(&self, stats: &mut BTreeMap<String, RuleStats>) {
         let is_visible = |rule: &str| !rule.starts_with(Config::REQUEST_LIMIT_PREFIX);
         let (admitted, denials) = (self.admitted_by_rule(), self.denials());
@@ -179,7 +179,7 @@ impl DecisionCounts {
     }
 }
 
-/// One shard, for an entry point whose threads are not numbered.
+/// Creates counters with one shard, for an entry point whose threads are not numbered.
 impl Default for DecisionCounts {
     fn default() -> Self {
         Self::new(1)

@@ -12,7 +12,7 @@ use weir_telemetry::clock::wall_clock;
 use crate::counts::DecisionCounts;
 use crate::counts::sharded::Sharded;
 
-/// The counters of an entry point for one configuration generation, with its rules resolved by place.
+/// The counters of an entry point for one configuration generation, addressed by rule index.
 pub struct RuleCounters {
     limiter: Arc<Limiter>,
     counts: Arc<DecisionCounts>,
@@ -21,7 +21,7 @@ pub struct RuleCounters {
 }
 
 impl RuleCounters {
-    /// The rule name of the lists that apply to all rules.
+    /// The rule name that is reported for allow and deny lists that apply to all rules.
     pub const ALL_RULES: &str = "*";
 
     pub(crate) fn new(limiter: Arc<Limiter>, counts: Arc<DecisionCounts>) -> Self {
@@ -42,7 +42,7 @@ impl RuleCounters {
         }
     }
 
-    /// Counts a request that `worker` admitted under the rules at `places`.
+    /// Counts a request that `worker` admitted under the rules at `indices`.
     #[inline]
     pub fn count_admitted(&self, indices: impl IntoIterator<Item = usize>, worker: usize) {
         if let Some(outcomes) = self.counts.outcomes.shard(worker) {
@@ -100,7 +100,7 @@ impl RuleCounters {
         self.counts.denials.record(rule, reason, wall_clock());
     }
 
-    /// Counts a request that the shadow rule at `place` would have denied, and logs the first one in each minute.
+    /// Counts a request that the shadow rule at `index` would have denied, and logs the first one in each minute.
     pub fn record_shadowed(&self, index: usize) {
         if let Some(rule) = self.rules.get(index)
             && self.counts.denials.record_shadowed(&rule.name, wall_clock())

@@ -1,13 +1,13 @@
-//! Counters by the name of a route or rule, sharded by worker. They outlive the reloads that keep their name.
+//! Counters by route or rule name, sharded by worker. They survive a reload if their name is still configured.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The most names with dedicated counters. Further names share the counters of the empty name. Each name costs
-/// at least two cache lines per worker, and about twenty lines in a scrape.
+/// The maximum number of names with dedicated counters. Further names share the counters of the empty name. Each name costs at
+/// least two cache lines per worker, and about twenty lines in a scrape.
 const NAMES_MAX: usize = 500;
 
-/// The counters of the current names.
+/// A map from route or rule names to their sharded counters.
 pub struct ShardedMap<K, T> {
     workers: usize,
     by_name: Mutex<BTreeMap<K, Arc<Sharded<T>>>>,
@@ -17,7 +17,7 @@ pub struct ShardedMap<K, T> {
 #[derive(Default)]
 pub struct Sharded<T>(Box<[PaddedShard<T>]>);
 
-/// Shares no cache line with another shard.
+/// A shard that is aligned so that it shares no cache line with another shard.
 #[derive(Default)]
 #[repr(align(128))]
 struct PaddedShard<T>(T);

@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use weir_core::UnixMillis;
 use weir_core::decide::Rules;
 
-/// The time until which each rule is reported, by name.
+/// Maps each rule name to the time until which the rule is reported as not enforced.
 #[derive(Debug, Default)]
 pub(super) struct UnenforcedRules(Mutex<BTreeMap<String, UnixMillis>>);
 
@@ -19,7 +19,7 @@ impl UnenforcedRules {
         used.insert(rule.to_owned(), until);
     }
 
-    /// Returns the sorted names of those that are still in use and have a concurrency limit in `rules`.
+    /// Returns the sorted names of the recorded rules that are still in use and have a concurrency limit in `rules`.
     pub(super) fn current(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
         let mut used = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         used.retain(|_, until| now < *until);

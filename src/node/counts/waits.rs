@@ -13,11 +13,11 @@ use weir_telemetry::metrics::{HistogramSnapshot, LATENCY_BUCKETS, bucket_index, 
 pub enum WaitOutcome {
     /// The request was admitted.
     Served,
-    /// It was denied early, because no node has tokens left.
+    /// The request was denied early, because no node has tokens left.
     Exhausted,
-    /// It was denied at its deadline.
+    /// The request was denied at its deadline.
     TimedOut,
-    /// Its client disconnected.
+    /// The client disconnected.
     ClientGone,
 }
 
@@ -37,21 +37,21 @@ impl WaitOutcome {
     }
 }
 
-/// Receives the events of waits.
+/// Records the waits of requests, for metrics.
 pub trait WaitLog {
-    /// A request began to wait for tokens.
+    /// Records that a request began to wait for tokens.
     fn began(&self);
-    /// A request was denied because too many were waiting.
+    /// Records that a request was denied because too many were waiting.
     fn turned_away(&self);
-    /// A wait for tokens ended after `time`.
+    /// Records that a wait for tokens ended after `time`.
     fn ended(&self, end: WaitOutcome, time: Duration);
-    /// A request left the queue of a rule after `time`.
+    /// Records that a request left the queue of a rule after `time`.
     fn left_queue(&self, _end: WaitOutcome, _time: Duration) {}
     /// Returns the counters of waits for leases.
     fn confirmations(&self) -> &LeaseWaits;
 }
 
-/// The waits of one entry point.
+/// The wait counters of one entry point.
 #[derive(Debug, Default)]
 pub struct WaitCounts {
     started: AtomicU64,
@@ -61,14 +61,14 @@ pub struct WaitCounts {
     leases: LeaseWaits,
 }
 
-/// Waits by outcome and by duration.
+/// Counts of completed waits, by outcome and by duration.
 #[derive(Debug, Default)]
 pub struct CompletedWaits {
     outcomes: [AtomicU64; WaitOutcome::ALL.len()],
     durations: DurationHistogram,
 }
 
-/// Waits for a lease in gossip mode.
+/// The durations and timeouts of waits for a lease in gossip mode.
 #[derive(Debug, Default)]
 pub struct LeaseWaits {
     durations: DurationHistogram,
@@ -141,7 +141,7 @@ impl CompletedWaits {
         self.durations.read()
     }
 
-    /// Returns the durations for a scrape.
+    /// Returns the histogram of wait durations, for metrics.
     pub fn histogram(&self) -> HistogramSnapshot {
         self.durations.histogram()
     }
@@ -163,7 +163,7 @@ impl LeaseWaits {
         self.overdue.load(Relaxed)
     }
 
-    /// Returns the durations for a scrape.
+    /// Returns the histogram of wait durations, for metrics.
     #[doc(hidden)]
     pub fn histogram(&self) -> HistogramSnapshot {
         self.durations.histogram()

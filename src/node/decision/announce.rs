@@ -1,4 +1,4 @@
-//! Sends a due count to the peers before the client gets its response.
+//! Sends an urgent count to the peers before the client gets its response.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use weir_core::decide::SyncAction;
 
-/// Completes once all due counts have been handed to the network.
+/// A future that completes once all urgent counts have been handed to the network.
 pub type FlushFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Wakes replication, to send due counts or to request tokens and leases. It is called on the request's thread, and must not block.
+/// A callback that wakes replication, to send urgent counts or to request tokens and leases. It is called on the request's
+/// thread, and must not block.
 pub type GossipWaker = Arc<dyn Fn() -> FlushFuture + Send + Sync>;
 
-/// The longest that a response waits for its count to be sent: many turns of the gossip thread, and too short for a client to notice.
+/// The longest time that a response waits for its count to be sent: many iterations of the gossip loop, but too short for a
+/// client to notice.
 pub const ANNOUNCE_MAX: Duration = Duration::from_millis(5);
 
 /// A count that is being sent. If the response waits for it, the client's next request finds the count on any node.

@@ -3,7 +3,7 @@
 //! 1. **Pause check.** After a process pause the peers' counts are stale, so the request waits for new ones (`pause`).
 //! 2. **Decision.** The limiter counts all charges or none. Far from a limit, the decision is final.
 //! 3. **Wait.** Otherwise the request waits for a lease, for tokens or in a queue (`wait`).
-//! 4. **Announcement.** If a count is now due, replication is woken, and the response waits until it is sent (`announce`).
+//! 4. **Announcement.** If a count is now urgent, replication is woken, and the response waits until it is sent (`announce`).
 //!
 //! [`Decider::attempt`] runs steps 1 and 2 if they need no wait, and [`Decider::finish`] runs the rest up to step 3. The caller
 //! starts step 4 with [`Decider::announce`], because the proxy overlaps it with the upstream request. `slots` holds the
@@ -31,7 +31,7 @@ use wait::AdmissionDriver;
 
 pub use self::announce::Announcement;
 
-/// Decides the requests of one entry point. It outlives reloads, which cannot change its settings.
+/// Makes the rate limit decisions of one entry point. It outlives reloads, which cannot change its settings.
 #[derive(Clone)]
 pub struct Decider {
     limiter: Arc<Limiter>,
@@ -45,7 +45,7 @@ pub struct Decider {
 pub enum AttemptResult {
     /// The decision is final.
     Decided(Decision),
-    /// [`Decider::finish`] must continue.
+    /// The request has to wait; [`Decider::finish`] completes the decision.
     Pending(PendingDecision),
 }
 
@@ -73,14 +73,15 @@ pub struct WaitBudget {
 }
 
 impl WaitBudget {
-    /// For a request whose client waits as long as needed.
+    /// No additional bounds, for a request whose client waits as long as needed.
     pub const UNLIMITED: Self = Self {
         resync: Duration::MAX,
         lease: Duration::MAX,
         allows_queues: true,
     };
 
-    /// For a caller with a short timeout. It waits up to `resync` after a pause and up to `lease` for a lease, and in no queue.
+    /// Creates a budget for a caller with a short timeout: at most `resync` after a pause, at most `lease` for a lease, and no
+    /// queuing.
     #[must_use]
     pub const fn short(resync: Duration, lease: Duration) -> Self {
         Self {
@@ -92,7 +93,7 @@ impl WaitBudget {
 }
 
 impl Decider {
-    /// Creates a decider that wakes replication with `on_due`, and records waits in `counts`.
+    /// Creates a decider that wakes replication with `wake_gossip`, and records waits in `counts`.
     #[must_use]
     pub fn new(config: &Config, limiter: Arc<Limiter>, wake_gossip: GossipWaker, counts: Arc<DecisionCounts>) -> Self {
         Self {
@@ -104,7 +105,7 @@ impl Decider {
         }
     }
 
-    /// Decides `charges` if that needs no wait.
+    /// Admits or denies `charges` if that needs no wait, and otherwise returns the pending decision.
     #[inline]
     #[must_use]
     pub fn attempt(&self, charges: &[Charge], now: UnixMillis) -> AttemptResult {
@@ -216,7 +217,7 @@ impl Decider {
         }
     }
 
-    /// Wakes replication if a count is `due`. Returns an announcement if the response has to wait for it.
+    /// Wakes replication if `action` requires it. Returns an announcement if the response has to wait until the count is sent.
     #[inline]
     #[must_use]
     pub fn announce(&self, action: SyncAction) -> Option<Announcement> {

@@ -7,7 +7,7 @@ use weir_telemetry::clock::wall_clock;
 
 use super::announce::GossipWaker;
 
-/// The longest wait. Replication itself gives up sooner.
+/// The longest wait for the peers' counts after a pause. Replication itself gives up sooner.
 const RESYNC_MAX: Duration = Duration::from_secs(4);
 
 /// Waits until the counts that peers added during a pause are known, if the decision of `charges` depends on them.

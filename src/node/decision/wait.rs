@@ -1,6 +1,6 @@
 //! Drives the [`Admission`] of a request on the real clock, while it waits for a lease, for tokens or in a queue.
 //!
-//! Dropping the future cancels the wait, and frees the request's place for others.
+//! Dropping the future cancels the wait, and removes the request from its queue.
 
 #![expect(
     clippy::disallowed_methods,
@@ -20,7 +20,7 @@ use super::announce::GossipWaker;
 use super::slots::Slots;
 use crate::counts::waits::{WaitOutcome, WaitLog};
 
-/// The source of tokens and leases: this node's limiter, and the peers that replication asks.
+/// Waits for tokens and leases on behalf of a request, using this node's limiter and, through replication, its peers.
 #[derive(Clone, Copy)]
 pub struct AdmissionDriver<'a> {
     /// This node's limiter.
@@ -34,7 +34,7 @@ pub struct AdmissionDriver<'a> {
 }
 
 impl AdmissionDriver<'_> {
-    /// Drives the [`Admission`] of a request that `denied` lists as short of a lease or of tokens, and returns the final
+    /// Drives the [`Admission`] of a request that was `denied` for lack of a lease or of tokens, and returns the final
     /// decision. The request uses no queue and keeps no concurrency slot.
     pub async fn wait<L: WaitLog + ?Sized>(self, log: &L, charges: &[Charge], denied: Decision) -> Decision {
         let limits = WaitLimits::new(self.patience, self.confirmation_patience);
@@ -123,7 +123,7 @@ impl AdmissionDriver<'_> {
     ) -> Poll<AdmissionEnd> {
         let progress = admission.poll(self.limiter, charges, now, context);
         if admission.take_wake() {
-            // The result arrives through the waiting room.
+            // The limiter's wait queue delivers the result.
             drop((self.on_due)());
         }
         progress
@@ -149,7 +149,7 @@ struct WaitRecorder<'l, L: WaitLog + ?Sized> {
     is_lease_wait: bool,
     /// The outcome so far, once the request has waited for tokens.
     token_outcome: Option<WaitOutcome>,
-    /// The same for the queue of a rule.
+    /// The outcome so far, once the request has waited in the queue of a rule.
     queue_outcome: Option<WaitOutcome>,
 }
 

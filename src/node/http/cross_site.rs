@@ -1,14 +1,14 @@
-//! Detects the requests that a web page made a browser send, for ports without authentication.
+//! Detects requests that a web page triggered in a browser, to protect ports without authentication.
 //!
-//! A browser reaches what its machine does, and a page of any site can have it send some requests without asking first: GETs,
-//! and POSTs of plain types (Fetch, "CORS-safelisted"). It cannot hide that:
+//! A browser can reach any port that its machine can, and a page of any site can make it send some requests without a
+//! preflight: GETs, and POSTs with simple content types (Fetch, "CORS-safelisted"). The page cannot hide these signs:
 //!
-//! - `Origin` is in everything but GET and HEAD, and in every request whose answer the page wants to read.
-//! - `Sec-Fetch-Site` is in every request to a loopback address, and says how the page is related to it.
-//! - `Host` is the name in the page's URL. A page can have its own name lead here (DNS rebinding), and is then no stranger to
-//!   the browser; but it is a name that is none of this machine.
+//! - `Origin` is sent with every method except GET and HEAD, and with every request whose response the page wants to read.
+//! - `Sec-Fetch-Site` is sent with every request to a loopback address, and states how the page is related to the target.
+//! - `Host` is the name in the page's URL. A page can make its own name resolve to this machine (DNS rebinding), so that the
+//!   browser treats the request as same-origin, but that name is not one of this machine's.
 //!
-//! Proxies that ask about a request of a browser (nginx's `auth_request`) may pass on its header fields: see `is_proxied`.
+//! Proxies that send a subrequest for a browser's request (nginx's `auth_request`) may forward its headers: see `is_proxied`.
 
 use std::net::IpAddr;
 
@@ -16,15 +16,15 @@ use http::header::{CONNECTION, FORWARDED, HOST, ORIGIN, USER_AGENT, VIA};
 use http::uri::Authority;
 use http::{HeaderMap, Version};
 
-/// Whether a browser says that a page of another site, or of another port, made the request.
+/// Returns whether the browser's headers indicate that a page of another site or port made the request.
 #[must_use]
 pub fn is_cross_origin(headers: &HeaderMap) -> bool {
     let site = headers.get("sec-fetch-site").map(|value| value.as_bytes());
     headers.contains_key(ORIGIN) || matches!(site, Some(b"cross-site" | b"same-site"))
 }
 
-/// Whether the page came from the very port that the request goes to. A page whose own name leads here says so as well: who
-/// relies on this has to look at the host, too.
+/// Returns whether the page was served by the port that receives the request. This is also true after DNS rebinding, so the
+/// caller must check the host too.
 #[must_use]
 pub fn is_same_origin(headers: &HeaderMap) -> bool {
     let site = headers.get("sec-fetch-site").map(|value| value.as_bytes());
@@ -35,21 +35,21 @@ pub fn is_same_origin(headers: &HeaderMap) -> bool {
         && origin.and_then(|origin| origin.strip_prefix(b"http://")) == host
 }
 
-/// Whether somebody followed a link: a page that leads here sees nothing of the answer.
+/// Returns whether the user followed a link, in which case the linking page cannot read the response.
 #[must_use]
 pub fn is_followed_link(headers: &HeaderMap) -> bool {
     let destination = headers.get("sec-fetch-dest");
     destination.is_some_and(|value| value == "document") && !headers.contains_key(ORIGIN)
 }
 
-/// What the host that the request is for can be.
+/// The kind of name in the `Host` header.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum HostKind {
-    /// An address, `localhost`, or none.
+    /// An IP address, `localhost`, or no `Host` header.
     Address,
-    /// A name of a hosts file, of containers, or of an `upstream` of nginx, which has no port.
+    /// A name without dots: from a hosts file, of a container, or of an nginx `upstream`, which has no port.
     SingleLabel { has_port: bool },
-    /// Whoever owns the domain says where it leads.
+    /// A domain name, whose owner controls the address that it resolves to.
     Domain,
 }
 
@@ -71,15 +71,15 @@ fn host_kind(headers: &HeaderMap) -> HostKind {
     }
 }
 
-/// Whether the request was meant for a port on loopback: it names an address or `localhost`, or nothing.
+/// Returns whether the `Host` header is acceptable on a loopback port: an IP address, `localhost`, or absent.
 #[must_use]
 pub fn has_loopback_host(headers: &HeaderMap) -> bool {
     host_kind(headers) == HostKind::Address
 }
 
-/// Whether the request came through a proxy which passes on what a browser sent. Pages cannot have a browser send these
-/// fields without its asking first, nor speak HTTP/1.0, as nginx does; and a browser names the port that it connects to,
-/// where nginx names its `upstream`.
+/// Returns whether the request came through a proxy that forwards a browser's headers. A page cannot make a browser send proxy
+/// headers without a preflight, or use HTTP/1.0 as nginx does. A browser also includes the port in `Host`, whereas nginx sends
+/// the name of its `upstream`.
 fn is_proxied(version: Version, headers: &HeaderMap) -> bool {
     let proxy_headers = [
         VIA.as_str(),
@@ -93,7 +93,7 @@ fn is_proxied(version: Version, headers: &HeaderMap) -> bool {
         || host_kind(headers) == HostKind::SingleLabel { has_port: false }
 }
 
-/// Whether the request comes from a browser that connected by itself. Proxies drop or replace `Connection` (RFC 9110 §7.6.1).
+/// Returns whether the request comes directly from a browser. Proxies drop or replace `Connection` (RFC 9110 §7.6.1).
 fn is_browser(headers: &HeaderMap) -> bool {
     let keeps_alive = headers
         .get(CONNECTION)
@@ -102,15 +102,15 @@ fn is_browser(headers: &HeaderMap) -> bool {
     keeps_alive && agent.is_some_and(|agent| agent.starts_with(b"Mozilla/"))
 }
 
-/// Whether a page can have had the request made, to a port that proxies ask and that may be reached by a name. `on_loopback`
-/// says that only this machine reaches it.
+/// Returns whether a web page may have triggered the request, on a port that receives subrequests from proxies and may be
+/// addressed by name. `on_loopback` means that only this machine can reach the port.
 #[must_use]
 pub fn may_be_from_page(version: Version, headers: &HeaderMap, on_loopback: bool) -> bool {
-    // Browsers speak HTTP/2 over TLS only.
+    // Browsers use HTTP/2 only over TLS.
     if version == Version::HTTP_2 {
         return false;
     }
-    // Somebody who types an address is no page.
+    // The user typed the URL, so no page is involved.
     let is_typed = headers.get("sec-fetch-site").is_some_and(|site| site == "none");
     if is_browser(headers) && !is_typed {
         return true;
@@ -123,7 +123,7 @@ pub fn may_be_from_page(version: Version, headers: &HeaderMap, on_loopback: bool
 mod tests {
     use super::*;
 
-    /// What Firefox and Chromium send with each request over HTTP/1.1.
+    /// The headers that Firefox and Chromium send with each HTTP/1.1 request.
     const BROWSER: &str =
         "user-agent: Mozilla/5.0 (X11; Linux x86_64)\nconnection: keep-alive\naccept-language: en\n";
 

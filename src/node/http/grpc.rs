@@ -1,7 +1,7 @@
 //! Error responses for gRPC clients, with a gRPC status in a response that has only trailers.
 //!
-//! gRPC over HTTP/2, "Responses": a server that refuses answers 200 with `Trailers-Only`, one header block
-//! that carries `grpc-status` and `grpc-message`; HTTP's own status is for proxies that know no gRPC.
+//! According to gRPC over HTTP/2, "Responses", a server rejects a call with status 200 and `Trailers-Only`: one header block
+//! with `grpc-status` and `grpc-message`. HTTP error statuses are for proxies that do not support gRPC.
 
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Response, StatusCode};
@@ -10,7 +10,7 @@ const MEDIA_TYPE: &str = "application/grpc";
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
-/// Status codes of gRPC, by their names there.
+/// The gRPC status codes, named as in the specification.
 const UNKNOWN: u16 = 2;
 const DEADLINE_EXCEEDED: u16 = 4;
 const PERMISSION_DENIED: u16 = 7;
@@ -20,8 +20,8 @@ const INTERNAL: u16 = 13;
 const UNAVAILABLE: u16 = 14;
 const UNAUTHENTICATED: u16 = 16;
 
-/// Whether a request of these headers is one of gRPC: `application/grpc`, with a suffix such as `+proto` or
-/// parameters. gRPC-Web (`application/grpc-web`) is another protocol.
+/// Returns whether the content type is `application/grpc`, optionally with parameters or a suffix such as `+proto`. gRPC-Web
+/// (`application/grpc-web`) is a different protocol.
 pub fn is_grpc(headers: &HeaderMap) -> bool {
     let Some(content_type) = headers.get(header::CONTENT_TYPE) else {
         return false;
@@ -34,7 +34,7 @@ pub fn is_grpc(headers: &HeaderMap) -> bool {
         && matches!(rest.first(), None | Some(b'+' | b';' | b' ' | b'\t'))
 }
 
-/// Makes `response` say what HTTP says by `status`, and `message`.
+/// Turns `response` into a gRPC error with `message` and the code that corresponds to the HTTP `status`.
 pub fn set_error<B>(response: &mut Response<B>, status: StatusCode, message: &str) {
     *response.status_mut() = StatusCode::OK;
     let headers = response.headers_mut();
@@ -44,10 +44,9 @@ pub fn set_error<B>(response: &mut Response<B>, status: StatusCode, message: &st
     headers.insert(GRPC_MESSAGE, message);
 }
 
-/// The code that stands for `status`: as the gRPC project maps them ("HTTP to gRPC Status Code Mapping"),
-/// but for what a gateway knows better. A limit that is used up is RESOURCE_EXHAUSTED, which clients do not
-/// retry at once as they do UNAVAILABLE; too large a message is that too, as gRPC servers have it; and no
-/// answer in time is DEADLINE_EXCEEDED.
+/// Returns the gRPC code for `status`, following "HTTP to gRPC Status Code Mapping" with three exceptions. An exhausted limit
+/// is RESOURCE_EXHAUSTED, which clients do not retry immediately, unlike UNAVAILABLE. So is an oversized message, as in gRPC
+/// servers. A timeout is DEADLINE_EXCEEDED.
 fn grpc_code(status: StatusCode) -> u16 {
     match status.as_u16() {
         400 => INTERNAL,
@@ -61,7 +60,7 @@ fn grpc_code(status: StatusCode) -> u16 {
     }
 }
 
-/// `message` with all but visible ASCII and spaces percent-encoded, and the percent sign ("Percent-Encoded").
+/// Percent-encodes `%` and all bytes of `message` other than visible ASCII and spaces ("Percent-Encoded" in the specification).
 fn percent_encode(message: &str) -> String {
     let mut text = String::with_capacity(message.len());
     for byte in message.bytes() {

@@ -2,7 +2,7 @@
 //!
 //! - [`grpc`]: error responses for gRPC clients.
 //! - [`retry_hint`]: retry headers for client libraries.
-//! - [`cross_site`]: detects the requests that a web page made a browser send.
+//! - [`cross_site`]: detects requests that a web page triggered in a browser.
 
 pub mod cross_site;
 pub mod grpc;

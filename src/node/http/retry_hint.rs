@@ -2,12 +2,13 @@
 
 use http::{HeaderName, HeaderValue};
 
-/// gRPC proposal A6, "Pushback". A negative value forbids retries.
+/// The header with the retry delay for gRPC clients (gRPC proposal A6, "Pushback"). A negative value forbids retries.
 const GRPC_PUSHBACK: HeaderName = HeaderName::from_static("grpc-retry-pushback-ms");
-/// Read by the SDKs of OpenAI and Anthropic.
+/// The header that tells the OpenAI and Anthropic SDKs whether to retry.
 const SHOULD_RETRY: HeaderName = HeaderName::from_static("x-should-retry");
 
-/// A library that sleeps longer appears to hang, so it should report the denial instead. Limits per minute stay below this.
+/// The longest delay after which clients should retry. A library that sleeps longer appears to hang, so it should report the
+/// denial instead. Limits per minute stay below this.
 const WAIT_SECONDS_MAX: u64 = 60;
 
 /// Returns the header for a client that must wait for `seconds`, if it needs one.

@@ -4,14 +4,14 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Longer than the purge delay in `src/allocator.rs`.
+/// How long the freeing thread sleeps before it exits. It must exceed the purge delay in `src/allocator.rs`.
 const PURGE_WAIT: Duration = Duration::from_millis(250);
 
 /// Frees `value` on a new thread, and then lets the allocator return all free memory to the system.
 ///
 /// mimalloc has no timer: it purges when a thread releases a page or exits after the delay, which an idle node does not do.
 pub fn drop_in_background(value: impl Send + 'static) {
-    // Without a thread it is freed here, as the closure is dropped.
+    // If the spawn fails, the value is dropped here together with the closure.
     let _ = std::thread::Builder::new()
         .name("weir-free".to_owned())
         .spawn(move || {
@@ -22,13 +22,11 @@ pub fn drop_in_background(value: impl Send + 'static) {
         });
 }
 
-/// Shares a value as an [`Arc`] does. It is freed on a thread of its own: whoever lets go of it last may have others to
-/// serve.
+/// An [`Arc`] whose value is freed on a separate thread, because the last owner may be a thread that serves requests.
 #[derive(Debug)]
 pub struct DeferredArc<T: Send + Sync + 'static> {
     value: Arc<T>,
-    /// Fields are dropped in their order. So whoever lets go of this has let go of `value` before, and the last reference
-    /// to that is the one in here.
+    /// Holds the last reference to the value: fields are dropped in declaration order, so each owner drops `value` before this.
     guard: Arc<DropGuard<T>>,
 }
 
@@ -80,7 +78,7 @@ mod tests {
 
     use super::*;
 
-    /// Tells which thread frees it.
+    /// Reports the ID of the thread that drops it.
     struct DropReporter(Sender<ThreadId>);
 
     impl Drop for DropReporter {

@@ -11,7 +11,7 @@ const LIMIT_PERCENT: u64 = 85;
 pub struct MemoryUsage(Option<File>);
 
 impl MemoryUsage {
-    /// Opens the file.
+    /// Opens `/proc/self/status`.
     #[must_use]
     pub fn open() -> Self {
         Self(File::open("/proc/self/status").ok())
@@ -26,7 +26,7 @@ impl MemoryUsage {
     }
 }
 
-/// Returns the memory budget without `proxy.memory_bytes_max`; `u64::MAX` if the system reports no limit.
+/// Returns the memory budget that applies if `proxy.memory_bytes_max` is unset; `u64::MAX` if the system reports no limit.
 #[must_use]
 pub fn default_budget_bytes() -> u64 {
     memory_limit(Path::new("/")).map_or(u64::MAX, |limit| limit / 100 * LIMIT_PERCENT)
@@ -39,7 +39,8 @@ fn memory_limit(root: &Path) -> Option<u64> {
     limits.chain(physical_bytes(root)).min()
 }
 
-/// `line` is `ID:CONTROLLERS:PATH` (cgroups(7)). In a container, the mount may start at any ancestor of the path.
+/// Returns the lowest memory limit of the cgroup in `line` and its ancestors. `line` is `ID:CONTROLLERS:PATH` (cgroups(7)). In
+/// a container, the mount may start at any ancestor of the path.
 fn cgroup_limit(root: &Path, line: &str) -> Option<u64> {
     let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;
     let (mount, file) = match controllers {

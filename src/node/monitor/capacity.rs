@@ -1,4 +1,4 @@
-//! Counters, bans, bucket levels and peers for which a node had no room, as metrics and as problems.
+//! Reports the counters, bans, bucket levels and peers that a node dropped for lack of capacity, as metrics and as problems.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -11,19 +11,19 @@ use weir_telemetry::problem::{Problem, Problems, join_names};
 
 use crate::counts::DecisionCounts;
 
-/// Totals since the start of the node.
+/// The capacity of the counter table, and the totals of bans and capacity losses since startup.
 pub struct CapacityStats {
     max_keys: u64,
     losses: Vec<(&'static str, u64)>,
     bans_issued: u64,
     bans_dropped: u64,
     levels_dropped: u64,
-    /// For each rule with more than windows.
+    /// The denials for lack of capacity, for each rule with a bucket, concurrency limit, queue or ban.
     overflow_denials: Vec<(String, u64)>,
 }
 
 impl CapacityStats {
-    /// The metrics of a reading.
+    /// The metrics that are exported from these statistics.
     pub const METRICS: &'static [Metric<Self>] = &[
         gauge(
             "keys_max",
@@ -86,7 +86,8 @@ impl CapacityStats {
     }
 }
 
-/// Raises a problem in `events` for each kind of loss whose total has risen, and returns the recent denials for lack of room.
+/// Raises a problem in `events` for each kind of loss whose total has risen. Returns a problem if rules have recently denied
+/// requests for lack of capacity.
 pub(super) fn detect(
     limiter: &Limiter,
     decisions: &[Arc<DecisionCounts>],

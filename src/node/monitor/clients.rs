@@ -11,10 +11,10 @@ use weir_telemetry::problem::{Problem, join_names};
 use super::Monitor;
 
 impl Monitor {
-    /// Returns this node's answer to `question`.
+    /// Returns this node's reply to the survey `question`.
     pub async fn answer_survey(self: &Arc<Self>, question: SurveyQuery) -> PeerReply {
         let monitor = Arc::clone(self);
-        // It can scan all token buckets.
+        // This may scan all token buckets.
         let answered = spawn_blocking(move || {
             let mut answer = monitor.limiter.clients().answer_query(&question, wall_clock());
             for totals in monitor.sources.decisions.iter().map(|counts| counts.totals()) {
@@ -26,7 +26,7 @@ impl Monitor {
         answered.await.unwrap_or_default()
     }
 
-    /// Answers the questions of peers until the gossip thread stops.
+    /// Replies to the surveys of peers until the gossip thread stops.
     pub(crate) async fn serve_surveys(self: Arc<Self>) {
         let Some(mut inquiries) = self.cluster.take_inquiries() else {
             return;

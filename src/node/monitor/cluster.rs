@@ -13,10 +13,11 @@ use weir_telemetry::problem::{Problem, join_names};
 
 use crate::peers::{self, Incarnation, NodeState, NodeView};
 
-/// Beyond this offset, windows start at noticeably different times. The alert uses the same value.
+/// The largest clock offset that is not reported. Beyond it, windows start at noticeably different times. The alert uses the
+/// same value.
 const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);
 
-/// An excess above this fraction of the limit is reported. The alert uses the same value.
+/// Over-admission above this fraction of the limit is reported. The alert uses the same value.
 const EXCESS_RATIO_MAX: f64 = 0.05;
 
 /// A node's view of its cluster.
@@ -39,13 +40,13 @@ pub struct ClusterState {
     pub unresolved: Vec<(String, String)>,
     /// The number of roster members.
     pub members: u64,
-    /// The number of those that are unreachable.
+    /// The number of unreachable roster members.
     pub members_missing: u64,
-    /// The last completed windows.
+    /// The limits that a key exceeded in their last completed window.
     pub audited: Vec<AuditedLimit>,
 }
 
-/// The last completed window of a limit.
+/// The over-admission of a limit in its last completed window.
 #[derive(Clone, Debug)]
 pub struct AuditedLimit {
     /// The name of the rule.

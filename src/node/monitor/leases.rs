@@ -12,19 +12,19 @@ use weir_core::{SyncMode, UnixMillis};
 use weir_telemetry::metrics::{Metric, counter, gauge};
 use weir_telemetry::problem::{Degradation, Problem, join_names};
 
-/// One reading of the state of burst protection.
+/// A snapshot of the state of burst protection.
 pub struct LeaseStats {
     health: Arc<LeaseHealth>,
-    /// The peers with a problem, by id.
+    /// The reason and the node ID for each peer with which leases do not work.
     degraded: Vec<(Degradation, String)>,
-    /// The peers that take part in leases with version 0.3.0, by id.
+    /// The IDs of the peers that use the lease protocol of version 0.3.0.
     outdated: Vec<String>,
-    /// The recent events on this node.
+    /// The recent lease timeouts, stalls, lags and takeovers on this node.
     events: Vec<Problem>,
 }
 
 impl LeaseStats {
-    /// The metrics of a reading.
+    /// The metrics that are exported from this snapshot.
     pub const METRICS: &'static [Metric<Self>] = &[
         gauge(
             "peer_round_trip_seconds",
@@ -74,8 +74,8 @@ impl LeaseStats {
         ),
     ];
 
-    /// `wait` is the longest wait for a lease, and `service_wait` that of the rate limit service. The `older` peers run version
-    /// 0.3.0 or an earlier one.
+    /// Creates a snapshot. `wait` is the longest wait for a lease, and `service_wait` is that of the rate limit service.
+    /// `old_peers` run version 0.3.0 or earlier.
     pub(super) fn new(
         health: Arc<LeaseHealth>,
         old_peers: &[ReplicaId],
@@ -119,7 +119,7 @@ impl LeaseStats {
         }
     }
 
-    /// Returns one problem for each reason.
+    /// Returns the problems in this snapshot, with degraded peers grouped by reason.
     pub(super) fn problems(self) -> Vec<Problem> {
         let mut by_reason: BTreeMap<Degradation, Vec<String>> = BTreeMap::new();
         for (reason, peer) in self.degraded {

@@ -2,7 +2,7 @@
 //!
 //! - `cluster`, `split_cluster`: problems in the view of the cluster.
 //! - `lease_stats`: the state of burst protection.
-//! - `capacity_stats`: losses for lack of room.
+//! - `capacity_stats`: losses for lack of capacity.
 //! - `clients`: surveys, and client overrides that are not enforced.
 
 mod capacity;
@@ -33,7 +33,7 @@ pub use self::capacity::CapacityStats;
 pub use self::cluster::{AuditedLimit, ClusterState, periods_by_id};
 pub use self::leases::LeaseStats;
 
-/// Problems reach the log and the peers within this time.
+/// The interval at which problems are logged and published to peers.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The inputs of the monitor that depend on the entry points of a node.
@@ -50,7 +50,7 @@ pub struct MonitorSources {
     pub service_lease_wait: Option<Box<dyn Fn() -> Option<Duration> + Send + Sync>>,
 }
 
-/// The problem detection of one node.
+/// Detects, logs and publishes the problems of one node.
 pub struct Monitor {
     replica: ReplicaId,
     limiter: Arc<Limiter>,
@@ -131,7 +131,7 @@ impl Monitor {
         &self.problem_set
     }
 
-    /// Returns the decisions of each rule, over all entry points.
+    /// Returns the decision counts of each rule, summed over all entry points.
     #[must_use]
     pub fn rule_stats(&self) -> BTreeMap<String, RuleStats> {
         let mut stats = BTreeMap::new();
@@ -156,7 +156,7 @@ impl Monitor {
         )
     }
 
-    /// Returns the losses for lack of room.
+    /// Returns the statistics of losses for lack of capacity.
     #[must_use]
     pub fn capacity_stats(&self) -> CapacityStats {
         CapacityStats::new(&self.limiter, &self.sources.decisions)
@@ -233,7 +233,8 @@ impl Monitor {
         problems
     }
 
-    /// The cluster does not affect a node that is still joining. With only local rules, just the credentials of peers matter.
+    /// Returns the cluster problems that affect this node: none while it is joining, and only differing credentials if all its
+    /// rules are local.
     fn relevant_cluster_problems(&self) -> Vec<Problem> {
         if !self.cluster.ready() {
             return Vec::new();

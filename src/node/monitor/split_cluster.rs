@@ -8,10 +8,10 @@ use weir_core::UnixMillis;
 /// The reasons for dropping a datagram of a node with another key or cluster ID.
 const DROP_REASONS: [&str; 4] = ["unknown_key", "bad_tag", "protection_mismatch", "wrong_cluster"];
 
-/// Nodes contact their seeds several times within this period.
+/// How long a rejected datagram counts as recent. Nodes contact their seeds several times within this period.
 const RECENT_PERIOD: Duration = Duration::from_secs(60);
 
-/// The datagrams that this node could not decrypt.
+/// Detects a split cluster from the datagrams that this node could not decrypt.
 #[derive(Default)]
 pub(super) struct SplitDetector {
     rejected: u64,

@@ -7,42 +7,42 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
 
 use crate::protocol::http1::Violation;
 
-/// Shared by a connection and its transport.
+/// The I/O counters and flags that a connection shares with its transport.
 #[derive(Default)]
 pub(crate) struct ConnectionIo {
-    /// Reads and writes that moved bytes.
+    /// The number of reads that returned data; `writes` is the same for writes.
     reads: AtomicU32,
     writes: AtomicU32,
-    /// Bytes written, without those that only answer control frames; wraps.
+    /// The number of bytes written, excluding replies to control frames; wraps.
     written: AtomicU64,
-    /// The last write moved none.
+    /// Whether the last write would have blocked.
     is_blocked: AtomicBool,
-    /// Bytes of what was written that the client had not taken when a write last moved none.
+    /// The written bytes that the client had not acknowledged when a write last blocked.
     unacked: AtomicU64,
     /// One more than the index of the first violation in [`Violation::ALL`]; zero for none.
     violation: AtomicU8,
-    /// A request body is in progress, and the client has sent nothing more of it.
+    /// Whether a request body is in progress and a read is waiting for more of it.
     awaits_body: AtomicBool,
     is_in_body: AtomicBool,
-    /// Bytes of bodies; wraps.
+    /// The number of request body bytes received; wraps.
     body_bytes: AtomicU64,
     is_lingering: AtomicBool,
     is_aborted: AtomicBool,
-    /// Control frames that HTTP/2 still has to its credit.
+    /// The number of HTTP/2 control frames that useful traffic or elapsed time has not offset yet.
     control_debt: AtomicU32,
     /// DATA frames sent since the flood guard last took the count.
     data_frames: AtomicU32,
-    /// HTTP/2 streams that the client opened and that got no response, less those forgiven.
+    /// The number of HTTP/2 streams that the client opened and that got no response, minus the forgiven ones.
     unanswered: AtomicU32,
 }
 
 impl ConnectionIo {
-    /// Reads that moved bytes; wraps.
+    /// Returns the number of reads that returned data; wraps.
     pub(crate) fn reads(&self) -> u32 {
         self.reads.load(Relaxed)
     }
 
-    /// Reads and writes that moved bytes; wraps.
+    /// Returns the number of reads and writes that transferred data; wraps.
     pub(crate) fn io_count(&self) -> u32 {
         self.reads().wrapping_add(self.writes.load(Relaxed))
     }
@@ -51,7 +51,7 @@ impl ConnectionIo {
         add(&self.reads, 1);
     }
 
-    /// A write moved `bytes`.
+    /// Records a write of `bytes` bytes.
     pub(crate) fn count_write(&self, bytes: usize) {
         self.is_blocked.store(false, Relaxed);
         add(&self.writes, 1);
@@ -59,19 +59,19 @@ impl ConnectionIo {
         self.written.store(written, Relaxed);
     }
 
-    /// A write moved nothing: the client has `unacked` bytes of what was written still to take.
+    /// Records that a write blocked while the client had not acknowledged `unacked` bytes.
     pub(crate) fn set_blocked(&self, unacked: u64) {
         self.is_blocked.store(true, Relaxed);
         self.unacked.store(unacked, Relaxed);
     }
 
-    /// `bytes` of what was written only answer control frames, and are no use of the connection.
+    /// Subtracts `bytes` from the written total, because replies to control frames do not count as activity.
     pub(crate) fn exclude_written(&self, bytes: usize) {
         let written = self.written.load(Relaxed).wrapping_sub(bytes as u64);
         self.written.store(written, Relaxed);
     }
 
-    /// The last write waits for the client to take what came before.
+    /// Returns whether the last write is waiting for the client to read earlier data.
     pub(crate) fn is_blocked(&self) -> bool {
         self.is_blocked.load(Relaxed)
     }
@@ -81,79 +81,80 @@ impl ConnectionIo {
         self.written.load(Relaxed)
     }
 
-    /// Bytes that the client has taken, but for a constant as long as `is_blocked` stays what it is; wraps.
+    /// Returns the bytes that the client has acknowledged, with an offset that is constant while `is_blocked` does not change;
+    /// wraps.
     pub(crate) fn acked(&self) -> u64 {
         self.written
             .load(Relaxed)
             .wrapping_sub(self.unacked.load(Relaxed))
     }
 
-    /// Why the body in progress breaks off, if it does.
+    /// Returns the violation that failed the current request body, if any.
     pub(crate) fn violation(&self) -> Option<Violation> {
         let index = self.violation.load(Relaxed).checked_sub(1)?;
         Violation::ALL.get(usize::from(index)).copied()
     }
 
-    /// Has the body in progress break off, if it has not yet.
+    /// Fails the current request body with `violation`, unless it has already failed.
     pub(crate) fn fail_body(&self, violation: Violation) {
         if self.violation().is_none() {
             self.violation.store(violation as u8 + 1, Relaxed);
         }
     }
 
-    /// The client owes more of a request body, and sends nothing.
+    /// Returns whether a read is waiting for more of a request body.
     pub(crate) fn awaits_body(&self) -> bool {
         self.awaits_body.load(Relaxed)
     }
 
-    /// A request body has begun, and not ended.
+    /// Returns whether a request body is in progress.
     pub(crate) fn is_in_body(&self) -> bool {
         self.is_in_body.load(Relaxed)
     }
 
-    /// Says whether a request body is in progress, and whether more of it is waited for.
+    /// Records whether a request body is in progress, and whether a read is waiting for more of it.
     pub(crate) fn set_body_state(&self, is_in_body: bool, awaits_body: bool) {
         self.is_in_body.store(is_in_body, Relaxed);
         self.awaits_body.store(awaits_body, Relaxed);
     }
 
-    /// Bytes of request bodies; wraps.
+    /// Returns the number of request body bytes received; wraps.
     pub(crate) fn body_bytes(&self) -> u64 {
         self.body_bytes.load(Relaxed)
     }
 
-    /// Bytes of a request body have come.
+    /// Records that `bytes` bytes of a request body were received.
     pub(crate) fn count_body(&self, bytes: usize) {
         let sum = self.body_bytes().wrapping_add(bytes as u64);
         self.body_bytes.store(sum, Relaxed);
     }
 
-    /// The response is sent, and what the client still sends is discarded.
+    /// Returns whether the response has been sent and further input is being discarded.
     pub(crate) fn is_lingering(&self) -> bool {
         self.is_lingering.load(Relaxed)
     }
 
-    /// The response is sent; what comes now is discarded.
+    /// Records that the response has been sent and further input is discarded.
     pub(crate) fn start_lingering(&self) {
         self.is_lingering.store(true, Relaxed);
     }
 
-    /// The discarded body has ended, and the connection serves the next request.
+    /// Records that the discarded body has ended, so that the connection can serve the next request.
     pub(crate) fn stop_lingering(&self) {
         self.is_lingering.store(false, Relaxed);
     }
 
-    /// The connection ends now, whatever has not been taken of it.
+    /// Marks the connection to be closed immediately, dropping undelivered data.
     pub(crate) fn abort(&self) {
         self.is_aborted.store(true, Relaxed);
     }
 
-    /// Whether the connection ends without waiting for what has not been taken.
+    /// Returns whether the connection closes without waiting for undelivered data.
     pub(crate) fn is_aborted(&self) -> bool {
         self.is_aborted.load(Relaxed)
     }
 
-    /// Control frames that were not made up for.
+    /// Returns the number of HTTP/2 control frames that have not been offset yet.
     pub(crate) fn control_debt(&self) -> u32 {
         self.control_debt.load(Relaxed)
     }
@@ -178,7 +179,7 @@ impl ConnectionIo {
         self.data_frames.swap(0, Relaxed)
     }
 
-    /// Streams without a response: pending, canceled, refused or invalid.
+    /// Returns the number of streams without a response: pending, canceled, refused or invalid.
     pub(crate) fn unanswered(&self) -> u32 {
         self.unanswered.load(Relaxed)
     }
@@ -187,7 +188,8 @@ impl ConnectionIo {
         add(&self.unanswered, streams);
     }
 
-    /// A stream got its response headers. That also forgives another, so a client may cancel half of its requests at any rate.
+    /// Records that a stream got its response headers. This also forgives another stream, so a client may cancel half of its
+    /// requests at any rate.
     pub(crate) fn count_answered(&self) {
         self.forgive_streams(2);
     }

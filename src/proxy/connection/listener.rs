@@ -7,18 +7,18 @@ use std::sync::Arc;
 use crate::state::generation::WorkerConfig;
 use crate::state::listeners::BoundListener;
 
-/// Where a worker accepts connections. It lasts as long as one of these is open.
+/// One worker's handle to a listener. It lives as long as any connection that was accepted on it.
 pub(crate) struct WorkerListener {
     pub(crate) listening: Arc<BoundListener>,
-    /// Among the listeners of the worker's plan, or of the last that had it.
+    /// The listener's index in the worker's plan, or in the last plan that included it.
     index: Cell<usize>,
-    /// The last plan that had it, once it is gone: what still comes over its connections goes by that.
+    /// The last plan that included the listener, set once it is removed. Requests on its remaining connections use that plan.
     last_plan: OnceCell<Rc<WorkerConfig>>,
 }
 
 impl WorkerListener {
-    /// Those of `plan`, in its order. Of those that are `known` it keeps what it can; the others are gone, and `former` was
-    /// their last plan.
+    /// Returns the listeners of `plan` in order, reusing the `existing` handles where possible. The other handles are marked as
+    /// removed, with `previous` as their last plan.
     pub(crate) fn reconcile(existing: &[Rc<Self>], previous: &Rc<WorkerConfig>, plan: &WorkerConfig) -> Vec<Rc<Self>> {
         let listeners = plan.listeners.iter().enumerate();
         let updated = listeners.map(|(index, listening)| {
@@ -42,17 +42,17 @@ impl WorkerListener {
         updated
     }
 
-    /// Its place among the listeners of the plan that its requests go by.
+    /// Returns the listener's index in the plan that its requests use.
     pub(crate) fn index(&self) -> usize {
         self.index.get()
     }
 
-    /// What its requests go by, if that is not what is in force.
+    /// Returns the plan that requests use if the listener has been removed from the active one.
     pub(crate) fn last_plan(&self) -> Option<&Rc<WorkerConfig>> {
         self.last_plan.get()
     }
 
-    /// Whether its listener is gone.
+    /// Returns whether a reload has removed the listener.
     pub(crate) fn is_removed(&self) -> bool {
         self.last_plan.get().is_some()
     }

@@ -34,12 +34,12 @@ use io_state::ConnectionIo;
 use listener::WorkerListener;
 use timeouts::{TimeoutTicks, TimeoutStatus, ActivityTracker};
 
-/// Estimated buffers of a body that is blocked, of incomplete request headers, and of an idle connection. They only rank
-/// connections and size one round of closing; the next sample shows the real effect.
+/// The estimated buffer sizes of a blocked body, of incomplete request headers, and of an idle connection. They only rank
+/// connections and size one round of load shedding; the next memory sample shows the real effect.
 const BLOCKED_BODY_BYTES: u64 = 128 << 10;
 const PARTIAL_HEAD_BYTES: u64 = 64 << 10;
 const IDLE_BYTES: u64 = 16 << 10;
-/// One in this many HTTP/2 responses of a connection has all its values indexed.
+/// One in this many HTTP/2 responses of a connection adds all its header values to the HPACK table.
 const FULL_INDEXING_INTERVAL: u32 = 256;
 
 /// A command from the worker to a connection. Later variants override earlier ones.
@@ -52,7 +52,7 @@ pub(super) enum Signal {
     WindDown,
     /// Finish the requests in flight, then close.
     Drain,
-    /// Close now, because no complete request arrived in time.
+    /// Close immediately, for example because no complete request arrived in time.
     Close,
 }
 
@@ -75,9 +75,9 @@ pub(super) struct Connection {
     tunnel: RefCell<Option<Box<Tunnel>>>,
     /// The HTTP/2 request bodies in progress.
     uploads: Rc<Uploads>,
-    /// Bytes of those bodies that wait for their upstreams.
+    /// The buffered bytes of HTTP/2 request bodies that wait for their upstreams.
     upload_bytes: Cell<usize>,
-    /// Its HTTP/1 request waits for its limits.
+    /// Whether the current HTTP/1 request is waiting for a rate limit decision.
     pub(super) is_queued: Cell<bool>,
     waiting_bytes: Cell<usize>,
     /// Whether all requests so far may have come from an untrusted proxy.
@@ -163,7 +163,7 @@ impl Connection {
         }
     }
 
-    /// Requests whose responses have not ended.
+    /// Returns the number of requests whose responses have not ended.
     pub(super) fn in_flight(&self) -> u32 {
         self.in_flight.get()
     }
@@ -173,7 +173,7 @@ impl Connection {
         self.signal.get() >= Signal::Drain
     }
 
-    /// Wakes the connection's task, unless that is the one of `cx`.
+    /// Wakes the connection's task, unless it is the task that `cx` belongs to.
     pub(super) fn wake_unless_current(&self, cx: &Context<'_>) {
         let waker = self.waker.borrow();
         waker
@@ -197,7 +197,7 @@ impl Connection {
         }
     }
 
-    /// Closes the connection if it makes less progress than `allowed` requires. Must be called at each tick.
+    /// Closes the connection if it exceeds `timeouts` or falls below their minimum data rates. Must be called at each tick.
     pub(super) fn check_timeouts(&self, timeouts: &TimeoutTicks) {
         let now = self.worker.ticks.now();
         self.uploads.check_rates(timeouts.body, timeouts.body_bytes_min);
@@ -320,7 +320,7 @@ impl Connection {
         self.tunnel.take()
     }
 
-    /// The state shared with the transport.
+    /// Returns the I/O state that is shared with the transport.
     pub(super) fn io_state(&self) -> &Arc<ConnectionIo> {
         &self.io_state
     }
@@ -336,10 +336,10 @@ impl Connection {
     }
 }
 
-/// A request from its head to the end of its response.
+/// Counts a request as in flight, from its headers to the end of its response.
 pub(super) struct RequestGuard {
     connection: Rc<Connection>,
-    /// Counts toward the requests that the worker admits at any memory pressure.
+    /// Whether it counts toward the minimum number of requests that the worker admits at any memory pressure.
     is_guaranteed: bool,
     /// Its concurrency slots, which are released when the exchange ends.
     pub(super) slots: Slots,
@@ -351,7 +351,7 @@ impl RequestGuard {
         Self::begin(connection, pressure >= Pressure::Critical)
     }
 
-    /// For an established tunnel, which never uses up the guarantee.
+    /// Creates the guard of an established tunnel, which does not count toward the worker's guaranteed requests.
     pub(super) fn for_tunnel(connection: &Rc<Connection>) -> Self {
         Self::begin(connection, false)
     }

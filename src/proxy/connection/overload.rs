@@ -10,30 +10,30 @@ use std::time::{Duration, Instant};
 use super::worker::Worker;
 use crate::runtime::memory_budget::Pressure;
 
-/// A worker that reads 1 GB/s allocates 10 MB in this time. A sample is one read from `/proc`.
+/// The sampling interval of a busy worker. At 1 GB/s it allocates 10 MB in this time. A sample is one read from `/proc`.
 const BUSY_INTERVAL: Duration = Duration::from_millis(10);
-/// Steps between two looks at the clock. Each step buffers about 64 KiB at most.
+/// The number of I/O steps between two reads of the clock. Each step buffers about 64 KiB at most.
 const STEPS_PER_CHECK: u32 = 32;
-/// The interval of a worker that takes few steps.
+/// The sampling interval of a worker with little I/O.
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
-/// The part of the budget that one round of closing frees in addition to the excess.
+/// Each round of shedding frees the budget divided by this, in addition to the excess.
 const SHED_MARGIN_DIVISOR: u64 = 20;
-/// The part of the budget by which usage must grow before another round. The allocator reuses freed memory before it
+/// Usage must grow by the budget divided by this before another round of shedding. The allocator reuses freed memory before it
 /// returns it, so constant usage means that the last round was enough.
 const GROWTH_DIVISOR: u64 = 100;
 
-/// One worker's sampling state.
+/// The state of one worker's memory sampling.
 #[derive(Default)]
 pub(crate) struct MemorySampler {
     steps: Cell<u32>,
     sampled_at: Cell<Option<Instant>>,
-    /// The usage at which the next round of closing starts.
+    /// The memory usage at which the next round of shedding starts.
     shed_at_bytes: Cell<u64>,
 }
 
 impl MemorySampler {
-    /// Counts a step that may buffer data, and samples when it is time. A timer would not do: its task waits behind all
-    /// ready connections, and thousands of those can fill the budget first.
+    /// Counts an I/O step that may buffer data, and samples the memory usage if the interval has passed. A timer is not enough:
+    /// its task waits behind all ready connections, and thousands of those can fill the budget first.
     pub(crate) fn count_step(&self, worker: &Worker) {
         let steps = self.steps.get().wrapping_add(1);
         self.steps.set(steps);
@@ -63,7 +63,7 @@ impl MemorySampler {
     }
 }
 
-/// Samples for the life of `worker`, and sleeps while it has no connections.
+/// Samples the memory usage for the life of `worker`, and sleeps while it has no connections.
 pub(crate) async fn watch_memory(worker: Rc<Worker>) {
     loop {
         if worker.memory().pressure() == Pressure::Normal {

@@ -10,42 +10,42 @@ use super::io_state::ConnectionIo;
 use crate::protocol::body::{CLOSING_TIMEOUT, RateCheck, LINGER_TIMEOUT};
 use crate::protocol::http1::Violation;
 
-/// How long a client that was told that its request is too slow may take to notice.
+/// How long a connection stays open after its request body was rejected as too slow, so that the client can notice.
 const SLOW_BODY_GRACE: Duration = Duration::from_secs(2);
-/// HTTP/2 control frames, and streams without a response, that are forgiven each second.
+/// The number of HTTP/2 control frames, and of streams without a response, that are forgiven each second.
 const FORGIVEN_PER_SECOND: u32 = 100;
 
-/// How long a connection may do nothing, in ticks.
+/// The timeouts of a client connection in ticks, and its minimum data rates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TimeoutTicks {
-    /// While a request head is awaited or arriving.
+    /// The timeout for receiving request headers.
     pub(crate) head: u32,
-    /// Between requests.
+    /// The idle timeout between requests.
     pub(crate) idle: u32,
-    /// Over which the rate of a body is taken.
+    /// The interval over which the rate of a request body is measured.
     pub(crate) body: u32,
-    /// Least bytes of a body in that time.
+    /// The minimum number of request body bytes in each `body` interval.
     pub(crate) body_bytes_min: u64,
-    /// Over which the rate is taken at which a client takes what waits for it.
+    /// The interval over which the client's rate of reading pending response data is measured.
     pub(crate) send: u32,
-    /// Least bytes that it takes in that time.
+    /// The minimum number of bytes that the client must read in each `send` interval.
     pub(crate) send_bytes_min: u64,
-    /// While a tunnel is silent both ways.
+    /// The timeout of a tunnel that is idle in both directions.
     pub(crate) tunnel: u32,
-    /// While what a client still sends is discarded, as long as it sends something.
+    /// The total time for discarding input from a client that keeps sending.
     pub(crate) discard: u32,
-    /// The same once the connection is to end in any case.
+    /// Replaces `discard` once the connection is draining.
     pub(crate) discard_draining: u32,
-    /// While it then sends nothing, and does not close either.
+    /// The idle timeout while input is discarded.
     pub(crate) linger: u32,
-    /// After it was told that its request is too slow.
+    /// The time until the connection closes after its request body was rejected as too slow.
     pub(crate) slow_body_grace: u32,
-    /// Control frames of HTTP/2 that a tick makes up for.
+    /// The number of HTTP/2 control frames that are forgiven at each tick.
     pub(crate) forgiven_frames: u32,
 }
 
 impl TimeoutTicks {
-    /// What `config` says, for a heartbeat every `period`.
+    /// Converts the timeouts in `config` to ticks of length `period`.
     pub(crate) fn new(config: &ProxyConfig, period: Duration) -> Self {
         let ticks = |span: Duration| {
             let ticks = span.as_millis().div_ceil(period.as_millis().max(1));
@@ -69,51 +69,51 @@ impl TimeoutTicks {
     }
 }
 
-/// Bytes that `rate` per second amounts to in `span`; at least one.
+/// Returns the bytes transferred in `span` at `rate` bytes per second; at least one.
 pub(crate) fn bytes_at_rate(rate: u32, span: Duration) -> u64 {
     let millis = u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
     (u64::from(rate).saturating_mul(millis) / 1000).max(1)
 }
 
-/// What a heartbeat finds.
+/// The result of checking a connection's timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimeoutStatus {
-    /// It moves, or has the time to.
+    /// The connection is making progress, or has time left.
     Active,
-    /// It has had no request for long: it may end.
+    /// The connection has exceeded its idle timeout, and should close gracefully.
     Idle,
-    /// It holds things up: it has to end.
+    /// The connection has timed out, and must close immediately.
     Expired,
-    /// The body of its request has come to a halt: that has to end.
+    /// The request body has fallen below its minimum rate, and must fail.
     SlowBody,
 }
 
-/// What is known of how a connection moves. Begins with a connection that has sent nothing.
+/// Tracks the activity of a connection for its timeouts. Initially the client has sent nothing.
 #[derive(Default)]
 pub(crate) struct ActivityTracker {
     /// The tick at which the last request ended, or the connection began.
     idle_since: Cell<u32>,
-    /// The last request has ended, not the first one been awaited.
+    /// Whether at least one request has ended.
     has_served: Cell<bool>,
     reads_at_idle: Cell<u32>,
-    /// The tick at which a request head was seen arriving.
+    /// The tick at which the first bytes of the pending request headers were noticed.
     head_since: Cell<Option<u32>>,
     is_http2: Cell<bool>,
     is_tunnel: Cell<bool>,
-    /// The response to the request over HTTP/1 has begun.
+    /// Whether the response to the current HTTP/1 request has begun.
     has_response: Cell<bool>,
-    /// At which the body of a request comes, over HTTP/1.
+    /// The rate at which an HTTP/1 request body arrives.
     receive_rate: RateCheck,
-    /// Ticks since that was found wanting.
+    /// The number of ticks since the request body fell below its minimum rate.
     slow_body_ticks: Cell<u32>,
-    /// Parts of response bodies that wait for the client.
+    /// The number of response bodies with data that waits for the client.
     waiting_bodies: Cell<u32>,
-    /// At which the client takes what waits for it.
+    /// The rate at which the client reads pending response data.
     send_rate: RateCheck,
     was_blocked: Cell<bool>,
-    /// The tick at which what the client sends was first seen discarded.
+    /// The first tick at which the connection was discarding input.
     lingering_since: Cell<Option<u32>>,
-    /// The last tick at which a tunnel, or a connection that ends, was seen moving, and how far it had come.
+    /// The last tick at which a tunnel or a lingering connection was active, and its I/O count at that tick.
     last_activity: Cell<(u32, u32)>,
 }
 
@@ -126,28 +126,28 @@ impl ActivityTracker {
         }
     }
 
-    /// Only now is HTTP spoken: what came before had a time of its own.
+    /// Restarts the header timeout when HTTP begins. The PROXY header and the TLS handshake are timed separately.
     pub(crate) fn begin_http(&self, now: u32) {
         self.idle_since.set(now);
     }
 
-    /// The client speaks HTTP/2, which also reads frames that begin no request.
+    /// Records that the client uses HTTP/2, in which received data does not necessarily start a request.
     pub(crate) fn set_http2(&self) {
         self.is_http2.set(true);
     }
 
-    /// The connection has become a tunnel.
+    /// Records that the connection has become a tunnel.
     pub(crate) fn begin_tunnel(&self, now: u32) {
         self.is_tunnel.set(true);
         self.last_activity.set((now, 0));
     }
 
-    /// The response to a request over HTTP/1 begins.
+    /// Records that the response to an HTTP/1 request has begun.
     pub(crate) fn begin_response(&self) {
         self.has_response.set(true);
     }
 
-    /// A request has ended.
+    /// Records that a request has ended, and restarts the idle timeout.
     pub(crate) fn end_request(&self, io_state: &ConnectionIo, now: u32) {
         self.has_response.set(false);
         self.idle_since.set(now);
@@ -158,7 +158,7 @@ impl ActivityTracker {
         self.reads_at_idle.set(io_state.reads());
     }
 
-    /// A part of a response body begins to wait for the client, or waits no more.
+    /// Records that a response body starts or stops waiting for the client.
     pub(crate) fn set_body_waiting(&self, is_waiting: bool) {
         let waiting = self.waiting_bodies.get();
         self.waiting_bodies.set(if is_waiting {
@@ -168,7 +168,7 @@ impl ActivityTracker {
         });
     }
 
-    /// Response bodies that wait for the client.
+    /// Returns the number of response bodies that wait for the client.
     pub(crate) fn waiting_bodies(&self) -> u32 {
         self.waiting_bodies.get()
     }
@@ -178,7 +178,7 @@ impl ActivityTracker {
         io_state.reads() != self.reads_at_idle.get()
     }
 
-    /// Looks at the connection; to be called once at each tick.
+    /// Checks the timeouts of the connection. Must be called once at each tick.
     pub(crate) fn check(
         &self,
         io_state: &ConnectionIo,
@@ -201,7 +201,7 @@ impl ActivityTracker {
             return self.check_activity(io_state.reads(), now, timeouts.linger);
         }
         self.last_activity.set((now, 0));
-        // A request that has ended may still wait for its client to take the response.
+        // The response of a finished request may still wait for the client to read it.
         if self.is_send_too_slow(io_state, timeouts) {
             return TimeoutStatus::Expired;
         }
@@ -211,8 +211,8 @@ impl ActivityTracker {
         self.check_body(io_state, timeouts)
     }
 
-    /// Whether the client takes less than it has to. Only ticks count at which data waits for it. An HTTP/2 stream
-    /// without window has its own timer, and does not end the connection.
+    /// Returns whether the client reads below the minimum rate. Only ticks with pending data count. An HTTP/2 stream that is
+    /// blocked by flow control has its own timer, and does not end the connection.
     fn is_send_too_slow(&self, io_state: &ConnectionIo, timeouts: &TimeoutTicks) -> bool {
         let (is_blocked, acked) = (io_state.is_blocked(), io_state.acked());
         let was_blocked = self.was_blocked.replace(is_blocked);
@@ -254,16 +254,16 @@ impl ActivityTracker {
         if idle_ticks > idle.saturating_add(timeouts.head) {
             TimeoutStatus::Expired
         } else if idle_ticks > idle {
-            // Politely first: HTTP/2 announces the last request that it will answer.
+            // Close gracefully first, so that HTTP/2 announces the last request that it will serve.
             TimeoutStatus::Idle
         } else {
             TimeoutStatus::Active
         }
     }
 
-    /// Only ticks count at which the client owes bytes and the reader waits for them, so an upstream that
-    /// takes its time is not held against the client. Who answers before the request has ended talks with the client: then
-    /// only the silence of both has an end, which the upstream watches over.
+    /// Checks the minimum rate of a request body. Only ticks at which a read waits for the client count, so a slow upstream
+    /// does not penalize the client. Once the response has begun, the exchange is bidirectional, and only the upstream's idle
+    /// timeout applies.
     fn check_body(&self, io_state: &ConnectionIo, timeouts: &TimeoutTicks) -> TimeoutStatus {
         let bytes = io_state.body_bytes();
         if !io_state.is_in_body() || self.has_response.get() {
@@ -274,7 +274,7 @@ impl ActivityTracker {
         if !io_state.awaits_body() || self.receive_rate.is_met(bytes, timeouts.body, timeouts.body_bytes_min) {
             return TimeoutStatus::Active;
         }
-        // It is told once; what has not ended a while after that is cut off.
+        // The body fails once; the connection is closed if it is still open after the grace period.
         let ticks = self.slow_body_ticks.get();
         self.slow_body_ticks.set(ticks.saturating_add(1));
         match io_state.violation() {
@@ -304,7 +304,7 @@ mod tests {
         forgiven_frames: 1,
     };
 
-    /// The first tick from `begin` at which something is found, and what.
+    /// Returns the number of ticks from `begin` until the first timeout, and its status.
     fn first_timeout(activity: &ActivityTracker, io_state: &ConnectionIo, in_flight: u32, begin: u32) -> (u32, TimeoutStatus) {
         let check = |tick| (tick, activity.check(io_state, in_flight, begin + tick, &TIMEOUTS));
         let mut ticks = (1..100).map(check);

@@ -35,13 +35,13 @@ use crate::telemetry::metrics::{ProxyMetrics, Shard};
 /// Concurrent requests that a worker admits at any memory pressure. Memory that traffic did not cause must not stop a node completely.
 const IN_FLIGHT_GUARANTEED: u64 = 32;
 
-/// What a worker's connections share.
+/// The state that the connections of one worker thread share.
 pub(crate) struct Worker {
     pub(crate) ticks: Rc<TickClock>,
     index: usize,
     active: Arc<ActiveConfig>,
     plan: RefCell<Rc<WorkerConfig>>,
-    /// Those of the plan, in its order.
+    /// The listeners of the plan, in the plan's order.
     listeners: RefCell<Vec<Rc<WorkerListener>>>,
     metrics: Arc<ProxyMetrics>,
     connection_slots: Arc<Semaphore>,
@@ -52,7 +52,7 @@ pub(crate) struct Worker {
     drained: Notify,
     accepted: Notify,
     pub(crate) memory_sampler: MemorySampler,
-    /// Requests in flight that began at critical memory pressure, without tunnels.
+    /// The number of requests in flight that began at critical memory pressure, excluding tunnels.
     pub(crate) guaranteed_in_flight: Cell<u64>,
     rng: RefCell<SmallRng>,
     request_ids: CorrelationIds,
@@ -88,7 +88,7 @@ impl Worker {
         }
     }
 
-    /// The next heartbeat: connections that do not move as `allowed` are closed.
+    /// Advances the clock by one tick, and closes the connections that exceed `timeouts`.
     pub(crate) fn tick(&self, timeouts: &TimeoutTicks) {
         self.ticks.advance();
         let connections = self.connections.borrow();
@@ -97,8 +97,7 @@ impl Worker {
             .for_each(|connection| connection.check_timeouts(timeouts));
     }
 
-    /// Has every connection finish what is in flight, and waits for that, at most as long as `patience`. Returns how many
-    /// are left.
+    /// Drains all connections, and waits up to `timeout` for them to close. Returns the number still open.
     pub(crate) async fn drain(&self, timeout: Duration) -> usize {
         self.draining.set(true);
         self.signal_all(Signal::Drain);
@@ -108,19 +107,19 @@ impl Worker {
         self.connections.borrow().len()
     }
 
-    /// Tells of every change of what is in force from now on.
+    /// Subscribes to changes of the active configuration.
     pub(crate) fn config_changes(&self) -> watch::Receiver<()> {
         self.active.changes()
     }
 
-    /// Tells every connection.
+    /// Sends `signal` to every connection.
     pub(crate) fn signal_all(&self, signal: Signal) {
         for connection in self.connections() {
             connection.signal(signal);
         }
     }
 
-    /// The open connections.
+    /// Returns the open connections.
     pub(crate) fn connections(&self) -> Vec<Rc<Connection>> {
         self.connections.borrow().values().cloned().collect()
     }
@@ -136,7 +135,7 @@ impl Worker {
         self.metrics.memory()
     }
 
-    /// Reports a step that may buffer data. This may close any connection, including the caller's.
+    /// Counts an I/O step that may buffer data. Under memory pressure, this may close any connection, including the caller's.
     pub(crate) fn count_step(&self) {
         self.memory_sampler.count_step(self);
     }
@@ -151,14 +150,14 @@ impl Worker {
             && (self.guaranteed_in_flight.get() > IN_FLIGHT_GUARANTEED || wants_tunnel())
     }
 
-    /// Tells every connection that came by `entrance`.
+    /// Sends `signal` to every connection that was accepted on `listener`.
     pub(crate) fn signal_listener(&self, listener: &Rc<WorkerListener>, signal: Signal) {
         for connection in self.connections_on(listener) {
             connection.signal(signal);
         }
     }
 
-    /// Ends every connection that came by `entrance`, whatever is in flight, and returns how many there were.
+    /// Closes every connection that was accepted on `listener`, even with requests in flight, and returns their number.
     pub(crate) fn abort_listener(&self, listener: &Rc<WorkerListener>) -> usize {
         let connections = self.connections_on(listener);
         connections.iter().for_each(|connection| connection.abort());
@@ -172,12 +171,12 @@ impl Worker {
         connections.cloned().collect()
     }
 
-    /// Whether clients are asked to go elsewhere with what follows.
+    /// Returns whether clients are being asked to send further requests elsewhere.
     pub(crate) fn is_winding_down(&self) -> bool {
         self.active.is_draining()
     }
 
-    /// What is in force.
+    /// Returns this worker's plan for the active configuration, and rebuilds it after a reload.
     pub(crate) fn plan(&self) -> Rc<WorkerConfig> {
         let plan = self.plan.borrow();
         if plan.generation == self.active.generation() {
@@ -203,22 +202,22 @@ impl Worker {
         plan
     }
 
-    /// Where connections are accepted, in the order of what is in force.
+    /// Returns the listeners, in the order of the active configuration.
     pub(crate) fn listeners(&self) -> Vec<Rc<WorkerListener>> {
         self.listeners.borrow().clone()
     }
 
-    /// Leave to have connections, for all workers.
+    /// Returns the semaphore that limits the number of connections across all workers.
     pub(crate) fn connection_slots(&self) -> &Arc<Semaphore> {
         &self.connection_slots
     }
 
-    /// How many each client has, if that is bounded.
+    /// Returns the connection counts per client, if they are limited.
     pub(crate) fn client_slots(&self) -> Option<&Arc<ClientSlots>> {
         self.client_slots.as_ref()
     }
 
-    /// Registers a connection to `peer` that came by `entrance`, until the answer is dropped.
+    /// Registers a connection from `peer` that was accepted on `listener`, until the returned guard is dropped.
     pub(crate) fn register(
         self: &Rc<Self>,
         listener: &Rc<WorkerListener>,
@@ -249,7 +248,7 @@ impl Worker {
         }
     }
 
-    /// Its place among the workers.
+    /// Returns the index of this worker.
     pub(crate) fn index(&self) -> usize {
         self.index
     }
@@ -259,17 +258,17 @@ impl Worker {
         self.metrics.shard(self.index)
     }
 
-    /// The worker's random numbers, for what needs no secrecy.
+    /// Returns the worker's random number generator, which is not cryptographically secure.
     pub(crate) fn rng(&self) -> std::cell::RefMut<'_, SmallRng> {
         self.rng.borrow_mut()
     }
 
-    /// Which of several that share the requests of a route gets the next.
+    /// Returns the index of the backend in the weighted `split` that gets the next request.
     pub(crate) fn pick_backend(&self, split: &WeightedSplit) -> Option<usize> {
         self.round_robin.next(split, &mut *self.rng.borrow_mut())
     }
 
-    /// The date of a response that begins now.
+    /// Returns the current value for the `Date` header.
     pub(crate) fn date(&self) -> HeaderValue {
         self.dates.at(wall_clock())
     }
@@ -286,13 +285,13 @@ impl Worker {
         HeaderValue::from_maybe_shared(Bytes::copy_from_slice(&text)).expect("hexadecimal is visible ASCII")
     }
 
-    /// A name for a request that its route wants to have one, as `generator` makes them.
+    /// Generates a request ID in the format of `generator`, for a route that requires one.
     pub(crate) fn generate_id(&self, generator: IdGenerator) -> HeaderValue {
         self.request_ids.next(generator, &mut *self.rng.borrow_mut())
     }
 }
 
-/// Keeps a connection in its worker's register, and its permit, for as long as it is open.
+/// Keeps a connection registered with its worker, and holds its permit, while the connection is open.
 pub(crate) struct ConnectionGuard {
     pub(crate) connection: Rc<Connection>,
     id: u64,

@@ -21,25 +21,25 @@ use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
 use crate::transport::tls::{ALPN_HTTP2, ALPN_HTTP11, TlsConnection, ClientCertificate, TlsTerminator};
 
-/// How long a handshake in progress may go on once the worker drains: its client's first request may be on its way, and
-/// the slowest links need no longer for what is left of it.
+/// How long a handshake in progress may continue once the worker drains. The client's first request may be on its way, and even
+/// the slowest links finish the handshake in this time.
 const DRAIN_GRACE: Duration = Duration::from_secs(1);
 
 /// A client's connection, ready for HTTP.
 pub(crate) type ClientStream = Stream<TlsStream<Socket>>;
 
 impl ClientStream {
-    /// Has the kernel forget what the client has not taken once this is dropped, and tell it so by a reset: a client
-    /// that reads nothing would hold megabytes of it for minutes.
+    /// Makes the socket discard undelivered data and send a TCP reset when it is dropped. Otherwise a client that does not read
+    /// would hold megabytes of kernel buffers for minutes.
     pub(crate) fn reset_on_close(&self) {
         if let Err(error) = SockRef::from(&self.socket().0).set_linger(Some(Duration::ZERO)) {
             weir_telemetry::log::debug!(%error, "failed to reset connection");
         }
     }
 
-    /// Bytes that the kernel has been given and the client's has not acknowledged (TIOCOUTQ, tcp(7)); 0 when it does not
-    /// say. The kernel tells of room only once a third of its buffer is free, so writes alone would not show that a slow
-    /// client takes anything.
+    /// Returns the written bytes that the client has not acknowledged (TIOCOUTQ, tcp(7)), or 0 if unknown. The kernel reports a
+    /// socket as writable only once a third of its buffer is free, so writes alone would not show the progress of a slow
+    /// client.
     pub(crate) fn unacked(&self) -> u64 {
         self.socket().unacked_bytes().unwrap_or(0)
     }
@@ -58,8 +58,8 @@ impl ClientStream {
         }
     }
 
-    /// Whether the client may speak HTTP/2, or else HTTP/1: over TLS it keeps to what was agreed on (RFC 7301 §3.2,
-    /// RFC 9113 §3.2), if it asked for anything.
+    /// Returns whether the client may use HTTP/2 (if `http2`) or HTTP/1. Over TLS it must use the protocol that ALPN
+    /// negotiated, if any (RFC 7301 §3.2, RFC 9113 §3.2).
     pub(crate) fn alpn_allows(&self, http2: bool) -> bool {
         let negotiated = match self {
             Self::Plain(_) => None,
@@ -69,14 +69,14 @@ impl ClientStream {
     }
 }
 
-/// A connection whose PROXY header and TLS have been dealt with.
+/// A connection after its PROXY header and TLS handshake have been processed.
 pub(crate) enum Established {
     Http(ClientStream),
     Passthrough(Box<Passthrough>),
 }
 
-/// Brings a connection to where HTTP begins, by the terms of its listener. `None` when it ended before, or took longer
-/// than a client may be silent.
+/// Reads the PROXY header and performs the TLS handshake, as the listener's `options` require. Returns `None` if the connection
+/// fails, closes or times out first.
 pub(crate) async fn establish(
     connection: &Connection,
     stream: TcpStream,
@@ -85,10 +85,10 @@ pub(crate) async fn establish(
     if options.tls.is_none() && !options.proxy_protocol && !options.has_passthrough {
         return Some(Established::Http(ClientStream::Plain(Socket(stream))));
     }
-    // Boxed, so that plain connections carry none of it.
+    // Boxed, so that plain connections do not hold this state.
     let work = Box::pin(negotiate(connection, stream, options));
     let Some(prepared) = unless_closed(connection, work).await else {
-        // It took too long, or the node stops.
+        // The handshake timed out, or the node is shutting down.
         let shard = connection.worker().shard();
         if options.tls.is_some() {
             shard.transport_failed(TransportFailure::TlsHandshake);
@@ -174,7 +174,8 @@ async fn handshake(
     Ok((ClientStream::Tls(Box::new(stream)), certificate))
 }
 
-/// Takes the PROXY header off `stream`, and not a byte more. `None`: the connection is that of the socket's peer.
+/// Reads exactly the PROXY header from `stream`, and returns the client's address. `None` means that the socket's peer is the
+/// client.
 async fn read_proxy_header(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
     let mut header = [0; V1_BYTES_MAX];
     let mut filled = 0;
@@ -198,7 +199,7 @@ async fn read_proxy_header(stream: &mut TcpStream) -> io::Result<Option<SocketAd
     }
 }
 
-/// Reads `bytes` bytes that say nothing.
+/// Reads and discards `bytes` bytes.
 async fn skip(stream: &mut TcpStream, mut bytes: usize) -> io::Result<()> {
     const READ_BYTES: usize = 512;
     let mut buffer = [0; READ_BYTES];
@@ -212,14 +213,14 @@ async fn skip(stream: &mut TcpStream, mut bytes: usize) -> io::Result<()> {
 /// Runs `work` to its end unless the worker closes the connection first.
 async fn unless_closed<F: Future>(connection: &Connection, work: F) -> Option<F::Output> {
     tokio::select! {
-        // What has been received is worked off before a signal is heeded.
+        // Received data is processed before a signal.
         biased;
         done = work => Some(done),
         () = wait_for_close(connection) => None,
     }
 }
 
-/// Ends when the worker closes the connection: at once, or a while after it begins to drain.
+/// Waits until the worker closes the connection: immediately, or after a grace period if it drains.
 async fn wait_for_close(connection: &Connection) {
     if wait_for_signal(connection, Signal::Drain).await == Signal::Drain {
         let _ = tokio::time::timeout(DRAIN_GRACE, wait_for_signal(connection, Signal::Close)).await;

@@ -14,12 +14,12 @@ use super::preface::PrefixedStream;
 use crate::connection::{Connection, Signal};
 
 const READ_BYTES: usize = 16 * 1024;
-/// A client that is still reading from its receive buffer sends window updates more often than this.
+/// The time without input after which a client is considered done. One that is still reading from its receive buffer sends
+/// window updates more often.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);
 
-/// Ends our side, and discards what the other still sends until it ends its own: to close with unread bytes would reset the
-/// connection, and take the response from a client that has not read it (RFC 9112 §9.6). The worker's heartbeat bounds the
-/// time.
+/// Shuts down the write side, and discards input until the client closes. Closing with unread input would reset the connection,
+/// and destroy a response that the client has not read yet (RFC 9112 §9.6). The worker's timer bounds the time.
 pub(crate) async fn linger(connection: &Connection, mut io: PrefixedStream) -> io::Result<()> {
     connection.io_state().start_lingering();
     io.shutdown().await?;
@@ -34,7 +34,7 @@ pub(crate) async fn await_delivery(connection: &Connection, mut io: PrefixedStre
     loop {
         let (reads, unacked) = (io_state.reads(), io.unacked());
         if unacked > 0 {
-            // The heartbeat applies `send_timeout`.
+            // The worker's timer applies `send_timeout`.
             io_state.set_blocked(unacked);
         }
         let closed = poll_fn(|cx| match connection.poll_signal(cx) {

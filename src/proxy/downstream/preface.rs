@@ -58,7 +58,7 @@ fn poll_preface(input: &mut ReadBuffer, stream: &mut ClientStream, cx: &mut Cont
 
 /// A stream, preceded by the bytes that were read to detect its HTTP version.
 pub(crate) struct PrefixedStream {
-    /// `None` once it has been read again.
+    /// The bytes to replay; `None` once they have been consumed.
     prefix: Option<Box<BytesMut>>,
     stream: ClientStream,
     io_state: Arc<ConnectionIo>,
@@ -72,7 +72,7 @@ impl PrefixedStream {
             .is_some_and(|prefix| prefix.starts_with(PREFACE))
     }
 
-    /// Pending if a read would be. TLS may have buffered data, so it is always ready.
+    /// Polls the socket for readability. A TLS stream may have buffered data, so it is always ready.
     pub(crate) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()> {
         match (&self.prefix, &self.stream) {
             (None, ClientStream::Plain(socket)) => socket.poll_readable(cx),
@@ -85,7 +85,7 @@ impl PrefixedStream {
         self.stream.unacked()
     }
 
-    /// See [`ClientStream::cork_until_shutdown`].
+    /// Holds back a partial TCP segment until the shutdown, so that it shares a packet with the FIN.
     pub(crate) fn cork_until_shutdown(&self) {
         self.stream.cork_until_shutdown();
     }

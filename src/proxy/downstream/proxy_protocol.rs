@@ -7,53 +7,53 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use thiserror::Error;
 
-/// Largest header: one of version 2 whose extensions, certificates for example, fill all that its length can say (§2.2).
+/// The size of the largest header: version 2 with the maximum length of extensions, such as certificates (§2.2).
 pub const HEADER_BYTES_MAX: usize = V2_FIXED_BYTES + u16::MAX as usize;
 
-/// Longest version 1 line with its line end (§2.1).
+/// The maximum length of a version 1 line, including its CRLF (§2.1).
 pub(crate) const V1_BYTES_MAX: usize = 107;
 const V1_PREFIX: &[u8] = b"PROXY ";
-/// What a version 2 header starts with (§2.2).
+/// The signature that starts a version 2 header (§2.2).
 const V2_SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
-/// The signature, the version and command, the family, and the length of the rest.
+/// The size of the fixed part of a version 2 header: signature, version and command, family, and length.
 const V2_FIXED_BYTES: usize = 16;
-/// Two addresses and two ports of either kind (§2.2).
+/// The size of two addresses and two ports, for IPv4 and for IPv6 (§2.2).
 const V4_ADDRESS_BYTES: usize = 12;
 const V6_ADDRESS_BYTES: usize = 36;
 
-/// What the bytes received so far say.
+/// The result of parsing the bytes received so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ParseStatus {
-    /// A whole header.
+    /// The header is complete.
     Complete {
-        /// Whose connection it is; `None` where that is the socket's own: the balancer itself (`LOCAL`), or a client that
-        /// it knows no address of (`UNKNOWN`).
+        /// The client's address. `None` if the socket's peer address applies: for the load balancer's own connections
+        /// (`LOCAL`), or if it does not know the address (`UNKNOWN`).
         client: Option<SocketAddr>,
-        /// Its length in bytes.
+        /// The length of the header in bytes.
         length: usize,
     },
-    /// All of them belong to a header that goes on.
+    /// The header is incomplete, and more bytes are needed.
     Partial,
 }
 
-/// Why bytes are no header.
+/// The reason why the input is not a valid PROXY header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum ProxyHeaderError {
-    /// They begin neither version.
+    /// The input does not start with the signature of either version.
     #[error("missing PROXY protocol header")]
     NotOne,
     /// The header breaks the rules of its version.
     #[error("malformed PROXY protocol v{0} header")]
     Malformed(u8),
-    /// A line of version 1 that is longer than any may be.
+    /// A version 1 line exceeds the maximum length.
     #[error("PROXY protocol v1 header exceeds {V1_BYTES_MAX} bytes")]
     TooLong,
 }
 
-/// Reads the header that `bytes` begin with; what follows it is left alone.
+/// Parses the header at the start of `bytes`, and ignores any bytes after it.
 ///
 /// # Errors
-/// [`ProxyHeaderError`] as soon as no more bytes can make it a header.
+/// [`ProxyHeaderError`] as soon as no further input can make the header valid.
 pub fn parse(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     Ok(match parse_partial(bytes)? {
         ParseStatus::Complete { length, .. } if length > bytes.len() => ParseStatus::Partial,
@@ -61,8 +61,8 @@ pub fn parse(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     })
 }
 
-/// The same, but complete as soon as the client is known, which takes no more than [`V1_BYTES_MAX`] bytes: those of its
-/// length that have not come are extensions.
+/// Like [`parse`], but completes as soon as the client's address is known, which takes at most [`V1_BYTES_MAX`] bytes. The
+/// returned length may include extensions that have not arrived yet.
 pub(crate) fn parse_partial(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     if matches_prefix(bytes, V2_SIGNATURE) {
         parse_v2(bytes)
@@ -73,7 +73,7 @@ pub(crate) fn parse_partial(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderErro
     }
 }
 
-/// Whether `bytes` and `start` agree as far as both go.
+/// Returns whether `bytes` and `start` are equal up to the length of the shorter one.
 fn matches_prefix(bytes: &[u8], start: &[u8]) -> bool {
     bytes.iter().zip(start).all(|(a, b)| a == b)
 }
@@ -99,7 +99,7 @@ fn parse_v1(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     })
 }
 
-/// The client that a version 1 line names. Both addresses have to be right for either to be believed.
+/// Parses the client's address from a version 1 line. Both the source and the destination must be valid.
 fn v1_client(line: &str) -> Option<Option<SocketAddr>> {
     if line == "UNKNOWN" || line.starts_with("UNKNOWN ") {
         // §2.1: whatever follows is ignored.
@@ -126,7 +126,7 @@ fn v1_client(line: &str) -> Option<Option<SocketAddr>> {
         .then(|| Some(SocketAddr::new(source, port)))
 }
 
-/// §2.1: decimal, 0 to 65535, without leading zeroes.
+/// Parses a port: decimal, 0 to 65535, without leading zeros (§2.1).
 fn v1_port(text: &str) -> Option<u16> {
     let digits = text.bytes().all(|b| b.is_ascii_digit());
     let plain = text == "0" || !text.starts_with('0');
@@ -146,9 +146,9 @@ fn parse_v2(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     };
     let declared = usize::from(u16::from_be_bytes([high, low]));
     let client = match family {
-        // §2.2: the family and addresses of the balancer's own connections mean nothing.
+        // §2.2: the family and addresses are ignored for the load balancer's own connections.
         _ if is_local => None,
-        // Unspecified, and Unix sockets: no address that anybody could be known by.
+        // The unspecified family and Unix sockets have no usable client address.
         0x00 | 0x31 => None,
         0x11 if declared < V4_ADDRESS_BYTES => return Err(MALFORMED),
         0x21 if declared < V6_ADDRESS_BYTES => return Err(MALFORMED),
@@ -171,7 +171,7 @@ fn parse_v2(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     })
 }
 
-/// Source and destination address, then their ports.
+/// Parses the client's address from an IPv4 block: source and destination addresses, then their ports.
 fn v4_client(body: &[u8]) -> Option<SocketAddr> {
     let (source, rest) = body.split_first_chunk::<4>()?;
     let (_, rest) = rest.split_first_chunk::<4>()?;
@@ -351,7 +351,7 @@ mod tests {
         assert_eq!(parse(&largest), known);
     }
 
-    /// Bytes that come near a header.
+    /// Generates byte strings that resemble a header.
     fn header_like_bytes() -> impl Strategy<Value = Vec<u8>> {
         let v1 = "PROXY (TCP4|TCP6|UNKNOWN|X) ?[0-9a-f.: ]{0,40}(\r\n|\n|)[ -~]{0,90}"
             .prop_map(String::into_bytes);

@@ -22,10 +22,10 @@ use crate::upstream::{HashInput, Upstream};
 /// The content type of a handshake record (RFC 8446 §5.1). No HTTP request starts with it.
 const HANDSHAKE_RECORD: u8 = 22;
 
-/// Several times a ClientHello with post-quantum key shares and a session ticket.
+/// The maximum size of a ClientHello: several times that of one with post-quantum key shares and a session ticket.
 const HELLO_BYTES_MAX: usize = 32 << 10;
 
-/// The start of a TLS connection.
+/// The ClientHello that starts a TLS connection.
 pub(crate) struct ClientHello {
     server_name: Option<String>,
     /// Everything that was read, which may include early data.
@@ -42,7 +42,7 @@ pub(crate) struct Passthrough {
 /// The decision of a passthrough route.
 pub(crate) enum PassthroughTarget {
     Upstream(Rc<Upstream>),
-    /// By `ip_restriction`.
+    /// The route's `ip_restriction` denies the client.
     Denied,
 }
 
@@ -109,7 +109,7 @@ pub(crate) fn find_target(connection: &Connection, hello: &ClientHello, client: 
     })
 }
 
-/// Relays the connection until both sides have closed it, it is idle for `proxy.tunnel_timeout`, or the worker cuts it.
+/// Relays the connection until both sides have closed it, it is idle for `proxy.tunnel_timeout`, or the worker aborts it.
 pub(crate) async fn relay(connection: &Rc<Connection>, passthrough: Passthrough) {
     let mut relayed = pin!(connect_and_copy(connection, passthrough));
     let ended = poll_fn(|cx| match connection.poll_signal(cx) {

@@ -29,17 +29,17 @@ use crate::route::policy::authentication;
 use crate::runtime::memory_budget::Pressure;
 use crate::upstream::{ForwardParams, SendOptions, HashInput, Attempts, UpstreamError};
 
-/// A request that is about to go upstream.
+/// A request that is ready to be sent to its upstream.
 pub(super) struct OutboundRequest<'r> {
     attempts: Attempts<'r>,
-    /// The protocols that the client wants a tunnel for.
+    /// The protocols in the client's `Upgrade` header, if it requests a tunnel.
     upgrade: Option<HeaderValue>,
-    /// How its body moves, over HTTP/2.
+    /// The progress of the request body, if it is an HTTP/2 stream.
     upload: Option<Rc<UploadMonitor>>,
 }
 
 impl<'r> OutboundRequest<'r> {
-    /// Turns a client's request into the upstream's.
+    /// Builds the upstream request from a client's request.
     pub(super) fn new(target: &'r ForwardTarget<'r>, request: Request<InboundBody>, report: &RequestReport<'r>) -> Self {
         let (route, forwarding) = (target.route, target.forwarding);
         let context = report.context();
@@ -117,7 +117,7 @@ impl<'r> OutboundRequest<'r> {
         if let Some((_, (_, config))) = auth {
             body.forbid_trailers(&config.copy_headers);
         }
-        // It says nothing there (RFC 9110 §8.6), and servers disagree about whether a GET may have it.
+        // An empty body needs no length here (RFC 9110 §8.6), and servers disagree about whether a GET may have one.
         let has_length = hop_by_hop::has_header(&parts.headers, &header::CONTENT_LENGTH);
         if has_length && body.is_end_stream() && matches!(parts.method, Method::GET | Method::HEAD) {
             parts.headers.remove(header::CONTENT_LENGTH);
@@ -130,7 +130,7 @@ impl<'r> OutboundRequest<'r> {
             meter.prepare_request(&mut parts.headers, &mut body);
         }
         let upload = body.monitor();
-        // A server of gRPC may have nothing to say for long, and its client neither: then the upstream's time counts alone.
+        // Both sides of a gRPC stream may be idle for a long time, so only the upstream's timeouts apply.
         if let Some(upload) = upload.as_ref().filter(|_| is_grpc(&parts.headers)) {
             upload.response_began();
         }
@@ -158,10 +158,10 @@ impl<'r> OutboundRequest<'r> {
         }
     }
 
-    /// Has the request answered by its upstream.
+    /// Sends the request, and waits for the upstream's response headers.
     ///
     /// # Errors
-    /// Why there is no answer.
+    /// The upstream gave no usable response, or the request body failed.
     pub(super) async fn send(&mut self, context: &RequestContext<'_>) -> Result<ForwardedResponse, LocalReply> {
         let sent_at = self.attempts.started();
         let answer = self.attempts.response().await;
@@ -190,8 +190,8 @@ impl<'r> OutboundRequest<'r> {
     }
 }
 
-/// Tells the upstream whom a request is from, and hides by what it proved it, if it is to be hidden. Returns the path that
-/// the upstream is to see. Where nothing `authenticates` requests, there is nothing to tell.
+/// Adds the headers that identify the caller to the upstream, and removes the credentials if the route hides them. Returns the
+/// path for the upstream. Changes nothing unless the configuration `authenticates` requests.
 fn set_caller_headers<'r>(
     target: &'r ForwardTarget<'_>,
     authenticates: bool,
@@ -209,7 +209,7 @@ fn set_caller_headers<'r>(
     hidden.map_or(Cow::Borrowed(&target.path), Cow::Owned)
 }
 
-/// What the client is told of `error`; `upload` is that of its body, over HTTP/2.
+/// Converts `error` to the rejection that the client receives. `upload` is the progress of an HTTP/2 request body.
 fn to_rejection(context: &RequestContext<'_>, error: UpstreamError, upload: Option<&UploadMonitor>) -> Rejection {
     let is_too_slow = upload.is_some_and(UploadMonitor::is_too_slow);
     let body_error = if is_too_slow {

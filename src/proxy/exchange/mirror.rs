@@ -19,11 +19,11 @@ use crate::protocol::body::RequestBody;
 use crate::route::Forwarding;
 use crate::upstream::{MirrorPermit, ForwardParams, SendOptions, PinnedConnection, HashInput, Attempts};
 
-/// How long an answer is read, so that its connection can be used again: most have come by then.
+/// How long a mirror's response is read so that its connection can be reused. Most responses end within this time.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Sends copies of a request to whom its route names: with the `head` that its upstream gets, too, and with its `body` once
-/// that has gone by.
+/// Sends copies of a request to the mirrors of its route, with the same `head` as for the upstream, once `body` has been
+/// forwarded.
 pub(super) fn mirror(
     context: &RequestContext<'_>,
     forwarding: &Forwarding,
@@ -76,7 +76,7 @@ async fn send(
         path: Cow::Owned(path),
         hash,
         shard: worker.shard(),
-        // Nobody signs in by a copy.
+        // A mirrored request never uses the client's pinned connection.
         pinned: &Rc::<PinnedConnection>::default(),
         started: Instant::now(),
         timeouts: upstream.timeouts(),

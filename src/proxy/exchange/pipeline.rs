@@ -107,7 +107,7 @@ async fn authenticate<'c>(routed: RoutedRequest<'_, 'c>, report: &mut RequestRep
 /// The result of a request. Every failure becomes a response, except for a malformed HTTP/2 request, whose stream is reset.
 pub(crate) type ServeResult = Result<Response<ResponseBody>, h2::Error>;
 
-/// Answers one request.
+/// Processes one request, and returns its response.
 #[expect(
     clippy::manual_async_fn,
     reason = "an async function would hold the request twice, and copy both"

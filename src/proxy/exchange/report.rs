@@ -18,28 +18,28 @@ use crate::telemetry::access_log::{AccessEntry, Outcome};
 use crate::telemetry::metrics::{RefusalReason, ResponseCounts};
 use crate::telemetry::trace::RequestSpan;
 
-/// What access logs say of requests whose client went away before it was answered: nginx's number, and no status of HTTP.
+/// The status that is logged if the client disconnects before the response. It is nginx's code, not a standard HTTP status.
 const CLIENT_CLOSED_STATUS: u16 = 499;
 
-/// What there is to tell of a request: to its client with the response, to operators by metrics and the access log. What it
-/// never came to stays empty, as it does in the log.
+/// The results of a request's steps, for response headers, metrics and the access log. The fields of steps that the request did
+/// not reach stay empty.
 pub(super) struct RequestReport<'c> {
     context: &'c RequestContext<'c>,
-    /// Its entry in the access log, if it has one.
+    /// The request's access log entry, if it is logged.
     log_entry: Option<Box<AccessEntry>>,
-    /// `None`: none takes it.
+    /// The matched route, if any.
     route: Option<&'c RouteState>,
-    /// Where its route leads.
+    /// The destination that the route selected.
     destination: Option<&'c Destination>,
-    /// What its route notes for upstream and response.
+    /// The values that the route's policies recorded for the upstream request and the response.
     marks: PolicyState,
-    /// Whom it is from, where its route asks.
+    /// The caller, if the route authenticates requests.
     caller: Option<Caller<'c>>,
     token_rejection: Option<TokenRejection>,
     /// Headers from the external authentication service.
     pub(super) auth_headers: Option<Box<AuthHeaders>>,
     pub(super) limits: RateLimitState<'c>,
-    /// Its span, if it is traced.
+    /// The request's span, if it is traced.
     span: Option<Box<RequestSpan>>,
     is_logged: bool,
 }
@@ -71,19 +71,19 @@ impl<'c> RequestReport<'c> {
         }
     }
 
-    /// The request has a `route`. Returns where that notes what it has to know later.
+    /// Records the matched `route`. Returns the storage for the values that its policies need later.
     pub(super) fn set_route(&mut self, route: &'c RouteState) -> &mut PolicyState {
         self.route = Some(route);
         self.destination = Some(&route.destination);
         &mut self.marks
     }
 
-    /// The request is for `destination`, if nothing stops it.
+    /// Records the `destination` that was selected for the request.
     pub(super) fn set_destination(&mut self, destination: &'c Destination) {
         self.destination = Some(destination);
     }
 
-    /// The request is from `caller`, if somebody asked.
+    /// Records the authenticated `caller`, if any.
     pub(super) fn set_caller(&mut self, caller: Option<Caller<'c>>) {
         self.caller = caller;
     }
@@ -99,34 +99,34 @@ impl<'c> RequestReport<'c> {
         self.context
     }
 
-    /// Its span, if it is traced.
+    /// Returns the request's span, if it is traced.
     pub(super) fn span(&self) -> Option<&RequestSpan> {
         self.span.as_deref()
     }
 
-    /// The route, if one takes the request.
+    /// Returns the matched route, if any.
     pub(super) fn route(&self) -> Option<&'c RouteState> {
         self.route
     }
 
-    /// Where it was for, if a route takes it.
+    /// Returns the selected destination, if a route matched.
     pub(super) fn destination(&self) -> Option<&'c Destination> {
         self.destination
     }
 
-    /// Whether its route or its limits may look at any field of the response.
+    /// Returns whether the route or the rate limits may inspect any response header.
     pub(super) fn inspects_response(&self) -> bool {
         let hides_cost = |destination: &Destination| destination.charge_plan.has_cost_headers();
         let limits_need_headers = self.limits.needs_headers() || self.destination.is_some_and(hides_cost);
         limits_need_headers || self.route.is_some_and(RouteState::needs_response_headers)
     }
 
-    /// What its route has noted.
+    /// Returns the values that the route's policies recorded.
     pub(super) fn marks(&self) -> &PolicyState {
         &self.marks
     }
 
-    /// Counts what the request came to, and has its entry in the access log end with the body of the response.
+    /// Records the outcome in metrics and the trace, and hands the access log entry to the response body, which completes it.
     pub(super) fn log(&mut self, response: &mut ClientResponse) {
         let status = response.status();
         debug_events::request_finished(self.context, status, Some(&response.origin));
@@ -161,7 +161,7 @@ impl<'c> RequestReport<'c> {
         responses.shard(self.context.connection.worker().index())
     }
 
-    /// What the access log says of the request; `said` by nobody if it got no response.
+    /// Returns the outcome for the access log. `origin` is `None` if the request got no response.
     #[cold]
     fn outcome(&self, status: StatusCode, origin: Option<&ResponseOrigin>) -> Outcome {
         let shared = self.context.shared();
@@ -192,7 +192,7 @@ impl<'c> RequestReport<'c> {
 }
 
 impl Drop for RequestReport<'_> {
-    /// Who waits for a slow upstream in vain goes away: those requests tell most about it.
+    /// Records a request whose client disconnected before the response. Such requests are the best evidence of a slow upstream.
     fn drop(&mut self) {
         if self.is_logged {
             return;
@@ -217,7 +217,7 @@ impl Drop for RequestReport<'_> {
     }
 }
 
-/// The request's entry in the access log, if one is kept of it.
+/// Starts the request's access log entry, if the request is logged.
 fn begin_log_entry(context: &RequestContext<'_>, request: &Request<InboundBody>) -> Option<Box<AccessEntry>> {
     let shared = context.shared();
     let log = shared.access_log()?;
@@ -225,7 +225,7 @@ fn begin_log_entry(context: &RequestContext<'_>, request: &Request<InboundBody>)
     let client = context.connection.peer().format_address(client);
     let rng = &mut *context.connection.worker().rng();
     let mut entry = log.begin(request, &client, context.started, rng)?;
-    // On every route, since what is refused may have none yet.
+    // The credentials of all routes are removed, because a rejected request may have no route yet.
     let target = request.uri().path_and_query();
     let hidden = target.and_then(|target| without_credentials(&shared.query_credentials, target));
     if let Some(hidden) = hidden {

@@ -26,9 +26,9 @@ pub(super) struct RoutedRequest<'r, 'c> {
     pub(super) context: &'c RequestContext<'c>,
     pub(super) request: &'r Request<InboundBody>,
     pub(super) route: &'c RouteState,
-    /// How the route matched the path.
+    /// The path condition of the route that matched.
     pub(super) path_match: &'c PathMatch,
-    /// As in the Host field: may have a port. Empty when the request names none.
+    /// The host as in the `Host` header, possibly with a port. Empty if the request has none.
     pub(super) host: &'r str,
     pub(super) path: RequestPath<'r>,
     pub(super) scheme: UrlScheme,
@@ -36,10 +36,10 @@ pub(super) struct RoutedRequest<'r, 'c> {
     path_form: PathForm,
 }
 
-/// Finds the route of `request`, which is for `host`.
+/// Finds the route of `request` for `host`, and applies the route's policies.
 ///
 /// # Errors
-/// There is none, the request does not meet its terms, or only asks about them.
+/// No route matches, a policy rejects the request, or the route replies itself, as to a CORS preflight.
 pub(super) fn route<'r, 'c>(
     context: &'c RequestContext<'c>,
     request: &'r Request<InboundBody>,
@@ -91,7 +91,7 @@ pub(super) fn route<'r, 'c>(
     })
 }
 
-/// Finds the route of `path`, whose normal form is `wanted`.
+/// Finds the route for `path`. `lookup` contains the normalized path.
 #[inline]
 fn find_route<'c>(
     shared: &'c ProxyShared,
@@ -147,7 +147,7 @@ fn check_decoded<'c>(
 }
 
 impl<'c> RoutedRequest<'_, 'c> {
-    /// Returns the request as rules see it without a caller. `host` is the `normalize_host` of its Host field.
+    /// Returns the request attributes that rules use, without a caller. `host` is the `normalize_host` of the `Host` header.
     #[inline]
     pub(super) fn subject<'a>(&'a self, destination: &'a Destination, host: &'a str) -> RequestAttrs<'a> {
         let (context, request) = (self.context, self.request);
@@ -176,16 +176,16 @@ impl<'c> RoutedRequest<'_, 'c> {
         copy
     }
 
-    /// Where it goes: where several upstreams share the requests of its route, to the one whose turn it is.
+    /// Selects the destination of the request, and advances the weighted split if the route has several upstreams.
     pub(super) fn next_destination(&self) -> &'c Destination {
         let worker = self.context.connection.worker();
         self.route.next_destination(|split| worker.pick_backend(split))
     }
 
-    /// What becomes of the request at `destination`, if its limits have room.
+    /// Returns the action to take at `destination` if the rate limits admit the request.
     ///
     /// # Errors
-    /// The path that it is to have upstream is none.
+    /// The rewritten path for the upstream is invalid.
     pub(super) fn action(&self, destination: &'c Destination) -> Result<RouteOutcome<'c>, Rejection> {
         let original = ActionInput {
             scheme: self.scheme,
@@ -200,7 +200,7 @@ impl<'c> RoutedRequest<'_, 'c> {
     }
 }
 
-/// Who a request is from, for the terms of its route.
+/// Provides the client address, the scheme and request IDs to the policies of a route.
 struct RequestVisitor<'r, 'c> {
     context: &'r RequestContext<'c>,
     request: &'r Request<InboundBody>,

@@ -11,56 +11,56 @@ use crate::protocol::http1::Violation;
 use crate::telemetry::metrics::RefusalReason;
 use crate::upstream::UpstreamError;
 
-/// Why Weir answers a request itself.
+/// The reason why Weir responds to a request itself instead of returning an upstream's response.
 #[derive(Debug)]
 pub(crate) enum Rejection {
-    /// The request is malformed, in the words given.
+    /// The request is malformed. Holds the error message.
     BadRequest(&'static str),
-    /// No route takes it. The words are Kong's.
+    /// No route matches the request. The message is the same as Kong's.
     NoRoute,
-    /// A method that a gateway has no use for: CONNECT, TRACE.
+    /// The method is one that a gateway does not support: CONNECT or TRACE.
     MethodNotAllowed,
-    /// It does not prove whom it is from. The words are Kong's.
+    /// The request has no valid credential. The messages are the same as Kong's.
     Unauthenticated {
-        /// It has a credential, but nobody's.
+        /// Whether a credential was sent, although it matches no consumer.
         has_credential: bool,
-        /// How it could prove it.
+        /// The `WWW-Authenticate` values for the accepted credential types.
         challenges: Vec<HeaderValue>,
     },
-    /// Whom it is from may not call the route, in the words given: Kong's.
+    /// The client is not allowed to call the route. Holds the error message, in Kong's wording.
     Forbidden(&'static str),
-    /// Nobody can tell whom its token is from: its issuer has not shown its keys yet.
+    /// The token cannot be verified, because its issuer's signing keys have not been fetched yet.
     JwksUnavailable,
     /// The node is near its memory budget.
     Overloaded,
-    /// Authentication could not be carried out, as described.
+    /// Authentication could not be performed. Holds the error message.
     AuthService(&'static str),
-    /// The limits refuse it, whatever is left of them.
+    /// A rate limit rule rejects the request regardless of the remaining quota.
     AccessDenied(DenyReason),
-    /// A limit is used up. The words are its rule's, or Kong's.
+    /// A rate limit is exceeded. Holds the rule's custom response, or Kong's default.
     RateLimited(Arc<DenialResponse>),
-    /// It has more header fields than allowed.
+    /// The request has more headers than allowed.
     TooManyHeaders,
-    /// It asks what the server can do in general (RFC 9110 §9.3.7).
+    /// The request is `OPTIONS *`, which asks for the server's capabilities (RFC 9110 §9.3.7).
     ServerOptions,
-    /// It breaks a rule of HTTP/1, or exceeds a limit.
+    /// The request violates HTTP/1, or exceeds a protocol limit.
     Protocol(Violation),
-    /// It expects something else than `100-continue`.
+    /// The `Expect` header has a value other than `100-continue`.
     ExpectationFailed,
-    /// Its body has a transfer coding that Weir cannot pass on.
+    /// The request body has a transfer coding that Weir cannot forward.
     UnsupportedCoding,
-    /// Its route is not for where it comes from.
+    /// The route's `ip_restriction` does not allow the client's address.
     IpRestricted { status: StatusCode, default_message: Box<str> },
-    /// A route with `llm` rejects its body or its model, with this status and message.
+    /// A route with `llm` rejects the request's body or model, with this status and message.
     Llm(StatusCode, Box<str>),
-    /// Its route leads to no upstream, and answers with this status.
+    /// The route has no upstream for the request, and responds with this status.
     NoUpstream(StatusCode),
-    /// The upstream did not answer.
+    /// Forwarding the request to the upstream failed.
     Upstream(UpstreamError),
 }
 
 impl Rejection {
-    /// What it is in HTTP, whichever form it is told in.
+    /// Returns the HTTP status, which is the same for every response format.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
             Self::BadRequest(_) | Self::Upstream(UpstreamError::ClientGone) => StatusCode::BAD_REQUEST,
@@ -80,7 +80,7 @@ impl Rejection {
         }
     }
 
-    /// Its kind in metrics; `None` for what refuses nothing.
+    /// Returns the metric label, or `None` if the response is not counted as a rejection.
     pub(crate) fn reason(&self) -> Option<RefusalReason> {
         Some(match self {
             Self::Llm(StatusCode::FORBIDDEN, _) => RefusalReason::Barred,
@@ -106,8 +106,8 @@ impl Rejection {
         })
     }
 
-    /// Who can mend it, `client` or `upstream`. Where a rule of the operator is only kept, nobody is at fault, and the body
-    /// is Kong's.
+    /// Returns the party at fault: `client` or `upstream`. Returns `None` if an operator's policy is merely enforced, so that
+    /// the body is the same as Kong's.
     pub(super) fn fault(&self) -> Option<&'static str> {
         match self.reason()? {
             RefusalReason::RateLimit | RefusalReason::Address | RefusalReason::Barred => None,
@@ -116,7 +116,7 @@ impl Rejection {
         }
     }
 
-    /// What is wrong, in the words that the client gets.
+    /// Returns the message for the client: the custom one if there is one, or else the default.
     pub(crate) fn client_message(&self) -> &str {
         match self {
             Self::IpRestricted { default_message: message, .. } | Self::Llm(_, message) => message,
@@ -125,7 +125,7 @@ impl Rejection {
         }
     }
 
-    /// What is wrong, in words of Weir's own.
+    /// Returns the built-in error message.
     pub(crate) fn default_message(&self) -> &'static str {
         match self {
             Self::BadRequest(message) | Self::Forbidden(message) | Self::AuthService(message) => message,

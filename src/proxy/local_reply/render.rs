@@ -11,7 +11,7 @@ use weir_node::http::retry_hint::retry_hint;
 use crate::local_reply::refusal::Rejection;
 use crate::protocol::headers::writer::HeaderWriter;
 
-/// What a client wants to know, beside the refusal itself, about how it is told.
+/// The format in which a client accepts error responses.
 pub(crate) struct ReplyFormat {
     format: BodyFormat,
     is_head: bool,
@@ -27,7 +27,7 @@ pub(super) enum BodyFormat {
 }
 
 impl ReplyFormat {
-    /// Reads how the client wants to be answered; `is_head` when it wants no body.
+    /// Selects the format from the request `headers`. The response to a HEAD request has no body.
     pub(crate) fn new(headers: &HeaderMap, is_head: bool) -> Self {
         Self {
             format: accepted_format(headers),
@@ -36,7 +36,7 @@ impl ReplyFormat {
         }
     }
 
-    /// Repeats the `Retry-After` of a denial in the header that the client's library reads, unless the operator has set that.
+    /// Copies the `Retry-After` of a denial to the header that the client's SDK reads, unless the operator has set that header.
     pub(crate) fn add_retry_hint(&self, fields: &mut HeaderWriter<'_>) {
         let hint = fields
             .number(&header::RETRY_AFTER)
@@ -83,7 +83,8 @@ impl LlmError {
     }
 }
 
-/// The response that tells `audience` of `refusal`, in a `body` of its text. A route with `llm` has its own form of the error.
+/// Builds the response for `rejection` in the client's `format`. `body` converts the text to a body. Routes with `llm` pass
+/// their own error format.
 pub(crate) fn render_rejection<B>(
     rejection: &Rejection,
     format: &ReplyFormat,
@@ -135,7 +136,8 @@ pub(crate) fn render_rejection<B>(
     response
 }
 
-/// `message` may be an operator's, and `request_id` a trusted proxy's: neither ends a string or a tag.
+/// Returns the content type and body of an error. `message` may come from an operator and `request_id` from a trusted proxy, so
+/// both are escaped.
 pub(super) fn render(
     format: BodyFormat,
     message: &str,
@@ -188,13 +190,13 @@ struct JsonError<'a> {
     fault: Option<&'a str>,
 }
 
-/// `text` between tags.
+/// Escapes `text` for use in an HTML or XML element.
 fn escape_markup(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;")
 }
 
-/// The first format in `Accept` that we have; JSON without one. Preference values are not weighed, as the
-/// order says the same in practice, but a refused type (`q=0`) is skipped.
+/// Returns the first supported format in `Accept`, or JSON if there is none. Quality values are ignored, because the order is
+/// equivalent in practice, but a type with `q=0` is skipped.
 pub(super) fn accepted_format(headers: &HeaderMap) -> BodyFormat {
     let lines = headers.get_all(header::ACCEPT).iter();
     lines

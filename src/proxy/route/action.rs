@@ -22,18 +22,18 @@ use super::rewrite::query::rewrite_query;
 use super::rewrite::template::{TemplateInput, Templates};
 use crate::upstream::Timeouts;
 
-/// What a client asked for, as far as it decides where the request goes.
+/// The parts of a request that determine its upstream path or redirect location.
 pub(crate) struct ActionInput<'r> {
     /// The scheme that the client used.
     pub(crate) scheme: UrlScheme,
-    /// As in the Host field: may have a port. Empty when the request names none.
+    /// The `Host` value, which may include a port. Empty if the request has none.
     pub(crate) host: &'r str,
-    /// In normal form.
+    /// The normalized path.
     pub(crate) path: &'r Cow<'r, str>,
-    /// As it was sent.
+    /// The path and query as the client sent them.
     pub(crate) target: Option<&'r PathAndQuery>,
     pub(crate) headers: &'r HeaderMap,
-    /// Its dot segments cannot bypass a route or a rule.
+    /// Whether dot segments can be forwarded unchanged, because they cannot bypass a route or a rule.
     pub(crate) may_keep_dots: bool,
 }
 
@@ -42,7 +42,7 @@ impl ActionInput<'_> {
         self.target.and_then(PathAndQuery::query)
     }
 
-    /// The path as it was sent, as far as an upstream may see that.
+    /// Returns the path in the client's original spelling, as far as that is safe to forward.
     fn raw_path(&self) -> RawPath<'_> {
         match (self.path, self.target) {
             (Cow::Owned(_), Some(sent)) => RawPath::new(sent.path()),
@@ -51,20 +51,21 @@ impl ActionInput<'_> {
     }
 }
 
-/// What becomes of one request.
+/// The result of applying a route's action to one request.
 pub(crate) enum RouteOutcome<'c> {
-    /// It goes upstream with this path and query, which [`weir_config::request::path::below`] puts below that of the upstream.
+    /// Forward the request with this path and query, which [`weir_config::request::path::below`] appends to the upstream's base
+    /// path.
     Forward(&'c Forwarding, PathAndQuery),
-    /// It is answered here. Boxed, since most requests are not.
+    /// Respond directly. Boxed, because most requests are forwarded.
     Respond(Box<DirectResponse>),
-    /// It is refused, since it leads nowhere.
+    /// Reject the request with this status, because it has no upstream.
     Reject(StatusCode),
 }
 
-/// The upstreams of a configuration by name, each with its place.
+/// The configured upstreams by name, each with its index.
 pub(crate) type UpstreamsByName<'c> = HashMap<&'c str, (usize, &'c UpstreamConfig)>;
 
-/// Those of `configs`.
+/// Indexes `configs` by name.
 pub(crate) fn index_upstreams(configs: &[UpstreamConfig]) -> UpstreamsByName<'_> {
     let named = configs.iter().enumerate();
     named
@@ -72,7 +73,7 @@ pub(crate) fn index_upstreams(configs: &[UpstreamConfig]) -> UpstreamsByName<'_>
         .collect()
 }
 
-/// What becomes of the requests of a route.
+/// The action that a route applies to its requests.
 #[expect(
     clippy::large_enum_variant,
     reason = "nearly every route forwards: a box would be one more pointer to follow"
@@ -85,7 +86,7 @@ pub(super) enum Action {
 }
 
 impl Action {
-    /// That of a route; where several upstreams share its requests, that of those which come to none.
+    /// Creates the action of `route`. For a weighted split, this is the fallback when no destination is selected.
     pub(super) fn new(route: &RouteConfig, upstreams: &UpstreamsByName<'_>) -> Self {
         match &route.action {
             RouteAction::Forward(forward) => {
@@ -97,7 +98,7 @@ impl Action {
         }
     }
 
-    /// Whether requests for two paths, each beside the match that took it, ask the upstream for one and the same, to a server
+    /// Returns whether two paths, each with the match that selected it, are rewritten to the same upstream path, for a server
     /// that decodes slashes.
     pub(super) fn rewrites_equally(&self, paths: [(&PathMatch, &str); 2]) -> bool {
         let Self::Forward(Forwarding {
@@ -139,31 +140,31 @@ impl Action {
     }
 }
 
-/// How the requests of a route go upstream.
+/// The settings with which a route forwards requests to one upstream.
 pub(crate) struct Forwarding {
-    /// The upstream's place in the configuration.
+    /// The index of the upstream in the configuration.
     pub(crate) upstream: usize,
-    /// What `/` leaves to ask for below the path of the upstream: nothing, if that has no slash at its end.
+    /// The path to forward for `/`: empty if the upstream's base path has no trailing slash.
     root_path: &'static str,
     path: Option<PathChange>,
     forwarded_prefix: bool,
     host: UpstreamHost,
     headers: HeaderChanges,
-    /// What is changed after that for this upstream alone.
+    /// The header changes for this upstream only, applied after the route's.
     upstream_headers: Option<Box<HeaderChanges>>,
     query: QueryChanges,
-    /// What of these is worked out for each request.
+    /// The templates in the header and query changes, which are expanded for each request.
     templates: Option<Box<Templates>>,
     pub(crate) timeouts: Timeouts,
-    /// Who gets copies of them.
+    /// The upstreams that receive copies of the requests.
     pub(crate) mirrors: Box<[MirrorTarget]>,
 }
 
 /// An upstream that gets copies of requests.
 pub(crate) struct MirrorTarget {
-    /// Its place in the configuration.
+    /// The index of the upstream in the configuration.
     pub(crate) upstream: usize,
-    /// How many of a thousand.
+    /// The share of requests that are mirrored, in thousandths.
     pub(crate) share_permille: u32,
 }
 
@@ -204,13 +205,13 @@ impl Forwarding {
             .map(Box::new)
     }
 
-    /// Whether it reads, changes or copies any field of a request but the Host.
+    /// Returns whether forwarding reads, changes or copies any request header other than `Host`.
     pub(crate) fn needs_headers(&self) -> bool {
         !self.headers.is_empty() || self.upstream_headers.is_some() || !self.mirrors.is_empty()
     }
 
-    /// Makes the changes of the route to a request that is otherwise ready to be sent: one for `uri`, from `caller`. Without a
-    /// Host, the upstream puts its own.
+    /// Applies the route's header changes to a request for `uri` from `caller` that is otherwise ready to be sent. If `Host` is
+    /// removed, the upstream client sets the target's.
     pub(crate) fn rewrite_headers(&self, headers: &mut HeaderMap, uri: &Uri, caller: Option<&Caller<'_>>) {
         let changes = self.templates(&self.headers, headers, uri, caller);
         match &self.host {
@@ -221,7 +222,7 @@ impl Forwarding {
         apply(&changes, headers);
     }
 
-    /// Makes the changes that only this upstream is to see, after all others.
+    /// Applies the header changes for this upstream only. Call it after all other changes.
     pub(crate) fn rewrite_for_upstream(
         &self,
         headers: &mut HeaderMap,
@@ -233,7 +234,7 @@ impl Forwarding {
         }
     }
 
-    /// `changes` as they are for this request.
+    /// Returns `changes` with their templates expanded for this request.
     fn templates<'f>(
         &self,
         changes: &'f HeaderChanges,
@@ -254,7 +255,7 @@ impl Forwarding {
         Cow::Owned(templates.expand_headers(changes, &input))
     }
 
-    /// What was sent, unless the route changes it or its dot segments must be resolved.
+    /// Returns the path and query to forward: the client's, unless the route rewrites them or dot segments must be resolved.
     fn path(
         &self,
         matched: &PathMatch,
@@ -306,7 +307,7 @@ impl Forwarding {
     }
 }
 
-/// The URL that a redirect leads to. Absolute, unless neither it nor the client names a host.
+/// Returns the `Location` of a redirect. It is absolute unless neither the redirect nor the request has a host.
 fn redirect_location(
     redirect: &Redirect,
     matched: &PathMatch,
@@ -318,7 +319,7 @@ fn redirect_location(
         Some(change) => rewrite_path(change, matched, (&**request.path, &raw), slashes)?,
         None => raw.into_text().into_owned(),
     };
-    // Where no host is named, a client would take what follows two slashes for one.
+    // In a relative URL, a client would read the segment after two leading slashes as a host.
     let path = with_query(with_leading_slash(&path), request.query());
     let sent_host = without_port(request.host);
     let host = redirect.host.as_deref().unwrap_or(sent_host);
@@ -331,7 +332,7 @@ fn redirect_location(
             .get(sent_host.len()..)
             .and_then(|port| port.strip_prefix(':'));
         let sent_port = sent_port.and_then(|port| port.parse::<u16>().ok());
-        // A port belongs to its scheme.
+        // The client's port is kept only if the redirect does not set the scheme.
         let port = redirect.port.or(sent_port.filter(|_| redirect.scheme.is_none()));
         match port.filter(|port| *port != scheme.port()) {
             Some(port) => format!("{}://{host}:{port}{path}", scheme.as_str()),

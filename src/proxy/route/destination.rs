@@ -14,14 +14,14 @@ use super::policy::authentication::set_consumer_headers;
 use crate::rate_limit::charge::ChargePlan;
 use crate::telemetry::metrics::ResponseCounts;
 
-/// What requests are counted as, which depends on their upstream.
+/// The rate limit plan and the response counters of a destination, which depend on its upstream.
 pub(crate) type Accounting = (ChargePlan, Arc<Sharded<ResponseCounts>>);
 
-/// A place that requests of a route go to.
+/// One target of a route's requests: its action, rate limits and metrics.
 pub(crate) struct Destination {
-    /// The charges that limits make there.
+    /// The rate limit rules that apply to requests for this destination.
     pub(crate) charge_plan: ChargePlan,
-    /// What the responses are counted in.
+    /// The response counters.
     pub(crate) responses: Arc<Sharded<ResponseCounts>>,
     pub(super) action: Action,
 }
@@ -35,7 +35,7 @@ impl Destination {
         }
     }
 
-    /// The place of its upstream in the configuration, if it is one.
+    /// Returns the index of the upstream in the configuration, if this destination forwards requests.
     pub(crate) fn upstream(&self) -> Option<usize> {
         match &self.action {
             Action::Forward(forwarding) => Some(forwarding.upstream),
@@ -72,10 +72,10 @@ impl Destination {
         }
     }
 
-    /// What becomes of a request whose path was matched by `matched`.
+    /// Applies the action to a request whose path matched `matched`.
     ///
     /// # Errors
-    /// When the path that it is to have is none.
+    /// The rewritten path is invalid.
     pub(crate) fn resolve(
         &self,
         matched: &PathMatch,
@@ -86,17 +86,17 @@ impl Destination {
     }
 }
 
-/// Several places that share the requests of a route.
+/// Several destinations that share the requests of a route by weight.
 pub(crate) struct WeightedSplit {
-    /// Names it: the same for as long as its route has these weights.
+    /// An ID that stays the same while the route keeps its name and weights.
     pub(super) key: u64,
-    /// Those of the places, in their order.
+    /// The weight of each destination, in order.
     pub(super) weights: Box<[u32]>,
     pub(super) destinations: Box<[Destination]>,
 }
 
 impl WeightedSplit {
-    /// The `parts` of `route`, whose requests are `counted` by their upstream.
+    /// Creates the split among the `parts` of `route`. `accounting` returns the limits and counters for an upstream name.
     pub(super) fn new(
         route: &RouteConfig,
         parts: &[WeightedAction],
@@ -121,5 +121,5 @@ impl WeightedSplit {
     }
 }
 
-/// What a route answers that has nowhere to send its requests, as Gateway API has it.
+/// The response status of a route that has no upstream for a request, as Gateway API specifies.
 pub(super) const NO_UPSTREAM_STATUS: StatusCode = StatusCode::INTERNAL_SERVER_ERROR;

@@ -33,19 +33,19 @@ impl StaticResponse {
     }
 }
 
-/// What a route answers by itself.
+/// A response that a route generates without an upstream.
 #[derive(Default)]
 pub(crate) struct DirectResponse {
     status: StatusCode,
     content_type: Option<HeaderValue>,
     location: Option<HeaderValue>,
-    /// What else the head says.
+    /// Additional response headers.
     headers: HeaderMap,
     body: Bytes,
 }
 
 impl DirectResponse {
-    /// An answer that says all in its head.
+    /// Creates a response that has only headers.
     pub(crate) fn headers(fields: HeaderMap) -> Self {
         Self {
             headers: fields,
@@ -53,7 +53,7 @@ impl DirectResponse {
         }
     }
 
-    /// A JSON document that concerns only the caller.
+    /// Creates an uncacheable JSON response, for data that concerns only the caller.
     pub(crate) fn private_json(body: Vec<u8>) -> Self {
         let fields = [(header::CACHE_CONTROL, HeaderValue::from_static("no-store"))];
         Self {
@@ -71,16 +71,16 @@ impl DirectResponse {
         }
     }
 
-    /// Where a redirect leads.
+    /// Returns the target URL of a redirect.
     #[cfg(test)]
     pub(super) fn location(&self) -> Option<&str> {
         self.location.as_ref().and_then(|location| location.to_str().ok())
     }
 
-    /// The response with a `body` of its text, or of none where the request was a HEAD.
+    /// Builds the HTTP response, using `body` to convert the content. The content is empty for a HEAD request.
     pub(crate) fn into_response<B>(self, is_head: bool, body: impl FnOnce(Bytes) -> B) -> Response<B> {
         let length = HeaderValue::from(self.body.len());
-        // RFC 9110 §8.6, §15.3.6: no length for what never has content; 205 says that it has none.
+        // RFC 9110 §8.6, §15.3.6: 204 and 304 get no `Content-Length`, but 205 declares a length of zero.
         let has_length = !matches!(self.status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
         let text = if is_head { Bytes::new() } else { self.body };
         let mut response = Response::new(body(text));

@@ -16,31 +16,31 @@ use crate::route::policy::authentication::RouteAuth;
 use crate::route::policy::checks::{PolicyState, PolicyChecks, PolicyContext};
 use crate::route::rewrite;
 
-/// One route, with what is known of its requests beforehand.
+/// A route, compiled from its configuration.
 pub(crate) struct RouteState {
     pub(crate) name: String,
-    /// What it changes of responses, if anything.
+    /// The changes to response headers, if any.
     response_changes: Option<Box<ResponseChanges>>,
-    /// How the names of their fields are spelt, where that is in capitals.
+    /// The spellings of response header names, used if title case is enabled.
     pub(crate) title_case: TitleCase,
-    /// How its requests prove whom they are from.
+    /// The authentication that requests must pass, if any.
     pub(crate) authentication: Option<RouteAuth>,
     /// Its external authentication, with the index of that service's upstream.
     pub(crate) external_auth: Option<Box<(usize, ExternalAuth)>>,
     pub(crate) basic_auth: Option<Box<BasicAuth>>,
     pub(crate) tls_passthrough: bool,
     pub(crate) llm: Option<Box<LlmRoute>>,
-    /// Where its requests go; of those that several share, where they are before one of these takes them, and where none does.
+    /// The destination of requests. With a weighted split, it applies until one of the split's is selected, and if none is.
     pub(crate) destination: Destination,
     split: Option<Box<WeightedSplit>>,
     policies: Option<Box<PolicyChecks>>,
 }
 
 impl RouteState {
-    /// Its requests are `counted` by the name of their upstream, if they have one.
+    /// Compiles a route. `accounting` returns the limits and counters for an upstream name, or for no upstream.
     ///
     /// # Panics
-    /// If the route names none of `upstreams`; a checked configuration has it.
+    /// If the route names an upstream that is not in `upstreams`. A validated configuration never does.
     pub(crate) fn new(
         config: &RouteConfig,
         upstreams: &UpstreamsByName<'_>,
@@ -84,7 +84,7 @@ impl RouteState {
         self
     }
 
-    /// Where the next request goes. Where several share them, `turn` says which of these gets it.
+    /// Returns the destination of the next request. For a weighted split, `pick` selects its index.
     pub(crate) fn next_destination(&self, pick: impl FnOnce(&WeightedSplit) -> Option<usize>) -> &Destination {
         let Some(split) = &self.split else {
             return &self.destination;
@@ -93,16 +93,16 @@ impl RouteState {
         next.unwrap_or(&self.destination)
     }
 
-    /// Every place that its requests may go to.
+    /// Returns all destinations of the route.
     pub(crate) fn destinations(&self) -> impl Iterator<Item = &Destination> {
         let destinations = self.split.iter().flat_map(|split| &split.destinations);
         iter::once(&self.destination).chain(destinations)
     }
 
-    /// Whether the request meets the route's terms; an answer if it was only asked about them.
+    /// Checks a request against the route's policies. Returns a response if it is a CORS preflight that Weir answers.
     ///
     /// # Errors
-    /// When it does not.
+    /// A policy rejects the request.
     pub(crate) fn admit(
         &self,
         request: (&Method, &HeaderMap),
@@ -129,29 +129,29 @@ impl RouteState {
             .is_none_or(|policies| policies.admits_agent(headers))
     }
 
-    /// The most bytes that the route allows the body of a request.
+    /// Returns the route's size limit for a request body, in bytes.
     pub(crate) fn body_bytes_max(&self) -> Option<u64> {
         self.policies.as_ref()?.body_bytes_max()
     }
 
-    /// Whether it may look at any field of a request on its way upstream.
+    /// Returns whether the route may read any header of a request that it forwards.
     pub(crate) fn needs_request_headers(&self) -> bool {
         self.policies.is_some() || self.authentication.is_some()
     }
 
-    /// Whether it may look at any field of a response.
+    /// Returns whether the route may read any header of a response.
     pub(crate) fn needs_response_headers(&self) -> bool {
         self.policies.is_some() || self.response_changes.is_some()
     }
 
-    /// Adds to a request that goes upstream what it was marked with.
+    /// Adds the headers that the route's policies set on a request for the upstream.
     pub(crate) fn apply_to_request(&self, state: &PolicyState, headers: &mut HeaderMap) {
         if let Some(policies) = &self.policies {
             policies.apply_to_request(state, headers);
         }
     }
 
-    /// Makes the changes that the route makes to responses; `is_refusal` tells an error of Weir's own.
+    /// Applies the route's policies and header changes to a response. `is_rejection` is set for an error that Weir generates.
     pub(crate) fn apply_to_response(&self, state: &PolicyState, headers: &mut HeaderMap, is_rejection: bool) {
         if let Some(policies) = &self.policies {
             policies.apply_to_response(state, headers);

@@ -8,18 +8,19 @@ use rand::{Rng as _, RngCore};
 use super::WeightedSplit;
 use crate::upstream::RoundRobin;
 
-/// Most routes that are remembered: more than there can be. Those that are gone are forgotten with all others.
+/// The maximum splits tracked, which exceeds the possible number of routes. At this limit all entries are cleared, including
+/// those of removed routes.
 const SPLITS_MAX: usize = 20_000;
-/// Most turns by which a worker begins somewhere within a round, so that workers do not all begin with the same upstream.
+/// The maximum random offset at which a worker starts a round robin, so that workers do not all start with the same upstream.
 const START_OFFSET_MAX: usize = 256;
 
-/// The turns of all routes. They outlast a configuration: else an upstream that gets one request in a hundred would get none
-/// where something changes every hundred requests.
+/// The round robin state of all weighted splits. It survives reloads: otherwise an upstream with 1% of the weight would get no
+/// requests if the configuration changed every hundred requests.
 #[derive(Default)]
 pub(crate) struct SplitBalancer(RefCell<HashMap<u64, RoundRobin>>);
 
 impl SplitBalancer {
-    /// The place of `split` that gets the next request; `None` where none has a weight.
+    /// Returns the index of the destination for the next request, or `None` if all weights are zero.
     pub(crate) fn next(&self, split: &WeightedSplit, rng: &mut impl RngCore) -> Option<usize> {
         let mut states = self.0.borrow_mut();
         if states.len() >= SPLITS_MAX && !states.contains_key(&split.key) {

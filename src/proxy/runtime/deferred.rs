@@ -14,13 +14,13 @@ pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 /// A future that is usually ready.
 pub(crate) type Deferred<'a, T> = Either<Ready<T>, Boxed<'a, T>>;
 
-/// The step has its result.
+/// Returns a [`Deferred`] that is ready with `result`.
 #[inline]
 pub(crate) fn done<'a, T>(result: T) -> Deferred<'a, T> {
     Either::Left(ready(result))
 }
 
-/// The step continues in `rest`.
+/// Returns a [`Deferred`] that completes with the boxed future `rest`.
 #[inline]
 pub(crate) fn later<'a, T>(rest: impl Future<Output = T> + 'a) -> Deferred<'a, T> {
     Either::Right(boxed(rest))

@@ -29,10 +29,10 @@ pub(crate) enum Pressure {
     Exhausted,
 }
 
-/// Shared by all workers.
+/// The node's memory budget and pressure level, shared by all workers.
 pub(crate) struct MemoryBudget {
     usage: MemoryUsage,
-    /// The budget without `proxy.memory_bytes_max`.
+    /// The budget in bytes if `proxy.memory_bytes_max` is not set.
     default_bytes: u64,
     bytes_max: AtomicU64,
     pressure: AtomicU8,
@@ -144,17 +144,17 @@ impl MemoryBudget {
         self.pressure() == Pressure::Normal && self.waiting_bytes() <= self.waiting_bytes_max()
     }
 
-    /// The allowance for all such requests.
+    /// Returns the limit on the bytes buffered for all requests that are not being forwarded yet.
     pub(crate) fn waiting_bytes_max(&self) -> u64 {
         WAITING_BYTES_MAX.min(self.bytes_max() / 8)
     }
 
-    /// Bytes that are buffered for such requests, over any HTTP version.
+    /// Returns the bytes buffered for requests that are not being forwarded yet, over any HTTP version.
     pub(crate) fn waiting_bytes(&self) -> u64 {
         self.waiting_bytes.load(Relaxed)
     }
 
-    /// Records that one connection's part of them changed from `before` to `after`.
+    /// Records that one connection's share of [`Self::waiting_bytes`] changed from `before` to `after`.
     pub(crate) fn change_waiting_bytes(&self, before: usize, after: usize) {
         adjust(&self.waiting_bytes, before, after);
     }

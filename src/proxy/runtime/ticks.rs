@@ -2,17 +2,17 @@
 
 use std::cell::Cell;
 
-/// Counts heartbeats, so that requests and idle connections can be dated without reading a clock.
+/// Counts a worker's timer ticks, so that requests and idle connections can be timestamped without reading a clock.
 #[derive(Default)]
 pub(crate) struct TickClock(Cell<u32>);
 
 impl TickClock {
-    /// Heartbeats since the start; wraps.
+    /// Returns the number of ticks since the start, which wraps around.
     pub(crate) fn now(&self) -> u32 {
         self.0.get()
     }
 
-    /// One more heartbeat.
+    /// Advances the clock by one tick.
     pub(crate) fn advance(&self) {
         self.0.set(self.now().wrapping_add(1));
     }

@@ -13,14 +13,14 @@ use crate::connection::listener::WorkerListener;
 use crate::connection::worker::Worker;
 use crate::downstream::serve::serve;
 
-/// One worker's part of a listener.
+/// One worker's socket and state for a listener.
 pub(crate) struct ListenerSocket {
     pub(crate) socket: TcpListener,
     pub(crate) state: Rc<WorkerListener>,
 }
 
-/// Accepts connections for as long as it is polled, once `open` says true or is dropped. At the connection cap it stops
-/// accepting. Whoever is not accepted waits in the kernel's backlog.
+/// Runs the accept loop once `open` becomes true or its sender is dropped. At the connection limit it stops accepting, and new
+/// clients wait in the kernel's backlog.
 pub(crate) async fn accept(worker: Rc<Worker>, listener: Rc<ListenerSocket>, mut open: watch::Receiver<bool>) {
     let _ = open.wait_for(|is_open| *is_open).await;
     let mut is_exhausted = false;
@@ -36,7 +36,7 @@ pub(crate) async fn accept(worker: Rc<Worker>, listener: Rc<ListenerSocket>, mut
             }
             Err(error) if is_connection_error(&error) => {}
             Err(error) => {
-                // It goes on until something is closed, and is one thing to know.
+                // The error repeats until a connection closes, so it is logged only once.
                 if !std::mem::replace(&mut is_exhausted, true) {
                     weir_telemetry::log::warn!(%error, "failed to accept connections");
                 }
@@ -46,7 +46,7 @@ pub(crate) async fn accept(worker: Rc<Worker>, listener: Rc<ListenerSocket>, mut
     }
 }
 
-/// Accepts what waits in the backlog and no more: closing a listener resets the connections in it.
+/// Accepts the connections that are already in the backlog, because closing a listener would reset them.
 pub(crate) fn accept_backlog(worker: &Rc<Worker>, listener: &ListenerSocket) {
     let mut cx = Context::from_waker(Waker::noop());
     while let Poll::Ready(Ok((stream, peer))) = listener.socket.poll_accept(&mut cx) {

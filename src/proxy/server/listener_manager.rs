@@ -15,7 +15,7 @@ use crate::connection::worker::Worker;
 /// The open listeners of a worker.
 pub(crate) struct ListenerManager {
     worker: Rc<Worker>,
-    /// Connections are accepted once this says true.
+    /// Connections are accepted once this becomes true.
     open: watch::Receiver<bool>,
     accept_loops: Vec<AcceptLoop>,
 }
@@ -26,7 +26,7 @@ struct AcceptLoop {
 }
 
 impl ListenerManager {
-    /// Of `worker`, without a listener yet.
+    /// Creates the manager for `worker`, with no listeners.
     pub(crate) fn new(worker: &Rc<Worker>, open: watch::Receiver<bool>) -> Self {
         Self {
             worker: Rc::clone(worker),
@@ -35,11 +35,11 @@ impl ListenerManager {
         }
     }
 
-    /// Goes over to the listeners that are in force. Connections of those that are gone finish what is in flight, for as long
-    /// as at a stop.
+    /// Opens and closes listeners to match the active configuration. Connections of removed listeners drain for up to
+    /// `drain_timeout`.
     ///
     /// # Errors
-    /// The runtime cannot watch a socket. All others are open.
+    /// A socket cannot be registered with the runtime. All other listeners are still opened.
     pub(crate) fn reconcile(&mut self) -> io::Result<()> {
         let plan = self.worker.plan();
         let states = self.worker.listeners();
@@ -52,7 +52,7 @@ impl ListenerManager {
             let (worker, state) = (Rc::clone(&self.worker), Rc::downgrade(state));
             spawn_local(async move {
                 tokio::time::sleep(timeout).await;
-                // Nobody else has it once its last connection has ended.
+                // The upgrade fails once the listener's last connection has ended.
                 if let Some(state) = state.upgrade() {
                     abort_connections(&worker, &state);
                 }
@@ -76,7 +76,7 @@ impl ListenerManager {
         Ok(())
     }
 
-    /// Accepts nobody any more.
+    /// Stops accepting on all listeners.
     pub(crate) fn close(self) {
         for accepting in self.accept_loops {
             accepting.close(&self.worker);
@@ -85,7 +85,7 @@ impl ListenerManager {
 }
 
 impl AcceptLoop {
-    /// Accepts what waits, and nothing more.
+    /// Stops the accept loop, and accepts the connections that remain in the backlog.
     fn close(&self, worker: &Rc<Worker>) {
         self.task.abort();
         accept::accept_backlog(worker, &self.listener);

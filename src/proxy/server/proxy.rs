@@ -16,7 +16,7 @@ use crate::state::shared::ProxyShared;
 use crate::transport::tls::{TlsListeners, TlsWatcher};
 use crate::upstream::MaintenanceThread;
 
-/// A running proxy. Dropping it without [`Proxy::stop`] cuts off what is in flight.
+/// A running proxy. Dropping it without [`Proxy::stop`] aborts the requests in flight.
 pub struct Proxy {
     addresses: Vec<SocketAddr>,
     workers: Vec<WorkerThread>,
@@ -29,12 +29,11 @@ struct WorkerThread {
 }
 
 impl Proxy {
-    /// Binds the configured addresses and starts the workers. Clients that connect are served once `open` says true or
-    /// is dropped; until then they wait.
+    /// Binds the configured addresses and starts the workers. Clients wait until `open` becomes true or its sender is dropped.
     ///
     /// # Errors
-    /// When a certificate cannot be used, an address cannot be bound or is in use, or a thread or its runtime
-    /// cannot be made; nothing is left running then.
+    /// A certificate is unusable, an address cannot be bound or is in use, or a thread or its runtime cannot be created.
+    /// Nothing is left running in that case.
     pub fn start(shared: &Arc<ProxyShared>, open: &watch::Receiver<bool>) -> io::Result<Self> {
         let config = &shared.config;
         let count = config.proxy.workers.max(1);
@@ -69,23 +68,23 @@ impl Proxy {
         &self.addresses
     }
 
-    /// Takes note of where clients can connect, after a [`NextGeneration`](crate::NextGeneration) came into force.
+    /// Refreshes [`Self::addresses`] after a [`NextGeneration`](crate::NextGeneration) has been published.
     pub fn renew_addresses(&mut self) {
         self.addresses = addresses(&self.active.current().listeners);
     }
 
-    /// Serves on, and asks clients to go elsewhere with what follows: HTTP/2 by a GOAWAY, HTTP/1 by `Connection: close` on
-    /// each response. New connections are served likewise, HTTP/2 ones until the stop.
+    /// Keeps serving, but asks clients to reconnect elsewhere: with GOAWAY in HTTP/2, and `Connection: close` on each HTTP/1
+    /// response. New connections are treated likewise; those using HTTP/2 are served until the proxy stops.
     pub fn wind_down(&self) {
         self.active.start_draining();
     }
 
-    /// Stops accepting, lets connections finish what is in flight for at most `drain_timeout`, ends the workers, and has the
-    /// access log written to its end. Returns how many connections were cut off.
+    /// Stops accepting, drains connections for at most `drain_timeout`, stops the workers, and flushes the access log. Returns
+    /// the number of aborted connections.
     pub async fn stop(self, drain_timeout: Duration) -> usize {
         let mut threads = Vec::new();
         for worker in self.workers {
-            // A worker that is gone already has nothing left to stop.
+            // A worker that has already exited needs no signal.
             let _ = worker.stop.send(drain_timeout);
             threads.push(worker.thread);
         }

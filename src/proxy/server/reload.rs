@@ -22,39 +22,40 @@ use crate::telemetry::access_log::AccessLog;
 use crate::transport::tls::{TlsListeners, TlsError, TlsWatcher};
 use crate::upstream::{MaintenanceThread, Upstreams};
 
-/// Longest wait for the addresses of new names. Requests to an upstream whose names have none yet wait by themselves.
+/// The longest time that a reload waits for new host names to resolve. Requests to an upstream that is still unresolved wait
+/// individually.
 const DNS_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Why a configuration did not come into force. Nothing changed.
+/// The reason why a configuration was not applied. The active configuration is unchanged.
 #[derive(Debug, Error)]
 pub enum ReloadError {
-    /// It differs in what a running node cannot change.
+    /// The configuration changes these keys, which a running node cannot change.
     #[error("changing {} requires a restart", .0.iter().map(|key| format!("`{key}`")).collect::<Vec<_>>().join(", "))]
     NeedsRestart(Vec<String>),
-    /// The sync mode that was set at run time does not allow its rules.
+    /// The sync mode that was set at run time does not allow the configuration's rules.
     #[error("the cluster is in bounded mode: {0}")]
     Mode(String),
-    /// Limits that were set live do not go with it.
+    /// The configuration conflicts with limits that were set at run time.
     #[error("{0}")]
     Live(String),
-    /// An address of a new listener is in use, or cannot be listened on.
+    /// The address of a new listener is in use or cannot be bound.
     #[error("cannot listen on {address}: {error}")]
     Listen {
-        /// The address.
+        /// The address of the listener.
         address: SocketAddr,
-        /// Why not.
+        /// The underlying I/O error.
         #[source]
         error: io::Error,
     },
-    /// A certificate, a key or an authority cannot be used.
+    /// A certificate, key or CA is unusable.
     #[error("{0}")]
     Tls(#[from] TlsError),
     /// The access log cannot be written.
     #[error("cannot open the access log {path}: {error}")]
     AccessLog {
-        /// Where it should go.
+        /// The configured destination of the log.
         path: AccessLogPath,
-        /// Why not.
+        /// The underlying I/O error.
         #[source]
         error: io::Error,
     },
@@ -63,13 +64,13 @@ pub enum ReloadError {
     Thread(#[source] io::Error),
 }
 
-/// Prepares what may follow the configuration in force.
+/// Prepares a new configuration to replace the active one.
 #[derive(Clone)]
 pub struct Reloader {
     active: Arc<ActiveConfig>,
 }
 
-/// A configuration that is ready to come into force.
+/// A validated configuration with all its resources, ready to be published.
 pub struct NextGeneration {
     active: Arc<ActiveConfig>,
     config: Arc<Config>,
@@ -90,12 +91,11 @@ impl From<BindError> for ReloadError {
 }
 
 impl Proxy {
-    /// Puts `config` in force: for the requests that begin from now on, and for the beginning of connections. What a
-    /// connection has begun with, it keeps: TLS, the trust in its peer, the bounds on its heads. A listener that is gone
-    /// accepts nobody any more, and its connections end as at a stop. Counts stay with the rules that keep their name and
-    /// what they count by.
+    /// Applies `config` to new requests and new connections. Existing connections keep their TLS settings, peer trust and
+    /// header limits. A removed listener stops accepting, and its connections drain as at shutdown. Rules keep their counts if
+    /// their name and key are unchanged.
     ///
-    /// In bounded mode a changed rule holds from its next window.
+    /// In bounded mode, a changed rule applies from its next window.
     ///
     /// # Errors
     /// [`ReloadError`]; nothing changed.
@@ -124,7 +124,8 @@ impl Proxy {
         }
     }
 
-    /// Prepares reloads, on whatever thread. One at a time: each follows what is in force when it begins.
+    /// Returns a handle that prepares reloads on any thread. Run one reload at a time, because each builds on the configuration
+    /// that is active when it starts.
     #[must_use]
     pub fn reloader(&self) -> Reloader {
         Reloader {
@@ -134,7 +135,8 @@ impl Proxy {
 }
 
 impl Reloader {
-    /// Does all that could fail, beside what is in force; blocks, and for long where there are many consumers.
+    /// Performs all fallible steps of a reload without affecting the active configuration. It blocks, for a long time if there
+    /// are many consumers.
     ///
     /// # Errors
     /// [`ReloadError`]; nothing changed.
@@ -165,13 +167,13 @@ impl Reloader {
             JwksRefresher::start(published, &config.dns, shared.key_signals()).map_err(ReloadError::Thread)?;
         let (current, metrics) = (Some(&*previous.certificates), shared.metrics());
         let certificates = TlsListeners::load(&config.listen, current, metrics)?;
-        // Clients may come from here on: nothing that is likely to fail follows.
+        // Clients can connect once the listeners are bound, so no step that is likely to fail follows.
         let workers = config.proxy.workers.max(1);
         let listeners = self
             .active
             .listeners
             .reconcile(&previous.listeners, &config.listen, workers)?;
-        // Last, since it says what is in force.
+        // This comes last, because the watcher reports its certificates as active.
         let certificates = if shared.config.listen == config.listen {
             Arc::clone(&previous.certificates)
         } else {
@@ -192,25 +194,25 @@ impl Reloader {
 }
 
 impl NextGeneration {
-    /// What comes into force.
+    /// Returns the configuration that will become active.
     #[must_use]
     pub fn config(&self) -> &Arc<Config> {
         &self.config
     }
 
-    /// Where clients will be able to connect, in the order of the configuration, with actual ports.
+    /// Returns the addresses that clients will connect to, in configuration order, with actual ports.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
         addresses(&self.listeners)
     }
 
-    /// Waits for the addresses of new names, but not for long.
+    /// Waits briefly for the host names of new upstream targets to resolve.
     pub async fn wait_for_dns(&self) {
         let _ = tokio::time::timeout(DNS_WAIT_MAX, self.upstreams.wait_for_lookups()).await;
     }
 
-    /// Comes into force. Fails at nothing and waits for nobody, but walks over all counters if rules have changed: no
-    /// thread that serves others should do it.
+    /// Activates the configuration. It cannot fail and never waits, but it visits all counters if rules have changed, so do not
+    /// call it on a thread that serves requests.
     pub fn publish(self) {
         let previous = self.active.current();
         let shared = previous
@@ -268,8 +270,8 @@ fn open_log(previous: &ProxyShared, config: &Config) -> Result<Option<Arc<Access
 }
 
 impl ProxyShared {
-    /// What follows, with `config` in force: the limiter has its rules when this returns. They come first, since
-    /// routes are charged by the places that they get; requests of the former routes charge no rule but their own.
+    /// Builds the shared state for `config`, and updates the limiter's rules. The rules come first, because routes refer to
+    /// them by the indexes that they are assigned. Requests on previous routes still charge only their own rules.
     fn next_generation(
         &self,
         config: Arc<Config>,
@@ -283,7 +285,7 @@ impl ProxyShared {
             limiter
                 .clients()
                 .set_rules(config.limiter_rules(), traits, wall_clock());
-            // Rows may have become due.
+            // Rows may have become urgent.
             drop(self.on_due()());
         }
         limiter.set_overflow(config.limits.overflow);

@@ -15,19 +15,19 @@ use crate::connection::timeouts::TimeoutTicks;
 use crate::connection::worker::Worker;
 use crate::state::generation::{ActiveConfig, WorkerConfig};
 
-/// An upstream connection idle for this long is closed: under the 60 s after which common servers (nginx
-/// 75 s, Apache and Node less) close it themselves, so that few requests meet a closing connection.
+/// The idle timeout of upstream connections. It is below the 60 s after which common servers close them (nginx 75 s, Apache and
+/// Node less), so that few requests race with a closing connection.
 const UPSTREAM_IDLE_MAX: Duration = Duration::from_secs(50);
-/// The heartbeat is an eighth of the shortest timeout, within these bounds.
+/// The bounds of the tick period, which is an eighth of the shortest timeout.
 const TICK_MIN: Duration = Duration::from_millis(10);
 const TICK_MAX: Duration = Duration::from_secs(1);
 
-/// Tasks that a busy worker runs before it looks at its sockets again. With tokio's 61, the streams of one connection of HTTP/2
-/// drift apart, and their responses leave one by one.
+/// The number of tasks that a busy worker runs between polls for I/O. With tokio's default of 61, the streams of an HTTP/2
+/// connection drift apart, and their responses are written one by one.
 const EVENT_INTERVAL: u32 = 512;
 
-/// Runs until told to stop, then until its connections have drained or the time for that is over.
-/// Returns how many connections were cut off.
+/// Runs a worker until `stop` fires, and then until its connections have drained or the drain times out. Returns the number of
+/// aborted connections.
 pub(crate) fn run(
     active: Arc<ActiveConfig>,
     index: usize,
@@ -59,7 +59,7 @@ pub(crate) fn run(
             0
         }
     });
-    // A name resolution may hang in its thread for minutes; it holds nothing that matters.
+    // A DNS lookup may block its thread for minutes, and holds nothing that needs cleanup.
     runtime.shutdown_background();
     aborted
 }
@@ -77,7 +77,7 @@ async fn serve(
         tokio::select! {
             // A proxy that was dropped without a stop ends at once.
             drain_timeout = &mut stop => break drain_timeout.unwrap_or_default(),
-            // Taken up although no request begins: what went before can end then.
+            // Apply a reload even if no request arrives, so that the previous configuration can be released.
             Ok(()) = changes.changed() => {
                 if let Err(error) = listeners.reconcile() {
                     weir_telemetry::log::error!(%error, "a worker failed to register a new listener; the other workers accept its connections");
@@ -96,8 +96,7 @@ async fn serve(
     aborted
 }
 
-/// Counts ticks, closes client connections that do not move, and upstream connections that are
-/// idle for too long.
+/// Advances the tick clock, and closes stalled client connections and idle upstream connections.
 async fn run_ticker(worker: Rc<Worker>) {
     let mut schedule = TickSchedule::new(&worker.plan(), TICK_MAX);
     loop {
@@ -112,7 +111,7 @@ async fn run_ticker(worker: Rc<Worker>) {
     }
 }
 
-/// How often a worker looks at its connections, and what it expects of them then.
+/// The period of a worker's ticks, and its connection timeouts in ticks.
 struct TickSchedule {
     generation: u64,
     period: Duration,
@@ -121,8 +120,8 @@ struct TickSchedule {
 }
 
 impl TickSchedule {
-    /// What `plan` asks for, with a period of at most `period_max`. It never grows: ages are counted in ticks, and
-    /// those of before would stand for more time than has passed.
+    /// Computes the schedule for `plan`, with a period of at most `period_max`. The period must never grow: ages are counted in
+    /// ticks, so earlier ticks would count for more time than has passed.
     fn new(plan: &WorkerConfig, period_max: Duration) -> Self {
         let config = &plan.shared.config().proxy;
         let shortest = [

@@ -5,20 +5,20 @@ use std::collections::hash_map::Entry;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Counts connections by client, over all workers. Taken once per connection, never per request.
+/// The number of open connections of each client, across all workers. It is locked once per connection, never per request.
 pub(crate) struct ClientSlots {
     counts: Mutex<HashMap<IpAddr, usize>>,
     max: usize,
 }
 
-/// One connection of a client, counted until it is dropped.
+/// A permit for one client connection, which is counted until this is dropped.
 pub(crate) struct ClientSlot {
     slots: Arc<ClientSlots>,
     client: IpAddr,
 }
 
 impl ClientSlots {
-    /// At most `max` per client; `None`: no limit.
+    /// Creates a limit of `max` connections per client. Returns `None` if there is no limit.
     pub(crate) fn new(max: Option<usize>) -> Option<Arc<Self>> {
         max.map(|max| {
             Arc::new(Self {
@@ -28,7 +28,7 @@ impl ClientSlots {
         })
     }
 
-    /// Counts a connection of `address`, unless its client has too many. An IPv6 client has a whole /64.
+    /// Counts a connection from `address`, or returns `None` if the client is at its limit. An IPv6 /64 counts as one client.
     pub(crate) fn try_acquire(self: &Arc<Self>, address: IpAddr) -> Option<ClientSlot> {
         let client = match address {
             IpAddr::V4(_) => address,

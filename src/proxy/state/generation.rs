@@ -1,7 +1,7 @@
-//! The active configuration, and its replacement while workers serve.
+//! The active configuration, and its replacement while workers serve requests.
 //!
-//! An [`ConfigGeneration`] is immutable. A reload publishes the next one; each worker derives its own [`WorkerConfig`] from it when its next
-//! request begins, or when it is woken. A request keeps the plan that it began with.
+//! A [`ConfigGeneration`] is immutable. A reload publishes the next one; each worker derives its own [`WorkerConfig`] from it
+//! when its next request begins, or when it is woken. A request keeps the configuration that it began with.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -21,18 +21,18 @@ use crate::runtime::ticks::TickClock;
 use crate::transport::tls::{TlsTerminator, TlsWatcher};
 use crate::upstream::{MaintenanceThread, Upstream};
 
-/// What connections to one listener begin with.
+/// The settings for new connections to one listener.
 pub(crate) struct ListenerOptions {
-    /// Ends their TLS; without it they are plain.
+    /// Terminates TLS; `None` for a plaintext listener.
     pub(crate) tls: Option<Arc<TlsTerminator>>,
-    /// They begin with a PROXY header.
+    /// Whether connections begin with a PROXY protocol header.
     pub(crate) proxy_protocol: bool,
-    /// Some of its routes have `tls_passthrough`.
+    /// Whether any route of the listener has `tls_passthrough`.
     pub(crate) has_passthrough: bool,
 }
 
 impl ListenerOptions {
-    /// Those of each listener of `config`, whose TLS is that of `certificates`.
+    /// Returns the options of each listener in `config`, with its TLS terminator from `certificates`.
     pub(crate) fn from_config(config: &Config, certificates: &TlsWatcher) -> Vec<Self> {
         let passthrough: Vec<_> = config
             .routes
@@ -57,23 +57,23 @@ impl ListenerOptions {
     }
 }
 
-/// What all workers go by.
+/// One immutable version of the configuration, shared by all workers.
 pub(crate) struct ConfigGeneration {
-    /// Whoever is the last to go by it frees nothing of it: that may be a worker.
+    /// The compiled configuration. Its last user may be a worker, so it is freed on another thread.
     pub(crate) shared: DeferredArc<ProxyShared>,
-    /// Where clients connect, in the order of the configuration.
+    /// The listeners, in configuration order.
     pub(crate) listeners: Vec<Arc<BoundListener>>,
-    /// The TLS of its listeners, whose files are followed.
+    /// The TLS state of the listeners, whose files are watched for changes.
     pub(crate) certificates: Arc<TlsWatcher>,
-    /// Looks after its upstreams.
+    /// Keeps the background tasks of the upstreams running.
     pub(crate) _upstream_tasks: Option<MaintenanceThread>,
-    /// Reads the keys that issuers of tokens publish.
+    /// Keeps the JWKS of token issuers up to date.
     pub(crate) _issuers: Option<JwksRefresher>,
 }
 
-/// The edition in force.
+/// Holds the active configuration generation, and notifies workers when it changes.
 pub(crate) struct ActiveConfig {
-    /// The listeners of all editions.
+    /// The bound listeners of all generations.
     pub(crate) listeners: ListenerSet,
     current: ArcSwap<ConfigGeneration>,
     generation: AtomicU64,
@@ -82,7 +82,7 @@ pub(crate) struct ActiveConfig {
 }
 
 impl ActiveConfig {
-    /// Begins with `current`, whose listeners are `listeners`.
+    /// Creates the holder with its first generation and the listeners that are already bound.
     pub(crate) fn new(current: ConfigGeneration, listeners: ListenerSet) -> Self {
         Self {
             listeners,
@@ -97,60 +97,60 @@ impl ActiveConfig {
         self.current.load_full()
     }
 
-    /// Changes with the edition.
+    /// Returns a number that increases with each published configuration.
     pub(crate) fn generation(&self) -> u64 {
         self.generation.load(Acquire)
     }
 
-    /// Puts `current` in force, and wakes the workers.
+    /// Activates a new configuration generation, and wakes the workers.
     pub(crate) fn publish(&self, next: ConfigGeneration) {
         let previous = self.current.swap(Arc::new(next));
-        // After the edition: who sees the new number finds what it stands for.
+        // Incremented after the swap, so that a reader of the new number also sees the new configuration.
         self.generation.fetch_add(1, Release);
         self.changes.send_replace(());
         let next = self.current();
         let is_kept = |one: &Arc<BoundListener>| next.listeners.iter().any(|kept| Arc::ptr_eq(kept, one));
-        // A worker that has not heard of one yet never will.
+        // A worker that has not taken its socket of a removed listener yet never will.
         for removed in previous.listeners.iter().filter(|one| !is_kept(one)) {
             removed.close();
         }
     }
 
-    /// Asks clients, from now on, to go elsewhere with what follows, and wakes the workers.
+    /// Starts asking clients to send further requests elsewhere, and wakes the workers.
     pub(crate) fn start_draining(&self) {
         self.is_draining.store(true, Release);
         self.changes.send_replace(());
     }
 
-    /// Whether clients are asked to go elsewhere.
+    /// Whether clients are asked to send further requests elsewhere.
     pub(crate) fn is_draining(&self) -> bool {
         self.is_draining.load(Acquire)
     }
 
-    /// Tells of every change from now on.
+    /// Returns a receiver that is notified of every later change.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 }
 
-/// An edition as one worker uses it.
+/// One worker's view of a configuration generation.
 pub(crate) struct WorkerConfig {
     pub(crate) shared: DeferredArc<ProxyShared>,
-    /// In the order of the configuration.
+    /// The worker's load balancers, in configuration order.
     pub(crate) upstreams: Vec<Rc<Upstream>>,
-    /// Where clients connect, in the order of the configuration.
+    /// The listeners, in configuration order.
     pub(crate) listeners: Vec<Arc<BoundListener>>,
-    /// Of each listener, in the same order.
+    /// The options of each listener, in the same order.
     pub(crate) options: Vec<Rc<ListenerOptions>>,
-    /// At least as old as the edition, so that no successor is missed.
+    /// The generation number. It is never newer than the configuration, so no later generation is missed.
     pub(crate) generation: u64,
 }
 
 impl WorkerConfig {
-    /// The plan of the worker number `index` for what is in force. It keeps those of the `known` upstreams that the
-    /// edition has kept, with their connections.
+    /// Builds the view of worker `index` from the active configuration. Reuses the `known` upstreams that the configuration
+    /// retains, with their connections.
     pub(crate) fn new(active: &ActiveConfig, index: usize, ticks: &Rc<TickClock>, known: &[Rc<Upstream>]) -> Self {
-        // Read before the edition is.
+        // The number must be read before the configuration.
         let generation = active.generation();
         let current = active.current();
         let shared = current.shared.clone();

@@ -11,16 +11,16 @@ use thiserror::Error;
 use weir_config::{ListenerConfig, addresses_conflict};
 use weir_io::sockets;
 
-/// An address that clients connect to, with a socket for each worker.
+/// A bound listening address, with one socket per worker.
 pub(crate) struct BoundListener {
-    /// As it was configured: port 0 stays what it is.
+    /// The address as configured, in which port 0 is not resolved.
     configured: SocketAddr,
     address: SocketAddr,
-    /// That of each worker, until it takes it.
+    /// The socket of each worker, until the worker takes it.
     sockets: Mutex<Vec<Option<TcpListener>>>,
 }
 
-/// An address that cannot be listened on.
+/// A failure to bind a listening address.
 #[derive(Debug, Error)]
 #[error("cannot listen on {address}: {source}")]
 pub(crate) struct BindError {
@@ -33,18 +33,18 @@ pub(crate) struct BindError {
 pub(crate) struct ListenerSet(Mutex<Vec<Weak<BoundListener>>>);
 
 impl BoundListener {
-    /// Where it is, with the port that the system chose.
+    /// Returns the bound address, with the port that the system assigned.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The socket of the worker number `worker`. `None` if that has it already, or the listener is closed.
+    /// Takes the socket of `worker`. Returns `None` if it was already taken, or the listener is closed.
     pub(crate) fn take_socket(&self, worker: usize) -> Option<TcpListener> {
         let mut sockets = self.sockets.lock().unwrap_or_else(PoisonError::into_inner);
         sockets.get_mut(worker)?.take()
     }
 
-    /// Closes what no worker has taken.
+    /// Closes the sockets that no worker has taken.
     pub(crate) fn close(&self) {
         let mut sockets = self.sockets.lock().unwrap_or_else(PoisonError::into_inner);
         sockets.clear();
@@ -52,11 +52,11 @@ impl BoundListener {
 }
 
 impl ListenerSet {
-    /// The listeners of a configuration, in its order: those of `former` whose address stays, and new ones, each with a
-    /// socket for every one of `workers`.
+    /// Returns the listeners of a configuration, in order. Reuses the previous listeners whose address is unchanged, and binds
+    /// the others with one socket per worker.
     ///
     /// # Errors
-    /// The first address that cannot be bound, or that another program listens on. `former` goes on as it was.
+    /// An address cannot be bound, or another program listens on it. The previous listeners are unaffected.
     pub(crate) fn reconcile(
         &self,
         previous: &[Arc<BoundListener>],
@@ -81,7 +81,8 @@ impl ListenerSet {
 
     fn bind(&self, configured: SocketAddr, workers: usize) -> Result<Arc<BoundListener>, BindError> {
         let bound = sockets::bind(configured, workers).or_else(|error| {
-            // This process may be in its own way: by a wider or narrower address, or one that it is about to close.
+            // The conflict may be with a listener of this process: one on a wider or narrower address, or one that is about to
+            // close.
             if error.kind() == io::ErrorKind::AddrInUse && self.overlaps(configured) {
                 sockets::bind_shared(configured, workers)
             } else {
@@ -118,7 +119,7 @@ mod tests {
         addresses.iter().copied().map(ListenerConfig::from).collect()
     }
 
-    /// A port that nobody listens on, at two addresses.
+    /// Returns the loopback and the wildcard address with the same unused port.
     fn free_addresses() -> [SocketAddr; 2] {
         let port = TcpListener::bind("0.0.0.0:0")
             .unwrap()

@@ -23,30 +23,30 @@ use crate::telemetry::metrics::ProxyMetrics;
 use crate::telemetry::trace::RequestTracer;
 use crate::upstream::{ServiceAddresses, Upstreams};
 
-/// What all workers of a proxy share, for one configuration.
+/// The state of one configuration that all workers of a proxy share.
 pub struct ProxyShared {
     pub(crate) config: Arc<Config>,
     pub(crate) process: ProcessState,
     pub(crate) rules: Rules,
-    /// The places of the rules with `hits.hold: false`.
+    /// The indices of the rules with `hits.hold: false`.
     pub(crate) deferred_rules: Vec<usize>,
     pub(crate) counters: RuleCounters,
     pub(crate) metering: Arc<Metering>,
     pub(crate) router: Router,
     pub(crate) routes: Vec<RouteState>,
     pub(crate) consumers: ConsumerIndex,
-    /// Some route asks requests whom they are from, and no client may say it for them.
+    /// Whether any route authenticates requests. If so, clients must not supply the identity headers themselves.
     pub(crate) has_auth: bool,
     /// Whether a limit or an access rule depends on the client's address.
     pub(crate) uses_client_address: bool,
     pub(crate) upstreams: Arc<Upstreams>,
     pub(crate) header_names: Arc<HeaderNames>,
     pub(crate) access_log: Option<Arc<AccessLog>>,
-    /// Where credentials stand in queries.
+    /// The query parameters that carry credentials.
     pub(crate) query_credentials: Box<[CredentialSource]>,
 }
 
-/// What takes longest to make of a configuration, and needs nothing but that.
+/// The consumer directory and the router: the slowest parts to build, which depend only on the configuration.
 pub(crate) struct LookupTables {
     consumers: ConsumerIndex,
     router: Router,
@@ -60,14 +60,14 @@ impl LookupTables {
         }
     }
 
-    /// The keys that issuers of tokens publish, as far as they are known in those of `former`.
+    /// Takes over the issuer keys that the previous configuration has fetched, and returns the key sets of all issuers.
     pub(crate) fn inherit_keys(&mut self, previous: &ProxyShared) -> Vec<Arc<JwksCache>> {
         self.consumers.take_over(&previous.consumers);
         self.consumers.published()
     }
 }
 
-/// What outlasts a configuration.
+/// The proxy state that survives configuration reloads.
 #[derive(Clone)]
 pub(crate) struct ProcessState {
     decider: Decider,
@@ -81,10 +81,10 @@ pub(crate) struct ProcessState {
 }
 
 impl ProxyShared {
-    /// Wires a proxy for `config`, with `limiter` as the judge and `hasher` to turn clients into keys.
+    /// Builds the state for `config`. `limiter` makes the rate limit decisions, and `hasher` turns client identities into keys.
     ///
     /// # Panics
-    /// If a route names an upstream that `config` does not have; a checked configuration has it.
+    /// If a route names an upstream that `config` lacks, which validation rules out.
     #[must_use]
     pub fn new(config: Arc<Config>, limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: GossipWaker) -> Self {
         let upstreams = Upstreams::new(&config.upstreams, &config.dns, config.proxy.workers);
@@ -108,7 +108,7 @@ impl ProxyShared {
         shared
     }
 
-    /// For the rules that the limiter has in force.
+    /// Builds the state from its parts, using the limiter's active rules.
     pub(crate) fn build(
         config: Arc<Config>,
         LookupTables { consumers, router }: LookupTables,
@@ -160,14 +160,14 @@ impl ProxyShared {
         }
     }
 
-    /// Has requests for `service:` targets go to these addresses, as they change. Without it such targets have none.
+    /// Sets the source of addresses for `service:` targets. Without one, such targets have no endpoints.
     #[must_use]
     pub fn with_services(self, addresses: watch::Receiver<ServiceAddresses>) -> Self {
         self.upstreams.set_services(addresses);
         self
     }
 
-    /// Writes what happens to requests to `log`.
+    /// Sets the access log.
     #[must_use]
     pub fn with_access_log(mut self, log: Option<AccessLog>) -> Self {
         self.access_log = log.map(Arc::new);
@@ -177,7 +177,7 @@ impl ProxyShared {
         self
     }
 
-    /// Hands spans of requests to `tracer`.
+    /// Sets the tracer that exports request spans.
     #[must_use]
     pub fn with_tracer(mut self, tracer: Option<RequestTracer>) -> Self {
         self.process.tracer = tracer.map(Arc::new);
@@ -188,19 +188,19 @@ impl ProxyShared {
         self.process.tracer.as_deref()
     }
 
-    /// The access log, if one is written.
+    /// Returns the access log, if it is enabled.
     #[must_use]
     pub fn access_log(&self) -> Option<&Arc<AccessLog>> {
         self.access_log.as_ref()
     }
 
-    /// What the request path counts about itself.
+    /// Returns the metrics of the request path.
     #[must_use]
     pub fn metrics(&self) -> &Arc<ProxyMetrics> {
         &self.process.metrics
     }
 
-    /// Makes this configuration's memory budget the node's.
+    /// Applies this configuration's memory budget to the node.
     pub(crate) fn apply_memory_budget(&self) {
         self.metrics()
             .memory()
@@ -243,7 +243,7 @@ impl ProxyShared {
         self.process.decider.gossip_waker()
     }
 
-    /// The name of the upstream that `destination` is, if it is one.
+    /// Returns the name of the upstream of `destination`, if it has one.
     pub(crate) fn upstream_name(&self, destination: &Destination) -> Option<&str> {
         let config = self.config.upstreams.get(destination.upstream()?)?;
         Some(&config.name)

@@ -8,12 +8,12 @@ use std::sync::{Mutex, PoisonError};
 use weir_config::Config;
 use weir_core::{CountBy, UnixMillis, Selector};
 
-/// The evidence is collected anew after this time, so that old traffic does not dilute it.
+/// The interval after which the evidence is reset, so that old traffic does not dilute it.
 const WINDOW_MILLIS: u64 = 60_000;
-/// Fewer forwarded requests in a window are somebody's experiment.
+/// The minimum number of forwarded requests per window; fewer are probably a manual test.
 const FORWARDED_MIN: u64 = 5;
 
-/// Totals since the start.
+/// Traffic totals since startup.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Traffic {
     /// Requests with a forwarding header from untrusted addresses.

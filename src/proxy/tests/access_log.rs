@@ -1,4 +1,4 @@
-//! What the access log says of requests.
+//! Tests of the access log's content.
 
 use std::sync::mpsc::{Receiver, channel};
 
@@ -8,7 +8,7 @@ use weir_telemetry::output::{Options, Output};
 use super::*;
 use crate::telemetry::access_log::{AccessLog, OUTPUT_OPTIONS};
 
-/// Hands every line to the test.
+/// A writer that sends each line to the test.
 struct LineSink(std::sync::mpsc::Sender<Vec<u8>>);
 
 impl std::io::Write for LineSink {
@@ -29,7 +29,7 @@ pub(super) fn with_access_log(upstream: SocketAddr, more: &str) -> (Gateway, Rec
     run_logged(&with_defaults(&format!("{upstream}{more}")))
 }
 
-/// Runs what a whole configuration says, and hands over the lines that are logged.
+/// Runs a complete configuration, and returns a receiver of the logged lines.
 pub(super) fn run_logged(yaml: &str) -> (Gateway, Receiver<Vec<u8>>) {
     let (lines, written) = channel();
     let shared = build_shared(yaml, Arc::new(|| Box::pin(std::future::ready(()))));
@@ -181,7 +181,7 @@ async fn what_clients_choose_is_written_as_far_as_the_configuration_says() {
     }
 }
 
-/// Writes nothing until it is let go.
+/// A writer that blocks until the test releases it.
 struct BlockedWriter(Receiver<()>);
 
 impl std::io::Write for BlockedWriter {

@@ -1,4 +1,4 @@
-//! The example configurations of `docs/examples` that concern connections, each run as it stands but for ports and files.
+//! Runs the connection-related examples in `docs/examples`, changing only ports and file paths.
 
 use super::downstream::tls::{TestCa, connect_tls_at};
 use super::*;
@@ -10,7 +10,7 @@ const ROUTES: &str = include_str!("../../../docs/examples/routes.yaml");
 const CLIENTS: &str = include_str!("../../../docs/examples/clients.yaml");
 const LOAD_BALANCER: &str = include_str!("../../../docs/examples/load-balancer.yaml");
 
-/// Runs `example` on free ports, with the certificates of `authority`, before `upstream`.
+/// Runs `example` on free ports, with the certificates of `authority`, in front of `upstream`.
 fn run(example: &str, authority: &TestCa, upstream: &Upstream) -> Gateway {
     let mut yaml = example
         .replace("/etc/weir/tls", &authority.folder.path().display().to_string())

@@ -33,7 +33,7 @@ use super::{GossipWaker, Proxy};
 use crate::state::shared::ProxyShared;
 use crate::telemetry::metrics::registry::ProxySnapshot;
 
-/// A test that hangs fails instead; far above what any of them needs.
+/// The time after which a hanging test fails; far more than any test needs.
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn within<F: Future>(future: F) -> F::Output {
@@ -42,7 +42,7 @@ async fn within<F: Future>(future: F) -> F::Output {
         .expect("the test hangs")
 }
 
-/// Waits until `holds`, and fails with `what` after [`TEST_TIMEOUT`].
+/// Waits until the condition holds, and fails with the description after [`TEST_TIMEOUT`].
 async fn eventually(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let polling = async {
         while !condition().await {
@@ -62,7 +62,7 @@ struct Gateway {
 }
 
 impl Gateway {
-    /// One worker in front of `upstream`, with `more` lines of configuration.
+    /// Starts a gateway with one worker in front of `upstream`, with `more` lines of configuration.
     fn start(upstream: SocketAddr, more: &str) -> Self {
         let upstreams = format!("upstreams:\n  - name: up\n    targets: [http://{upstream}]\n    ");
         Self::start_with(
@@ -75,7 +75,7 @@ impl Gateway {
         Self::run(&with_defaults(yaml), on_due)
     }
 
-    /// Runs what a whole configuration says.
+    /// Starts a gateway from a complete configuration.
     fn run(yaml: &str, on_due: GossipWaker) -> Self {
         Self::serve(build_shared(yaml, on_due))
     }
@@ -98,13 +98,13 @@ impl Gateway {
         Peer::new(TcpStream::connect(self.address()).await.unwrap())
     }
 
-    /// A new connection that speaks HTTP/2.
+    /// Opens an HTTP/2 connection.
     async fn connect_http2<B>(&self) -> http2::SendRequest<B>
     where
         B: Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + Unpin + 'static,
     {
         let stream = TcpStream::connect(self.address()).await.unwrap();
-        // As clients have it: a body does not wait for its head to be acknowledged.
+        // Like real clients, send the body without waiting for the acknowledgment of the headers.
         stream.set_nodelay(true).unwrap();
         let shaken = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
         let (sender, connection) = shaken.unwrap();
@@ -120,12 +120,12 @@ impl Gateway {
     }
 }
 
-/// Clients are served at once.
+/// Returns a readiness signal that is already set, so that clients are served immediately.
 fn open_gate() -> watch::Receiver<bool> {
     watch::channel(true).1
 }
 
-/// `yaml` with what every configuration of these tests has.
+/// Adds the settings that all tests share to `yaml`.
 fn with_defaults(yaml: &str) -> String {
     let head = "node_id: n1\nlisten: [127.0.0.1:0]\nproxy:\n  workers: 1\n";
     match yaml.strip_prefix("proxy:\n") {
@@ -134,7 +134,7 @@ fn with_defaults(yaml: &str) -> String {
     }
 }
 
-/// What a whole configuration says, not started yet.
+/// Builds the proxy state for a complete configuration, without starting it.
 fn build_shared(yaml: &str, on_due: GossipWaker) -> ProxyShared {
     let config = Config::from_yaml("test", yaml).unwrap_or_else(|errors| panic!("{errors}"));
     build_shared_from(config, on_due)
@@ -163,7 +163,7 @@ struct Peer<S = TcpStream> {
     unread: Vec<u8>,
 }
 
-/// A message as it was on the wire, its chunked framing undone.
+/// An HTTP/1 message as received, with chunked framing removed.
 #[derive(Debug)]
 struct Message {
     head: String,
@@ -171,7 +171,7 @@ struct Message {
 }
 
 impl Message {
-    /// The values of a field, lines joined by `|`.
+    /// Returns the values of a header, joined by `|`.
     fn field(&self, name: &str) -> Option<String> {
         let lines = self.head.lines().skip(1).filter_map(|line| line.split_once(':'));
         let values: Vec<&str> = lines
@@ -210,7 +210,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         self.stream.write_all(text.as_bytes()).await.unwrap();
     }
 
-    /// Reads more; false at the end of the stream or when it was reset.
+    /// Reads more bytes. Returns false at the end of the stream or after a reset.
     async fn fill(&mut self) -> bool {
         let mut buffer = [0; 16 * 1024];
         let read = self.stream.read(&mut buffer).await.unwrap_or(0);
@@ -218,7 +218,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         read > 0
     }
 
-    /// Reads until `end` and answers all up to and with it; `None` when the stream ends before.
+    /// Reads up to and including `end`. Returns `None` if the stream ends first.
     async fn read_until(&mut self, end: &str) -> Option<String> {
         loop {
             let found = self
@@ -279,20 +279,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         Some(data)
     }
 
-    /// Nothing more comes.
+    /// Whether the stream has ended without unread data.
     async fn is_at_end(&mut self) -> bool {
         self.unread.is_empty() && !self.fill().await
     }
 }
 
-/// An upstream that plays a script on each connection.
+/// A mock upstream that runs a script on each connection.
 struct Upstream {
     address: SocketAddr,
     connections: Arc<AtomicUsize>,
 }
 
 impl Upstream {
-    /// `script` gets each connection and its number, from 0.
+    /// Starts an upstream that calls `script` with each connection and its zero-based index.
     async fn spawn<S, F>(script: S) -> Self
     where
         S: Fn(Peer, usize) -> F + Send + 'static,
@@ -301,7 +301,7 @@ impl Upstream {
         Self::spawn_at("127.0.0.1:0", script).await
     }
 
-    /// The same, at `address`.
+    /// Starts a scripted upstream at `address`.
     async fn spawn_at<S, F>(address: &str, script: S) -> Self
     where
         S: Fn(Peer, usize) -> F + Send + 'static,
@@ -319,7 +319,7 @@ impl Upstream {
         Self { address, connections }
     }
 
-    /// Answers every request with the head and the body that it got, as text.
+    /// Starts an upstream that responds with the head and body of each request, as text.
     async fn echo() -> Self {
         Self::spawn(|mut peer, _| async move {
             while let Some(mut request) = peer.head().await {

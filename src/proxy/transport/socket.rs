@@ -9,26 +9,25 @@ use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// Messages of up to so many bytes are written as one part: copying costs less than what the kernel spends on a list of
-/// parts (`send(2)` against `writev(2)`: 0.3 µs a message).
+/// Vectored writes of up to this size are copied into one buffer, which costs less than the kernel's handling of several
+/// (`send(2)` saves 0.3 µs per message over `writev(2)`).
 const COALESCE_BYTES_MAX: usize = 2048;
 
-/// A connection below HTTP and TLS.
+/// The TCP connection below HTTP and TLS.
 pub(crate) struct Socket(pub(crate) TcpStream);
 
 impl Socket {
-    /// Pending if a read would be, so that the caller need not prepare a buffer. The read reports any error.
+    /// Polls for read readiness, so that the caller need not prepare a buffer yet. The following read reports any error.
     pub(crate) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()> {
         self.0.poll_read_ready(cx).map(drop)
     }
 
-    /// Bytes that the kernel has been given and that of the other end has not acknowledged (TIOCOUTQ, tcp(7)), also once the
-    /// connection has ended; `None` when it does not say.
+    /// Returns the number of written bytes that the peer has not acknowledged (TIOCOUTQ, tcp(7)), even after the connection has
+    /// ended. Returns `None` if the kernel does not report it.
     #[expect(unsafe_code, reason = "std and socket2 ask the kernel for no queue")]
     pub(crate) fn unacked_bytes(&self) -> Option<u64> {
         let mut bytes: libc::c_int = 0;
-        // SAFETY: the descriptor is open as long as `self` is borrowed, and the request writes one int to where it is
-        // told.
+        // SAFETY: the descriptor is open as long as `self` is borrowed, and the ioctl writes one int to the given pointer.
         let outcome = unsafe { libc::ioctl(self.0.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) };
         (outcome == 0).then(|| u64::try_from(bytes).ok()).flatten()
     }

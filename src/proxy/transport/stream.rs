@@ -8,7 +8,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::socket::Socket;
 
-/// The bytes below HTTP: as they are, or through the TLS of `T`.
+/// The byte stream below HTTP: plaintext, or the TLS stream `T`.
 pub(crate) enum Stream<T, P = Socket> {
     Plain(P),
     Tls(Box<T>),

@@ -41,7 +41,7 @@ pub(crate) enum UpstreamError {
     BodyTooLarge,
 }
 
-/// How a connection failed that carried a request.
+/// A failure of the connection that carried a request.
 #[derive(Debug, Error)]
 pub(crate) enum TransportError {
     #[error("connection closed before the response was complete")]
@@ -65,7 +65,7 @@ impl UpstreamError {
         )
     }
 
-    /// The kind of failure, unless it was the client's.
+    /// Returns the failure's label for metrics, or `None` if the client caused it.
     pub(crate) fn failure(&self) -> Option<UpstreamFailure> {
         match self {
             Self::Unresolved(_) => Some(UpstreamFailure::Unresolved),
@@ -101,21 +101,21 @@ impl UpstreamError {
     }
 }
 
-/// What became of a request that was lost without a response.
+/// The reason why a request was lost without a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LossReason {
-    /// The server began neither with it nor with any after it: it said GOAWAY (RFC 9113 §6.8).
+    /// The server sent GOAWAY, and processed neither this request nor any later one (RFC 9113 §6.8).
     GoAway,
-    /// The server did not begin with it, and takes others (RFC 9113 §8.7).
+    /// The server refused this stream without processing it, but accepts others (RFC 9113 §8.7).
     RefusedStream,
-    /// The server ended the connection before a byte of it had come.
+    /// The server closed the connection before any byte of the request arrived.
     Undelivered,
-    /// Nobody knows: the connection ended, as one does that the upstream closed while idle.
+    /// The connection ended, as after an idle timeout, and the server may have processed the request.
     Unknown,
 }
 
 impl LossReason {
-    /// `None` when the request was not lost, but failed.
+    /// Classifies `error`. Returns `None` if the request failed for a reason other than being lost.
     pub(super) fn from_error(error: &UpstreamError) -> Option<Self> {
         match error {
             UpstreamError::Broken(TransportError::Closed) => Some(Self::Unknown),
@@ -126,7 +126,7 @@ impl LossReason {
     }
 
     fn from_h2(error: &h2::Error) -> Option<Self> {
-        // Streams that the server began with go on after its GOAWAY: h2 ends only the others by it.
+        // Streams that the server has started continue after its GOAWAY; h2 fails only the others with this error.
         if error.is_go_away() && error.is_remote() {
             return Some(Self::GoAway);
         }
@@ -148,7 +148,7 @@ fn is_reset(error: &io::Error) -> bool {
 }
 
 impl TransportError {
-    /// Whether the server has ended the connection, and not reset it: then what it said last has come. Over TLS, many do so
+    /// Whether the server closed the connection without a reset, so that all its data has arrived. Many TLS servers do so
     /// without a close_notify.
     pub(super) fn is_eof(&self) -> bool {
         match self {
@@ -158,7 +158,7 @@ impl TransportError {
         }
     }
 
-    /// Whether a response breaks a rule of HTTP/1.
+    /// Whether the response violates HTTP/1.
     pub(super) fn is_invalid_http(&self) -> bool {
         let Self::Io(error) = self else { return false };
         error.get_ref().is_some_and(|source| source.is::<Violation>())

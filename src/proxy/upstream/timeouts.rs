@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use weir_config::UpstreamConfig;
 
-/// Stands for a disabled idle timeout, so that the timer of a body needs no second case.
+/// The value that represents a disabled idle timeout, so that the body timer needs no special case.
 const NO_IDLE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// How long a request may take; `None`: as long as it likes.
+/// The timeouts of a request to an upstream. `None` means no timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Timeouts {
-    /// To the head of the response, for each try.
+    /// The maximum wait for the response headers, per attempt.
     pub(super) response: Option<Duration>,
-    /// The longest pause in the body of the response.
+    /// The longest allowed pause in the response body.
     pub(super) idle: Duration,
-    /// To the end of the response, tries included.
+    /// The maximum time until the end of the response, including all attempts.
     pub(super) total: Option<Duration>,
 }
 
 impl Timeouts {
-    /// Those of an upstream.
+    /// Returns the timeouts that are configured for an upstream.
     pub(crate) fn new(config: &UpstreamConfig) -> Self {
         Self {
             response: Some(config.response_timeout),
@@ -28,7 +28,7 @@ impl Timeouts {
         }
     }
 
-    /// The same, but for what a route says of its `response` and in `total`, where zero is no bound.
+    /// Applies a route's `response` and `total` timeouts, where they are set. Zero disables a timeout.
     pub(crate) fn with_overrides(self, response: Option<Duration>, total: Option<Duration>) -> Self {
         let resolve = |timeout: Option<Duration>, default| match timeout {
             Some(timeout) => Some(timeout).filter(|timeout| !timeout.is_zero()),

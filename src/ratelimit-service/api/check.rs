@@ -1,7 +1,7 @@
 //! `/v1/check`: rate limit checks over plain HTTP, for nginx's `auth_request` and for programs. Parsing is pure.
 //!
-//! Text from a client belongs in `X-Weir-Key` or in the body, never among the query parameters: a value with
-//! `&hits=0` in it must not become a parameter, and a header that a client sends must not change what is asked.
+//! Text from a client belongs in `X-Weir-Key` or in the body, never among the query parameters: a value with `&hits=0` in it
+//! must not become a parameter, and a header that a client sends must not change the check.
 
 use std::str::FromStr;
 
@@ -18,10 +18,10 @@ use crate::metrics::{Api, CallOutcome};
 use crate::server::listener::json;
 use crate::validation::{CheckDescriptor, RequestError};
 
-/// Carries the key of a question by query.
+/// The header that carries the key when a check is given as a query string.
 const X_WEIR_KEY: &str = "x-weir-key";
 
-/// One question.
+/// A parsed `/v1/check` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckRequest {
     target: CheckTarget,
@@ -36,7 +36,7 @@ enum CheckTarget {
         client: CheckClient,
         queue: Option<bool>,
     },
-    /// The limit comes with the check.
+    /// A check against a limit that the request itself specifies.
     Limit {
         name: String,
         limit: String,
@@ -48,27 +48,27 @@ enum CheckTarget {
     },
 }
 
-/// Why a question cannot be read, and what to do.
+/// The reason why a `/v1/check` request cannot be parsed. The message says how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum CheckParseError {
-    /// A parameter that does not exist.
+    /// A query parameter is unknown.
     #[error(
         "unknown parameter `{0}`: supported parameters are rule, name, limit, key, ip, consumer, hits, \
          queue (true or false), domain, entry and denied_status"
     )]
     Unknown(String),
-    /// A parameter that is given twice.
+    /// A query parameter appears twice.
     #[error("duplicate parameter `{0}`")]
     Twice(&'static str),
-    /// Neither a rule nor a domain, or both.
+    /// The request does not specify exactly one of a rule, a domain, or a name with a limit.
     #[error("specify either `rule` or `domain`, or both `name` and `limit`")]
     Which,
-    /// A domain without entries.
+    /// The query has a domain but no descriptor entries.
     #[error(
         "missing descriptor entries: use `entry=KEY:VALUE`, or `entry=KEY` with the value in `X-Weir-Key`"
     )]
     NoEntries,
-    /// Entries without a value, and no header, or several.
+    /// An entry has no value, and the request does not have exactly one valid `X-Weir-Key` header.
     #[error("`entry={0}` requires exactly one `X-Weir-Key` header with a UTF-8 value")]
     NoValue(String),
     /// `hits` is not a number.
@@ -77,7 +77,7 @@ pub enum CheckParseError {
     /// `denied_status` is not a 4xx status.
     #[error("`denied_status` must be between 400 and 499")]
     DeniedStatus,
-    /// A body that cannot be read.
+    /// The body is not a valid JSON check request.
     #[error(
         "invalid request body: {0}; expected {{\"rule\":NAME,\"key\":KEY}}, \
          {{\"name\":NAME,\"key\":KEY,\"limit\":LIMIT}} or \
@@ -87,10 +87,10 @@ pub enum CheckParseError {
 }
 
 impl CheckRequest {
-    /// Reads a question from the query of a GET and its headers.
+    /// Parses a check from the query string and headers of a GET request.
     ///
     /// # Errors
-    /// [`CheckParseError`].
+    /// [`CheckParseError`] if the parameters are invalid.
     pub fn from_query(query: &str, headers: &HeaderMap) -> Result<Self, CheckParseError> {
         let mut params = CheckParams::default();
         let (mut hits, mut queue, mut denied_status) = (None, None, None);
@@ -134,16 +134,16 @@ impl CheckRequest {
         Self::new(params, headers)
     }
 
-    /// Reads a question from the body of a POST.
+    /// Parses a check from the JSON body of a POST request.
     ///
     /// # Errors
-    /// [`CheckParseError`].
+    /// [`CheckParseError`] if the body is invalid.
     pub fn from_json(body: &[u8]) -> Result<Self, CheckParseError> {
         let params = serde_json::from_slice(body).map_err(|error| CheckParseError::Json(error.to_string()))?;
         Self::new(params, &HeaderMap::new())
     }
 
-    /// Without a `key`, that of `headers` applies.
+    /// Validates the parameters. If they have no `key`, the `X-Weir-Key` header supplies it.
     fn new(params: CheckParams, headers: &HeaderMap) -> Result<Self, CheckParseError> {
         let (hits, queue) = (params.hits, params.queue);
         let has_client = params.key.is_some() || params.ip.is_some() || params.consumer.is_some();
@@ -180,7 +180,7 @@ impl CheckRequest {
         })
     }
 
-    /// Decides it.
+    /// Evaluates the check, records it in the metrics and the log, and returns the HTTP response.
     pub(crate) async fn evaluate(&self, evaluator: &Evaluator, log: &RequestLog) -> Response<Body> {
         let result = match &self.target {
             CheckTarget::Rule { name, client, queue } => evaluator.check_rule(name, client, self.hits, *queue).await,
@@ -235,7 +235,7 @@ impl CheckRequest {
     }
 }
 
-/// A refusal in words.
+/// Returns an error response with `message` in a JSON body.
 pub(crate) fn error_response(status: StatusCode, message: &str) -> Response<Body> {
     json(status, &serde_json::json!({ "message": message }))
 }
@@ -249,7 +249,7 @@ struct ResponseBody<'a> {
     limit: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     remaining: Option<u64>,
-    /// Seconds.
+    /// The time until the window resets, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     reset: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -292,7 +292,7 @@ struct DescriptorEntry {
     value: String,
 }
 
-/// The value of `X-Weir-Key`, if there is exactly one.
+/// Returns the value of `X-Weir-Key`, if there is exactly one such header.
 fn key_header(headers: &HeaderMap) -> Option<&[u8]> {
     let mut values = headers.get_all(X_WEIR_KEY).iter();
     match (values.next(), values.next()) {
@@ -301,7 +301,7 @@ fn key_header(headers: &HeaderMap) -> Option<&[u8]> {
     }
 }
 
-/// `KEY:VALUE`, or `KEY` whose value is in the header.
+/// Parses an `parse_entry` parameter: `KEY:VALUE`, or `KEY` with the value in `X-Weir-Key`.
 fn parse_entry(text: &str, headers: &HeaderMap) -> Result<DescriptorEntry, CheckParseError> {
     let from_header = || Some((text, std::str::from_utf8(key_header(headers)?).ok()?));
     let found = text.split_once(':').or_else(from_header);

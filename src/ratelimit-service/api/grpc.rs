@@ -18,19 +18,19 @@ use crate::metrics::{Api, CallOutcome};
 use crate::protocol::messages::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use crate::protocol::protobuf::{self, BytesCodec};
 
-/// Where Envoy asks.
+/// The gRPC path of Envoy's `ShouldRateLimit` method.
 pub(crate) const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
-/// Where health checks ask.
+/// The gRPC path of the health check method.
 pub(crate) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
-/// The service that [`SHOULD_RATE_LIMIT`] is a method of.
+/// The name of the gRPC service that contains [`SHOULD_RATE_LIMIT`].
 const SERVICE: &str = "envoy.service.ratelimit.v3.RateLimitService";
-/// Its name in the health service of envoyproxy/ratelimit.
+/// The name under which envoyproxy/ratelimit reports the health of [`SERVICE`].
 const SERVICE_ALIAS: &str = "ratelimit";
 
-/// Largest request to a method other than `ShouldRateLimit`.
+/// The maximum request size for methods other than `ShouldRateLimit`.
 pub(crate) const SMALL_MESSAGE_BYTES_MAX: usize = 64 << 10;
 
-/// Answers a call of `ShouldRateLimit`.
+/// Handles a `ShouldRateLimit` call.
 pub(crate) async fn should_rate_limit(
     evaluator: &Arc<Evaluator>,
     request: Request<Incoming>,
@@ -51,7 +51,7 @@ pub(crate) async fn should_rate_limit(
     response
 }
 
-/// Answers a health check of the server (the empty name) or of the rate limit service.
+/// Handles a health check of the server (the empty service name) or of the rate limit service.
 pub(crate) async fn health(is_server_up: bool, is_ready: bool, request: Request<Incoming>) -> Response<Body> {
     unary(request, SMALL_MESSAGE_BYTES_MAX, move |message| async move {
         let is_serving = match protobuf::decode::<HealthCheckRequest>(message)?.service.as_str() {
@@ -72,7 +72,7 @@ pub(crate) async fn health(is_server_up: bool, is_ready: bool, request: Request<
     .await
 }
 
-/// Answers a unary call with `method`.
+/// Serves a unary gRPC call by passing its message, of at most `bytes_max` bytes, to `method`.
 pub(crate) async fn unary<F>(
     request: Request<Incoming>,
     bytes_max: usize,
@@ -101,7 +101,7 @@ where
     }
 }
 
-/// A response of nothing but a status.
+/// Returns a gRPC error response, which has a status and no body.
 pub(crate) fn error_response(code: Code, message: &str) -> Response<Body> {
     Status::new(code, message).into_http()
 }

@@ -20,15 +20,15 @@ use crate::decision::state::Evaluator;
 use crate::metrics::{Api, CallOutcome};
 use crate::server::listener::REQUEST_TIMEOUT;
 
-/// Largest body of `POST /v1/check`.
+/// The maximum body size of `POST /v1/check`.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// Authenticates requests and passes them to their API.
 pub(crate) struct Router {
     evaluator: Arc<Evaluator>,
-    /// What is compared in place of the token: the time that takes tells nothing of it.
+    /// The SHA-256 of the bearer token. Comparing hashes keeps timing from revealing the token.
     token_hash: Option<[u8; 32]>,
-    /// Whether only this machine reaches it.
+    /// Whether the listener is bound to a loopback address.
     on_loopback: bool,
     is_ready: ReadinessCheck,
 }
@@ -48,7 +48,8 @@ impl Router {
         }
     }
 
-    /// Answers one request. The waits of a check have the gateway's bounds; all else ends within [`REQUEST_TIMEOUT`].
+    /// Handles one request. A check waits at most as long as a proxied request; everything else ends within
+    /// [`REQUEST_TIMEOUT`].
     pub(crate) async fn handle(&self, request: Request<Incoming>) -> Response<Body> {
         let log = match request.uri().path() {
             grpc::HEALTH_CHECK => RequestLog::default(),
@@ -77,7 +78,7 @@ impl Router {
             self.evaluator.metrics.record_call(api, CallOutcome::Unauthorized);
             return unauthorized(api);
         }
-        // A question counts, a GET too: no page may have a browser use up what others have left.
+        // Even a GET consumes quota, so a web page must not be able to make a browser exhaust other clients' limits.
         if api == Api::Check
             && self.token_hash.is_none()
             && cross_site::may_be_from_page(version, request.headers(), self.on_loopback)
@@ -142,7 +143,7 @@ impl Router {
         }
     }
 
-    /// Whether the caller has the token, if one is needed.
+    /// Returns whether the request has the bearer token, or none is required.
     fn is_authorized(&self, headers: &HeaderMap) -> bool {
         let Some(token) = &self.token_hash else { return true };
         let given = headers
@@ -166,5 +167,5 @@ fn unauthorized(api: Api) -> Response<Body> {
     }
 }
 
-/// Whether the node takes requests: what the health service says.
+/// A callback that returns whether the node is ready for requests, for the gRPC health service.
 pub type ReadinessCheck = Arc<dyn Fn() -> bool + Send + Sync>;

@@ -7,36 +7,36 @@ use weir_core::{Period, UnixMillis};
 use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit};
 use crate::metrics::CallOutcome;
 
-/// What the caller is told.
+/// The result of a call to the rate limit service, independent of the API.
 #[derive(Debug, Default)]
 pub(crate) struct ServiceDecision {
-    /// Some enforcing limit has no room.
+    /// Whether the call is denied, usually because an enforced limit is exhausted.
     pub(crate) is_denied: bool,
-    /// A denylist or a missing key rejects it, regardless of its usage.
+    /// Whether a denylist or a missing key rejects the call, regardless of its usage.
     pub(crate) is_forbidden: bool,
-    /// A denial is counted nowhere.
+    /// Whether the call counts in all of its limits or in none, so that a denied call is not counted.
     pub(crate) is_atomic: bool,
-    /// Why, if it is denied.
+    /// The label of the denial reason, if the call is denied.
     pub(crate) reason: &'static str,
-    /// Some limit applies.
+    /// Whether any limit applies to the call.
     pub(crate) has_limit: bool,
-    /// One for each descriptor.
+    /// The status of each descriptor.
     pub(crate) statuses: Vec<LimitStatus>,
-    /// For the response to the client.
+    /// The rate limit headers for the response to the client.
     pub(crate) headers: HeaderMap,
 }
 
-/// How one descriptor stands.
+/// The rate limit status of one descriptor.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LimitStatus {
     pub(crate) is_over: bool,
     pub(crate) is_unlimited: bool,
     pub(crate) in_quota_mode: bool,
-    /// The tightest of its windows.
+    /// The window with the fewest remaining hits.
     pub(crate) window: Option<StatusWindow>,
-    /// What the limit is called by the configuration.
+    /// The configured name of the limit.
     pub(crate) name: String,
-    /// The rule that limits it.
+    /// The name of the rule that limits the descriptor.
     pub(crate) rule: String,
 }
 
@@ -46,12 +46,12 @@ pub(crate) struct StatusWindow {
     pub(crate) period: Period,
     pub(crate) remaining: u64,
     pub(crate) reset_seconds: u64,
-    /// `None` for a limit of zero.
+    /// The limiter's state of the window; `None` for a limit of zero.
     state: Option<WindowState>,
 }
 
 impl StatusWindow {
-    /// Returns its name as in the access log: the period of a window, `rate` or `ban`.
+    /// Returns the window's name as in the access log: its period, `rate` or `ban`.
     pub(crate) fn label(&self) -> String {
         self.state
             .map_or_else(|| self.period.to_string(), |state| state.label())
@@ -70,9 +70,10 @@ impl ServiceDecision {
 }
 
 impl LimitStatus {
-    /// Of a descriptor that is `known`, whose question is denied or not.
+    /// Builds the status of `descriptor` from the states of its `windows`. `is_denied` refers to the whole call.
     ///
-    /// A window without room shows nothing left, and one with room what is left: see [`Limiter::check`].
+    /// A window that cannot admit the hits reports zero remaining, and any other reports its actual remainder (see
+    /// [`Limiter::check`]).
     pub(crate) fn new(
         descriptor: &MatchedLimit,
         rules: &Rules,

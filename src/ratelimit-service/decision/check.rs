@@ -64,7 +64,8 @@ impl Evaluator {
         self.decide(&config, &items.collect::<Vec<_>>(), false).await
     }
 
-    /// Decides `items`. It waits for peers as long as the gateway does, and with `queue` in the queues of their rules.
+    /// Decides a check of `items`. Waits for peers as long as a proxied request would and, if `queue` is set, in the queues of
+    /// their rules.
     pub(crate) async fn decide(
         &self,
         config: &ActiveConfig,
@@ -162,7 +163,7 @@ impl Evaluator {
         })
     }
 
-    /// Counts the `charges` of `decision` for usage reports.
+    /// Records the `charges` of `decision` for usage reports.
     fn record_usage(&self, charges: &[Charge], decision: &Decision, now: UnixMillis) {
         for charge in charges {
             self.limiter().clients().record_usage(charge, decision, None, now);
@@ -224,12 +225,12 @@ fn charges<'i, 'q: 'i>(
 
 type WindowStates<'d> = HashMap<(usize, KeyHash), &'d [WindowState]>;
 
-/// The windows of each charge: a decision has them in the order of the charges.
+/// Splits the window states of `decision`, which are in the order of `charges`, by rule and key.
 fn states_by_key<'d>(charges: &[Charge], decision: &'d Decision) -> WindowStates<'d> {
     let mut states = WindowStates::new();
     let mut rest = decision.windows.as_slice();
     for charge in charges {
-        // A rule has one limit of each kind and period. How many it has may change while the edition holds.
+        // A rule has one limit of each kind and period. Their number can change within a config generation.
         let limit =
             |state: &WindowState| (state.period, state.is_window(), state.is_bucket(), state.is_ban());
         let first = rest.first().map(limit);
@@ -256,7 +257,7 @@ fn denied_key(charges: &[Charge], decision: &Decision) -> Option<KeyHash> {
 }
 
 impl CheckItem<'_> {
-    /// The place of its rule and its key, if it is counted.
+    /// Returns the rule index and the key of its counter, if it is counted.
     fn rule_and_key(&self) -> Option<(usize, KeyHash)> {
         match self.matched.as_ref()?.limit {
             ResolvedLimit::Rule(rule_index) => Some((rule_index, self.key)),

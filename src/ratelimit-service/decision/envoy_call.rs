@@ -1,7 +1,7 @@
-//! Answers `ShouldRateLimit` as envoyproxy/ratelimit does (src/service/ratelimit.go), for `weir run` and `weir ratelimit`.
+//! Handles `ShouldRateLimit` as envoyproxy/ratelimit does (src/service/ratelimit.go), for `weir run` and `weir ratelimit`.
 //!
-//! Each descriptor is counted by itself, also when it or another one is over its limit. Envoy reports costs after the
-//! response with an ordinary call and ignores the answer, so hits that do not fit must still count.
+//! Each descriptor is counted independently, even if it or another one is over its limit. Envoy reports costs after the
+//! response with an ordinary call and ignores the reply, so hits beyond the limit must still count.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -23,10 +23,10 @@ use crate::protocol::call::{Call, CallDescriptor, Reply};
 use crate::protocol::unit::Unit;
 use crate::validation::{RequestError, validate_call};
 
-/// A descriptor of a call that has a limit.
+/// A descriptor of a call, together with the limit that applies to it.
 struct LimitedDescriptor<'a> {
     matched: MatchedLimit,
-    /// `None` if the limit came with the request.
+    /// The configured descriptor that matched; `None` if the limit came with the request.
     found: Option<Match<'a>>,
     /// The entries that identify the counter.
     counted_entries: Cow<'a, [Entry]>,
@@ -139,7 +139,7 @@ impl Evaluator {
         })
     }
 
-    /// Counts the decision of a descriptor under its rule, and records the client for the admin API.
+    /// Records the decision for a descriptor in its rule's metrics, and the client's name for the admin API.
     fn record_decision(&self, config: &ActiveConfig, limited: &LimitedDescriptor<'_>, counted: &UpdateResult, is_shadow: bool) {
         let UpdateResult { key, decision, .. } = counted;
         let mut is_new = decision.created;
@@ -226,7 +226,7 @@ fn limits<'a>(
                 action,
             });
         };
-        // The original has one counter per descriptor and window, whichever limit applies.
+        // envoyproxy/ratelimit has one counter per descriptor and window, whichever limit applies.
         let (known_limit, counted_entries) = match configured(descriptor).map(|found| found.limit) {
             _ if limit == 0 => (ResolvedLimit::Zero(unit.period()), Cow::default()),
             Some(ResolvedLimit::Rule(rule_index)) if config.accepts_limit(rule_index, unit, limiter.mode()) => {
@@ -257,7 +257,7 @@ fn limits<'a>(
 }
 
 impl LimitedDescriptor<'_> {
-    /// A limit of zero has no counter, and denies everything but refunds.
+    /// Returns whether a limit of zero denies the descriptor. Such a limit has no counter, and denies everything but refunds.
     fn exceeds_zero_limit(&self) -> bool {
         matches!(self.matched.limit, ResolvedLimit::Zero(_)) && !matches!(self.action, CounterAction::Refund(_))
     }
@@ -284,7 +284,7 @@ impl LimitedDescriptor<'_> {
     }
 }
 
-/// A call is over the limit if an ordinary descriptor is, or if all descriptors in quota mode are.
+/// Returns whether a call is over the limit: if any ordinary descriptor is, or if all descriptors in quota mode are.
 fn is_over(statuses: &[LimitStatus]) -> bool {
     let (mut is_ordinary_over, mut are_quotas_over) = (false, None);
     for status in statuses.iter().filter(|status| !status.is_unlimited) {
@@ -296,7 +296,7 @@ fn is_over(statuses: &[LimitStatus]) -> bool {
     is_ordinary_over || are_quotas_over == Some(true)
 }
 
-/// Adds the windows of `next` to `all`, which is denied by the window that ends last.
+/// Appends the windows of `next` to `all`. If both are denied, the denial whose window ends later is reported.
 fn append_decision(all: &mut Decision, mut next: Decision) {
     let end = |decision: &Decision| match decision.outcome {
         Verdict::Denied { window } => decision.windows.get(window).map(|state| state.window.end),

@@ -1,8 +1,8 @@
-//! Counts the descriptors of a `ShouldRateLimit` call, each by itself, within Envoy's timeout.
+//! Counts the descriptors of a `ShouldRateLimit` call independently, within Envoy's timeout.
 //!
-//! Hits that may fit take the ordinary decision, so leases and tokens protect the limit. Hits that are denied are then
-//! counted beyond it, but only once the admitted hits leave no room for them. Counted any earlier, they would deny the calls
-//! that hold or wait for the rest of the limit.
+//! Hits that may be within the limit go through the ordinary decision, so leases and tokens protect the limit. Denied hits are
+//! then counted beyond the limit, but only once they no longer fit on top of the admitted hits. Counted any earlier, they would
+//! deny the calls that hold or wait for the rest of the limit.
 
 #![expect(clippy::disallowed_methods, reason = "a shell: waits end by the real clock")]
 
@@ -25,21 +25,21 @@ use crate::LEASE_WAIT_MAX;
 const PAUSE_WAIT_MAX: Duration = Duration::from_millis(5);
 /// All waits of a call in gossip mode end within this time. Envoy's timeout is 20 ms, and includes the network.
 const WAITS_MAX: Duration = Duration::from_millis(12);
-/// The pauses, in milliseconds, after which denied hits try again to be counted. Together they exceed the timeout of a peer.
+/// The delays, in milliseconds, between attempts to count denied hits. Their sum exceeds a peer's timeout.
 const RECOUNT_DELAYS_MS: [u64; 6] = [10, 20, 40, 80, 160, 320];
-/// Replication is woken after this many descriptors. Left to its tick, it takes in 1,000 changed counters at a time at 10,000
-/// calls per second, and calls on the same core wait almost a millisecond for that.
+/// The number of descriptors after which replication is woken early. On its tick alone, it would process 1,000 changed counters
+/// at a time at 10,000 calls per second, and delay calls on the same core by almost a millisecond.
 pub(crate) const DESCRIPTORS_PER_WAKE: u64 = 128;
 
-/// More hits count as this many, which exceeds every limit of envoyproxy/ratelimit.
+/// The cap on the hits of one descriptor. It exceeds every limit that envoyproxy/ratelimit supports.
 const HITS_MAX: u64 = 1 << 32;
 
-/// What one descriptor asks of its counter.
+/// The operation that one descriptor performs on its counter.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CounterUpdate {
     pub(crate) rule: usize,
     pub(crate) key: KeyHash,
-    /// Replaces the limit of the rule.
+    /// A limit from the request that replaces the rule's limit.
     pub(crate) limit: Option<u32>,
     pub(crate) action: CounterAction,
 }
@@ -47,7 +47,7 @@ pub(crate) struct CounterUpdate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CounterAction {
     Add(u64),
-    /// Counts nothing, and passes at exactly the limit.
+    /// Checks the limit without counting. A count of exactly the limit passes.
     Check,
     Refund(u64),
 }
@@ -55,7 +55,7 @@ pub(crate) enum CounterAction {
 /// The result of a [`CounterUpdate`].
 pub(crate) struct UpdateResult {
     pub(crate) key: KeyHash,
-    /// Denied if the descriptor is over its limit.
+    /// The decision, which is a denial if the descriptor is over its limit.
     pub(crate) decision: Decision,
     /// The cluster's count in the tightest window, which can exceed the limit.
     pub(crate) count: u64,
@@ -77,10 +77,10 @@ impl UpdateResult {
 }
 
 impl Evaluator {
-    /// Applies `demands`, and returns their results in the same order.
+    /// Applies `updates`, and returns their results in the same order.
     ///
-    /// With `stop_increments`, descriptors within their limit are only checked if another one is over. Its value says whether a
-    /// descriptor without a counter is.
+    /// If `stop_increment` is `Some` and any descriptor is over its limit, the others are checked but not counted. The inner
+    /// value says whether a descriptor without a counter is over its limit.
     pub(crate) async fn count_each(
         self: &Arc<Self>,
         updates: Vec<CounterUpdate>,
@@ -224,8 +224,8 @@ impl Evaluator {
         UpdateResult { decision, ..counted }
     }
 
-    /// Counts hits that were denied at `now` because other calls hold the rest of the limit, after those calls. If their counts
-    /// do not arrive, as when a node has failed, the hits are counted after the last pause.
+    /// Counts denied hits in a background task, once the calls that held the rest of the limit at `now` have been counted. If
+    /// their counts do not arrive, for example because a node has failed, the hits are counted after the last delay.
     fn count_later(&self, update: CounterUpdate, hits: u64, now: UnixMillis) {
         let decider = self.decider.clone();
         tokio::spawn(async move {
@@ -271,7 +271,7 @@ impl Evaluator {
         }
     }
 
-    /// Tells the limiter which limit applies to `demand` in the current window, and returns the current time.
+    /// Sets the limit that applies to `update` in the current window, and returns the current time.
     fn set_request_limit(&self, update: &CounterUpdate) -> UnixMillis {
         let now = wall_clock();
         self.limiter()

@@ -9,14 +9,15 @@ use crate::protocol::messages::{
 };
 use crate::protocol::unit::Unit;
 
-/// Returns the response. `header_names` adds the limit, remaining hits and reset of the tightest descriptor.
+/// Builds the `RateLimitResponse`. With `header_names`, adds headers for the limit, remaining hits and reset time of the
+/// tightest descriptor.
 pub(crate) fn response(decision: &ServiceDecision, header_names: Option<&[String; 3]>) -> RateLimitResponse {
     let headers = decision.headers.iter().map(|(name, value)| HeaderValue {
         key: name.as_str().to_owned(),
         value: value.to_str().unwrap_or_default().to_owned(),
     });
     let named = header_names.and_then(|names| {
-        // Of several exceeded limits, the original reports the last that is not in quota mode.
+        // If several limits are exceeded, envoyproxy/ratelimit reports the last that is not in quota mode.
         let over = decision
             .statuses
             .iter()
@@ -101,7 +102,7 @@ fn present_fields<const N: usize>(fields: [(&str, Option<Value>); N]) -> Map<Str
         .collect()
 }
 
-/// Merges nested maps. For any other value, the first one stays.
+/// Merges `from` into `into`, recursively for nested maps. In any other conflict, the value in `into` wins.
 fn merge(into: &mut Map<String, Value>, from: &Map<String, Value>) {
     for (key, value) in from {
         match (into.get_mut(key), value) {

@@ -1,6 +1,7 @@
-//! Bounds the number of limits that come with checks. Pure.
+//! Bounds the number of named limits that `/v1/check` requests can define. Pure.
 //!
-//! A name stands for a line of an application's code. A caller that builds names from its input would get a new limit each time.
+//! A name is meant to be a constant in an application's code. A caller that builds names from its input would get a new limit
+//! each time.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -9,7 +10,7 @@ use weir_core::UnixMillis;
 
 use crate::validation::{NAMES_MAX, RequestError};
 
-/// The end of the last window of each name.
+/// The limit names in use, each with the end of its last window.
 #[derive(Default)]
 pub(crate) struct LimitNames(Mutex<HashMap<String, UnixMillis>>);
 
@@ -17,7 +18,7 @@ impl LimitNames {
     /// Records that `name` is in use `until` the end of its window.
     ///
     /// # Errors
-    /// It is new, and too many others are in use.
+    /// The name is new, and too many others are in use.
     pub(crate) fn register(&self, name: &str, until: UnixMillis, now: UnixMillis) -> Result<(), RequestError> {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = names.get_mut(name) {

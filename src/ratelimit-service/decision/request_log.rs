@@ -14,10 +14,10 @@ use crate::descriptors::tree::Entry;
 
 const TARGET: &str = "weir::request::ratelimit";
 
-/// The events of one request. The default logs nothing.
+/// Logs the debug events of one request. The default value logs nothing.
 #[derive(Clone, Default)]
 pub(crate) struct RequestLog {
-    /// `None` unless debug logging was enabled when the request arrived.
+    /// The request ID; `None` unless debug logging was enabled when the request arrived.
     id: Option<Arc<str>>,
 }
 
@@ -30,7 +30,7 @@ impl RequestLog {
         }
     }
 
-    /// Logs the decision for each of `descriptors`. A check of a rule has neither those nor a `domain`.
+    /// Logs the decision for each of `descriptors`. A check of a rule has no descriptors and no `domain`.
     #[inline]
     pub(crate) fn log_result<'e>(
         &self,
@@ -104,7 +104,7 @@ fn outcome(decision: &ServiceDecision, status: &LimitStatus) -> &'static str {
 
 #[cold]
 fn log_status(request_id: &str, status: u16, headers: &HeaderMap) {
-    // Only errors have it in the headers; a successful call has it in the trailers.
+    // Only errors have `grpc-status` in the headers; a successful call has it in the trailers.
     let grpc_status = headers.get("grpc-status").and_then(|code| code.to_str().ok());
     debug!(target: TARGET, request_id, status, grpc_status, "request finished");
 }

@@ -17,7 +17,7 @@ use crate::client_lookup::identity;
 use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit};
 use crate::validation::{NAME_BYTES_MAX, RequestError};
 
-/// The limit of the hidden rules, which applies to a key until a request states another.
+/// The limit of the internal rules that count request-supplied limits. It applies to a key until a request sets another.
 const PLACEHOLDER_LIMIT: u64 = u32::MAX as u64;
 
 impl Evaluator {
@@ -92,7 +92,8 @@ impl Evaluator {
         Ok(result)
     }
 
-    /// Decides a check under `limit`. All checks with the same `name`, key and period share a counter.
+    /// Decides a check under a `limit` that the request supplies. All checks with the same `name`, key and period share a
+    /// counter.
     pub(crate) async fn check_limit(
         &self,
         (name, limit): (&str, &str),
@@ -128,7 +129,8 @@ impl Evaluator {
         }];
         limiter.state_limit(rule_index, key, Some(limit), now);
         let mut result = self.decide(&config, &items, false).await?;
-        // A limit is stated for one window. If the wait for a lease has outlasted that, the check was admitted without one.
+        // A request's limit is set for one window only. If the wait for a lease outlasted that window, the check was admitted
+        // without a limit.
         let is_unlimited = |status: &LimitStatus| status.window.is_some_and(|window| window.limit == PLACEHOLDER_LIMIT);
         if !result.is_denied && result.statuses.iter().any(is_unlimited) {
             let now = wall_clock();
@@ -146,10 +148,10 @@ impl Evaluator {
         Ok(result)
     }
 
-    /// Returns the one of `tiers` that counts the check called `name`, and its key.
+    /// Selects the tier that counts the check called `name`, and returns it with the key.
     ///
     /// # Errors
-    /// The answer to a check that is not counted.
+    /// The final result, if the check is rejected or not counted.
     fn select_tier<'t, K: Copy>(
         &self,
         config: &ActiveConfig,
@@ -196,7 +198,7 @@ fn has_queue(rule: &Rule) -> bool {
     (rule.windows.iter()).any(|limit| limit.kind() == LimitKind::Queue)
 }
 
-/// Returns the hits and the period of the limit in `text`, and the place of the hidden rule for that period.
+/// Parses the limit in `text`. Returns its hits, its period, and the index of the internal rule for that period.
 fn parse_limit(config: &ActiveConfig, text: &str) -> Result<(u64, Period, usize), RequestError> {
     let limit = (text.len() <= NAME_BYTES_MAX)
         .then(|| text.parse::<WindowLimit>().ok())
@@ -206,11 +208,11 @@ fn parse_limit(config: &ActiveConfig, text: &str) -> Result<(u64, Period, usize)
     found.ok_or_else(|| RequestError::InvalidLimit(Config::REQUEST_LIMIT_PERIODS.join(", ")))
 }
 
-/// The client of a check of a rule.
+/// The client that a `/v1/check` request identifies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CheckClient {
     pub key: Option<Vec<u8>>,
-    /// There is no `key` because the request has several.
+    /// Whether `key` is unset because the request has several `X-Weir-Key` headers.
     pub is_ambiguous: bool,
     /// The address for selectors and `missing: ip`.
     pub ip: Option<String>,
@@ -219,14 +221,14 @@ pub(crate) struct CheckClient {
 }
 
 impl CheckClient {
-    /// Returns the key for `rule`. The consumer is that of a rule by consumer, unless the check has another.
+    /// Returns the client's key for `rule`. If the rule counts by consumer, the key defaults to the consumer's name.
     pub(crate) fn key_for(&self, rule: &Rule) -> Option<&[u8]> {
         let consumer = self.consumer.as_deref();
         let consumer = consumer.filter(|name| rule.count_by == CountBy::Consumer && !name.is_empty());
         self.key.as_deref().or(consumer.map(str::as_bytes))
     }
 
-    /// Returns the setting that decides this check, if it lacks a key that a client of `rule` can omit.
+    /// Returns the `missing_policy` policy to apply if the check has no key and `rule` counts by a header, cookie or consumer.
     pub(crate) fn missing_policy(&self, rule: &Rule) -> Option<MissingPolicy> {
         let is_optional = matches!(
             rule.count_by,
@@ -239,7 +241,7 @@ impl CheckClient {
         })
     }
 
-    /// Returns the facts that the check has beside its key.
+    /// Returns the client's address and consumer, for matching selectors.
     pub(crate) fn attributes(&self) -> Result<CheckAttributes<'_>, RequestError> {
         let address = self.ip.as_deref().map(str::parse).transpose();
         Ok(CheckAttributes {

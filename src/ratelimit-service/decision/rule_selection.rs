@@ -1,6 +1,7 @@
-//! Applies denylists, exemptions, tiers and `one_of` to a check, as far as it has the facts. Pure.
+//! Applies denylists, exemptions, tiers and `one_of` to a check, as far as the client's attributes are known. Pure.
 //!
-//! The caller has chosen the rule, so an unknown fact leaves a check within the rule's `for`. It selects nothing else.
+//! The caller has chosen the rule, so a selector on an unknown attribute counts as a match in the rule's `for`, and as a
+//! mismatch in every other list.
 
 use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
@@ -12,37 +13,37 @@ use weir_config::{DenyReason, SelectableRule, Config, OnMissingKey, RuleDefiniti
 use weir_core::decide::{Networks, Rules};
 use weir_core::{CountBy, IpPrefixes, MissingPolicy, RequestHits, Rule, RuleScope, Selector};
 
-/// The facts of a check. `None` is unknown, and an empty value is absent.
+/// The attributes of a check that selectors match. `None` means unknown, and an empty value means absent.
 #[derive(Default)]
 pub(crate) struct CheckAttributes<'c> {
     pub(crate) address: Option<IpAddr>,
     pub(crate) consumer: Option<&'c str>,
     pub(crate) header: Option<(&'c HeaderName, &'c [u8])>,
     pub(crate) path: Option<&'c str>,
-    /// Receives a list that could not be evaluated, and the fact that it needs.
+    /// Set during selection to the name of a list that could not be evaluated, and the attribute that it needs.
     pub(crate) unresolved: Cell<Option<(&'static str, &'static str)>>,
 }
 
-/// The lists of all rules, compiled so that a check takes the same time however long they are.
+/// The selector lists of all rules, compiled so that the time of a check does not depend on their length.
 pub(crate) struct RuleMatcher {
     global: Tier,
     unconditional: Tier,
-    /// The tiers of each rule precede it, and rules with the same `one_of` are adjacent.
+    /// All rules and tiers. The tiers of each rule precede it, and rules with the same `one_of` are adjacent.
     tiers: Vec<Tier>,
-    /// The index of each name in `tiers`, and those of its alternatives.
+    /// For each rule or tier name, its index in `tiers` and the index range of its alternatives.
     by_name: HashMap<String, (usize, Range<usize>)>,
     groups: HashMap<String, Vec<String>>,
 }
 
-/// The reason for a rejection, with the tier unless it is `limits.deny`.
+/// The reason for a rejection, and the rejecting tier (`None` for `limits.deny`).
 type Rejection<'t> = (DenyReason, Option<&'t Tier>);
 
-/// The rules and tiers of which at most one counts a check.
+/// A set of mutually exclusive rules and tiers: at most one of them counts a check.
 #[derive(Clone, Copy)]
 pub(crate) struct TierSet<'s> {
-    /// The one that the caller names.
+    /// The rule or tier that the caller named.
     named: &'s Tier,
-    /// All of them, by precedence.
+    /// All members of the set, in order of precedence.
     all: &'s [Tier],
 }
 
@@ -52,12 +53,12 @@ pub(crate) struct Tier {
     /// Whether its cost depends on the request or the response.
     pub(crate) has_variable_cost: bool,
     is_shadow: bool,
-    /// The name of its rule.
+    /// The name of the rule that the tier belongs to.
     family: String,
     scope: RuleScope,
     /// The settings that turn the key of a check into a counter key.
     key_settings: (CountBy, MissingPolicy, IpPrefixes),
-    /// The `for` of the rule, and that of the tier.
+    /// The `for` selectors of the rule; `tier_for` has those of the tier.
     rule_for: SelectorList,
     tier_for: SelectorList,
     exempt: SelectorList,
@@ -76,12 +77,12 @@ enum Attribute {
     Group,
     Header(HeaderName),
     Path,
-    /// No check has it.
+    /// An attribute that checks never have, such as a claim.
     Other(&'static str),
 }
 
 impl RuleMatcher {
-    /// The limiter already has the `rules` of `config`.
+    /// Compiles the selectors of `config`. `rules` must be the limiter's rules for that configuration.
     pub(crate) fn new(config: &Config, rules: &Rules) -> Self {
         let indices: HashMap<_, _> = rules.iter().map(|(rule_index, rule)| (&rule.name, rule_index)).collect();
         let mut known: Vec<(&RuleDefinition, usize)> = (config.limits.rules.iter())
@@ -127,7 +128,7 @@ impl RuleMatcher {
         })
     }
 
-    /// Returns one tier without lists of its own, for a limit that comes with a check.
+    /// Returns a single tier without selectors, for a limit that the request supplies.
     pub(crate) fn unconditional(&self) -> TierSet<'_> {
         TierSet {
             named: &self.unconditional,
@@ -135,10 +136,10 @@ impl RuleMatcher {
         }
     }
 
-    /// Returns the one of `tiers` that applies, if any, with `key` unless it is a shadow rule that would reject the check.
+    /// Returns the member of `tiers` that applies, if any. The key is `None` for a shadow rule that would reject the check.
     ///
     /// # Errors
-    /// As [`select`].
+    /// The check is rejected, as described for [`select`].
     pub(crate) fn select<'t, K: Copy>(
         &self,
         tiers: TierSet<'t>,
@@ -147,7 +148,7 @@ impl RuleMatcher {
     ) -> Result<Option<(&'t Tier, Option<K>)>, Rejection<'t>> {
         let (named, tiers) = (tiers.named, tiers.all);
         let lists = |tier: &Tier| {
-            // A tier that the caller names needs no other evidence.
+            // A tier that the caller names applies regardless of its own selectors.
             let tier_for = (tiers.len() > 1).then_some((&tier.tier_for, false));
             let only = [(&tier.rule_for, tier.family == named.family)]
                 .into_iter()
@@ -161,7 +162,7 @@ impl RuleMatcher {
             )
         };
         let matches = |tier: &Tier| {
-            // The caller's choice of a rule states the route.
+            // The route is unknown, so the scope of the named rule stands in for it.
             if tier.family != named.family && !covers(&tier.scope, &named.scope) {
                 return RuleMatch::Unselected;
             }
@@ -184,7 +185,7 @@ impl RuleMatcher {
         Ok(selected)
     }
 
-    /// Returns whether `list` selects the check; `None` if that depends on an unknown fact.
+    /// Returns whether `list` matches the check; `None` if that depends on an unknown attribute.
     fn is_match(&self, list: &SelectorList, attrs: &CheckAttributes<'_>) -> Option<bool> {
         let by_address = |networks: &Networks| {
             attrs

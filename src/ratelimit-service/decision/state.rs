@@ -21,17 +21,17 @@ use crate::metrics::RatelimitMetrics;
 use crate::protocol::unit::Unit;
 use crate::validation::RequestError;
 
-/// The shard of the decision counters. The threads of the service share one, like its other metrics.
+/// The metrics shard for decision counters. All threads of the service share one shard, as they do for its other metrics.
 pub(crate) const SHARD: usize = 0;
 
 /// The rules and settings of one configuration generation.
 pub(crate) struct ActiveConfig {
-    /// `None` until `weir ratelimit` has a valid configuration.
+    /// The configured descriptors; `None` until `weir ratelimit` has a valid configuration.
     descriptors: Option<DescriptorMatcher>,
     pub(super) rules: Rules,
     pub(crate) counters: RuleCounters,
     pub(crate) selection: RuleMatcher,
-    /// See [`Config::lists_ignored_by_descriptors`].
+    /// The name of a configured selector list that cannot apply to descriptors ([`Config::lists_ignored_by_descriptors`]).
     ignored_list: Option<&'static str>,
     request_rules: Vec<(Period, usize)>,
     header_names: Arc<HeaderNames>,
@@ -41,7 +41,7 @@ pub(crate) struct ActiveConfig {
 }
 
 impl ActiveConfig {
-    /// The limiter already has the rules of `config`.
+    /// Builds the generation for `config`, whose rules must already be loaded in the limiter.
     fn new(config: &Config, decider: &Decider, standalone: Option<&StandaloneInputs>) -> Self {
         let limiter = decider.limiter();
         let rules = limiter.rules();
@@ -71,7 +71,7 @@ impl ActiveConfig {
         self.descriptors.as_ref().ok_or(RequestError::NoConfiguration)
     }
 
-    /// Returns whether the rule at `place` can enforce a limit per `unit` that comes with a request.
+    /// Returns whether the rule at `rule_index` can enforce a request-supplied limit per `unit`.
     pub(crate) fn accepts_limit(&self, rule_index: usize, unit: Unit, cluster_mode: SyncMode) -> bool {
         self.rules.get(rule_index).is_some_and(|rule| {
             rule.mode.unwrap_or(cluster_mode) != SyncMode::Bounded
@@ -79,23 +79,23 @@ impl ActiveConfig {
         })
     }
 
-    /// Returns the place of the hidden rule for other limits per `period` that come with a request.
+    /// Returns the index of the internal rule that counts request-supplied limits per `period`.
     pub(crate) fn request_rule(&self, period: Period) -> Option<usize> {
         let found = self.request_rules.iter().find(|(known, _)| *known == period);
         found.map(|(_, rule_index)| *rule_index)
     }
 }
 
-/// Decides the calls of all APIs.
+/// Evaluates the calls of all APIs against the limiter and the active configuration.
 pub(crate) struct Evaluator {
     pub(super) decider: Decider,
     pub(super) hasher: IdentityHasher,
     pub(super) config: ArcSwap<ActiveConfig>,
     pub(crate) metrics: Arc<RatelimitMetrics>,
-    /// Of all of Envoy's calls.
+    /// The total number of descriptors counted in Envoy's calls.
     pub(super) descriptors_counted: AtomicU64,
     pub(super) limit_names: LimitNames,
-    /// Set in `weir ratelimit`.
+    /// The state that only `weir ratelimit` has; `None` in `weir run`.
     pub(super) standalone: Option<StandaloneInputs>,
 }
 
@@ -124,7 +124,7 @@ impl Evaluator {
         evaluator
     }
 
-    /// Applies `config`. The limiter has its rules already.
+    /// Activates `config`, whose rules must already be loaded in the limiter.
     pub(crate) fn reload(&self, config: &Config) {
         self.report_envoy_use(config);
         let active = ActiveConfig::new(config, &self.decider, self.standalone.as_ref());
@@ -171,7 +171,8 @@ impl ActiveConfig {
     }
 }
 
-/// The variables that change responses. The default is the behavior of `weir run`.
+/// The options of `weir ratelimit` that change counting and responses, set by environment variables. The default is the
+/// behavior of `weir run`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ResponseOptions {
     pub(crate) shadow_mode: bool,

@@ -8,15 +8,15 @@ use weir_core::{CountBy, Period};
 
 use super::tree::{ConfiguredLimit, Entry, NodeId, LimitPolicy, Tree};
 
-/// The descriptors of all domains.
+/// Matches request descriptors against the configured descriptors of all domains.
 #[derive(Debug)]
 pub(crate) struct DescriptorMatcher {
     pub(crate) tree: Arc<Tree>,
-    /// The place in the limiter of each rule of the tree.
+    /// The limiter's index for each rule of the tree.
     rule_indices: Vec<Option<usize>>,
 }
 
-/// The configured descriptor that applies to one of a request.
+/// The configured descriptor that matches a descriptor of a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Match<'t> {
     pub(crate) node: NodeId,
@@ -24,27 +24,27 @@ pub(crate) struct Match<'t> {
     pub(crate) limit: ResolvedLimit,
 }
 
-/// What is known of a descriptor.
+/// The limit that applies to a descriptor, with its name and shadow flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MatchedLimit {
     pub(crate) limit: ResolvedLimit,
-    /// What callers are told that it is called.
+    /// The name of the limit, as reported to callers.
     pub(crate) name: String,
-    /// It denies nobody.
+    /// Whether the limit is in shadow mode, and so never denies.
     pub(crate) shadow: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ResolvedLimit {
     Unlimited,
-    /// Nothing is admitted.
+    /// A limit of zero requests per period.
     Zero(Period),
-    /// The place of a rule.
+    /// The index of the limiter rule that counts the descriptor.
     Rule(usize),
 }
 
 impl DescriptorMatcher {
-    /// Binds `tree`, whose rules are among the active ones.
+    /// Maps the rules of `tree` to their indices in the active `rules`.
     pub(crate) fn new(tree: Arc<Tree>, rules: &Rules) -> Self {
         let counting = rules
             .iter()

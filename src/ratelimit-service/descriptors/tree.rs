@@ -67,13 +67,13 @@ pub(crate) enum ConfiguredLimit {
 struct Node {
     parent: Option<NodeId>,
     descriptor: Descriptor,
-    /// This descriptor or one above it has `share_threshold`.
+    /// Whether this descriptor or an ancestor has `share_threshold`.
     is_shared: bool,
     children: HashMap<String, ValueIndex>,
     patterns: Vec<(Wildcard, NodeId)>,
 }
 
-/// The children that have the same key.
+/// The children of a node that have the same key, indexed by value.
 #[derive(Debug, Default)]
 struct ValueIndex {
     exact: HashMap<String, NodeId>,
@@ -90,7 +90,7 @@ enum Wildcard {
     KeyAndValue(Pattern),
 }
 
-/// A sibling has the same key and value.
+/// The error for a descriptor whose key and value equal those of a sibling.
 #[derive(Debug)]
 pub(crate) struct DuplicateError;
 
@@ -226,8 +226,8 @@ impl Tree {
         path
     }
 
-    /// Returns the entries that identify the counter of `entries`, which matched `id`. With `share_threshold`, the
-    /// pattern stands for the value.
+    /// Returns the entries that identify the counter of `entries`, which matched `id`. At a level with `share_threshold`, the
+    /// pattern replaces the value.
     pub(crate) fn counted_entries<'e>(&self, id: NodeId, entries: &'e [Entry]) -> Cow<'e, [Entry]> {
         if !self.nodes[id.0].is_shared {
             return Cow::Borrowed(entries);

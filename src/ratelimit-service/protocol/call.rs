@@ -11,17 +11,17 @@ use crate::descriptors::tree::Entry;
 pub(crate) struct Call {
     pub(crate) domain: String,
     pub(crate) descriptors: Vec<CallDescriptor>,
-    /// The hits of descriptors without their own; 0 means 1.
+    /// The hits for descriptors that specify none; 0 means 1.
     pub(crate) hits_addend: u32,
 }
 
 pub(crate) struct CallDescriptor {
     pub(crate) entries: Vec<Entry>,
-    /// Replaces the configured limit.
+    /// A limit that replaces the configured one.
     pub(crate) limit: Option<RateLimitOverride>,
-    /// 0 only checks the limit.
+    /// The hits of this descriptor; 0 checks the limit without counting.
     pub(crate) hits_addend: Option<u64>,
-    /// The hits are a refund.
+    /// Whether the hits are a refund.
     pub(crate) is_negative_hits: bool,
 }
 

@@ -132,7 +132,7 @@ fn encode_code(code: Code) -> Value {
     }
 }
 
-/// Omits fields that have their default value.
+/// Builds a JSON object without the fields that have their default value.
 fn object<const N: usize>(fields: [(&str, Value); N]) -> Value {
     let is_default = |value: &Value| value.is_null() || *value == 0 || *value == "" || *value == json!([]);
     let fields = fields.into_iter().filter(|(_, value)| !is_default(value));

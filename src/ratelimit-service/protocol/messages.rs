@@ -5,13 +5,13 @@
 /// `envoy.service.ratelimit.v3.RateLimitRequest`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RateLimitRequest {
-    /// Whose limits apply.
+    /// The domain whose limits apply.
     #[prost(string, tag = "1")]
     pub domain: String,
-    /// What is asked about.
+    /// The descriptors to check.
     #[prost(message, repeated, tag = "2")]
     pub descriptors: Vec<RateLimitDescriptor>,
-    /// Hits of each descriptor that says none; 0: one.
+    /// The hits for each descriptor that specifies none; 0 means 1.
     #[prost(uint32, tag = "3")]
     pub hits_addend: u32,
 }
@@ -19,13 +19,13 @@ pub struct RateLimitRequest {
 /// `envoy.extensions.common.ratelimit.v3.RateLimitDescriptor`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RateLimitDescriptor {
-    /// What it consists of.
+    /// The key-value pairs of the descriptor.
     #[prost(message, repeated, tag = "1")]
     pub entries: Vec<Entry>,
-    /// A limit in place of the configured one.
+    /// A limit that replaces the configured one.
     #[prost(message, optional, tag = "2")]
     pub limit: Option<RateLimitOverride>,
-    /// Its hits; 0 only looks.
+    /// The hits of this descriptor; 0 checks the limit without counting.
     #[prost(message, optional, tag = "3")]
     pub hits_addend: Option<UInt64Value>,
 }
@@ -44,7 +44,7 @@ pub struct Entry {
 /// `envoy.extensions.common.ratelimit.v3.RateLimitDescriptor.RateLimitOverride`.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct RateLimitOverride {
-    /// Requests.
+    /// The number of requests allowed per `unit`.
     #[prost(uint32, tag = "1")]
     pub requests_per_unit: u32,
     /// The unit of time.
@@ -66,7 +66,7 @@ pub struct RateLimitResponse {
     /// Whether the request may pass.
     #[prost(enumeration = "Code", tag = "1")]
     pub overall_code: i32,
-    /// One for each descriptor, in their order.
+    /// The status of each descriptor, in the order of the request.
     #[prost(message, repeated, tag = "2")]
     pub statuses: Vec<DescriptorStatus>,
     /// Headers for the response to the client.
@@ -80,10 +80,10 @@ pub struct DescriptorStatus {
     /// Whether the descriptor is over its limit.
     #[prost(enumeration = "Code", tag = "1")]
     pub code: i32,
-    /// The limit; absent without one.
+    /// The limit that applies to the descriptor, if any.
     #[prost(message, optional, tag = "2")]
     pub current_limit: Option<RateLimit>,
-    /// Hits left.
+    /// The hits that remain in the window.
     #[prost(uint32, tag = "3")]
     pub limit_remaining: u32,
     /// Time until the window ends.
@@ -94,13 +94,13 @@ pub struct DescriptorStatus {
 /// `envoy.service.ratelimit.v3.RateLimitResponse.RateLimit`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RateLimit {
-    /// Requests.
+    /// The number of requests allowed per `unit`.
     #[prost(uint32, tag = "1")]
     pub requests_per_unit: u32,
     /// The unit of time; unknown for a period that Envoy has no name for.
     #[prost(enumeration = "Unit", tag = "2")]
     pub unit: i32,
-    /// What the configuration calls it.
+    /// The configured name of the limit.
     #[prost(string, tag = "3")]
     pub name: String,
 }
@@ -128,7 +128,7 @@ pub struct Duration {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Code {
-    /// Not said.
+    /// The code is unspecified.
     Unknown = 0,
     /// Within the limit.
     Ok = 1,
@@ -136,11 +136,11 @@ pub enum Code {
     OverLimit = 2,
 }
 
-/// `envoy.type.v3.RateLimitUnit`, whose numbers `RateLimitResponse.RateLimit.Unit` has too.
+/// `envoy.type.v3.RateLimitUnit`. `RateLimitResponse.RateLimit.Unit` uses the same numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Unit {
-    /// Not said.
+    /// The unit is unspecified.
     Unknown = 0,
     /// A second.
     Second = 1,
@@ -159,7 +159,7 @@ pub enum Unit {
 /// `grpc.health.v1.HealthCheckRequest`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct HealthCheckRequest {
-    /// The service that is asked about; empty: the server.
+    /// The service to check; empty for the server as a whole.
     #[prost(string, tag = "1")]
     pub service: String,
 }
@@ -167,7 +167,7 @@ pub struct HealthCheckRequest {
 /// `grpc.health.v1.HealthCheckResponse`.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct HealthCheckResponse {
-    /// Whether it takes requests.
+    /// Whether the service accepts requests.
     #[prost(enumeration = "Serving", tag = "1")]
     pub status: i32,
 }
@@ -176,10 +176,10 @@ pub struct HealthCheckResponse {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum ServingStatus {
-    /// Not said.
+    /// The status is unspecified.
     Unknown = 0,
-    /// It takes requests.
+    /// The service accepts requests.
     Serving = 1,
-    /// It does not.
+    /// The service does not accept requests.
     NotServing = 2,
 }

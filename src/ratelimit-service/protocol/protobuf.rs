@@ -15,13 +15,13 @@ use super::call::{Call, CallDescriptor, Reply};
 use super::messages::{RateLimitOverride, UInt64Value};
 use crate::validation::{DESCRIPTORS_MAX, RequestError};
 
-/// Largest request. The largest Envoy Gateway policy (256 rules, each with 8 selectors of 144 conditions) sends about
+/// The maximum request size. The largest Envoy Gateway policy (256 rules, each with 8 selectors of 144 conditions) sends about
 /// 15 MB, and a route can merge two policies. envoyproxy/ratelimit accepts 4 MiB.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
-/// Most entries in all descriptors of a request; two such policies have 600,000.
+/// The maximum number of entries in all descriptors of a request. Two of the largest Envoy Gateway policies have 600,000.
 const REQUEST_ENTRIES_MAX: usize = 1 << 20;
-/// Larger requests are measured before they are decoded, because an empty element takes 2 bytes on the wire and about
-/// 50 in memory.
+/// The size above which a request's elements are counted before it is decoded, because an empty element takes 2 bytes on the
+/// wire and about 50 in memory.
 const UNCHECKED_BYTES_MAX: usize = 16 << 10;
 
 /// `envoy.service.ratelimit.v3.RateLimitRequest`.
@@ -48,7 +48,8 @@ struct Descriptor {
     is_negative_hits: bool,
 }
 
-/// Read as bytes: a header value that is not UTF-8 must not fail the call, which would admit the request.
+/// A descriptor entry, decoded as bytes: a header value that is not UTF-8 must not fail the call, because Envoy would then
+/// admit the request.
 #[derive(Message)]
 struct Entry {
     #[prost(bytes = "vec", tag = "1")]
@@ -215,7 +216,8 @@ impl Value {
 #[derive(Clone, Copy)]
 pub(crate) struct BytesCodec;
 
-/// tonic allocates two buffers per call, of 8 KiB by default. Typical messages have a few hundred bytes.
+/// Returns small buffer sizes. tonic allocates two buffers per call, of 8 KiB by default, and typical messages have a few
+/// hundred bytes.
 fn small_buffers() -> BufferSettings {
     BufferSettings::new(512, 32 << 10)
 }

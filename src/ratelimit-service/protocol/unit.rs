@@ -26,12 +26,12 @@ impl Unit {
         UNITS.into_iter().find(|unit| unit.0 == number)
     }
 
-    /// Ignores case.
+    /// Returns the unit called `name`, ignoring case.
     pub(crate) fn from_name(name: &str) -> Option<Self> {
         UNITS.into_iter().find(|unit| unit.1.eq_ignore_ascii_case(name))
     }
 
-    /// A calendar month or year has the unit of its nominal length.
+    /// Returns the unit with the length of `period`, if any. A calendar month or year is matched by its nominal length.
     pub(crate) fn from_period(period: Period) -> Option<Self> {
         UNITS
             .into_iter()
@@ -46,7 +46,7 @@ impl Unit {
         self.1
     }
 
-    /// Returns windows of this length, aligned to the Unix epoch.
+    /// Returns a period of this length, with windows aligned to the Unix epoch.
     pub(crate) fn period(self) -> Period {
         Period::try_every(Duration::from_secs(self.2)).expect("units are between a second and a year")
     }

@@ -31,13 +31,13 @@ const CODES_BY_LENGTH: [u32; 31] = [
     0, 0, 0, 0, 0, 10, 26, 32, 6, 0, 5, 3, 2, 6, 2, 3, 0, 0, 0, 3, 8, 13, 26, 29, 12, 4, 15, 19, 29, 0, 4,
 ];
 
-/// A connection whose incoming authorities are replaced.
+/// A connection that replaces the `:authority` of incoming HTTP/2 requests with a valid placeholder.
 pub(crate) struct AuthorityRewriter {
     stream: Box<dyn Stream>,
     filter: FrameFilter,
 }
 
-/// Pure. Holds back at most one incomplete frame.
+/// Rewrites `:authority` in a stream of bytes, without I/O. Buffers at most one incomplete frame.
 #[derive(Default)]
 struct FrameFilter {
     input: BytesMut,
@@ -90,7 +90,8 @@ impl FrameFilter {
         count
     }
 
-    /// Returns how much of the frame is left to pass unchanged, or `None` if more of it is needed.
+    /// Starts the next frame and rewrites its authority, if any. Returns the number of its bytes that remain to be passed on
+    /// unchanged, or `None` if more input is needed.
     fn start_frame(&mut self) -> Option<usize> {
         let &[high, middle, low, kind, flags, ..] = self.input.first_chunk::<FRAME_HEAD_BYTES>()?;
         let length = usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
@@ -125,7 +126,7 @@ impl FrameFilter {
     }
 }
 
-/// The start of a header block.
+/// A cursor over the first fragment of an HPACK header block.
 struct HeaderBlock<'a> {
     bytes: &'a [u8],
     offset: usize,
@@ -208,7 +209,7 @@ fn count_symbols(huffman: &[u8]) -> usize {
     symbols
 }
 
-/// Encodes a valid authority of this length.
+/// Encodes a valid placeholder authority of `length` characters as an HPACK string.
 fn placeholder_authority(length: usize) -> Vec<u8> {
     let mut bytes = vec![length.min(0x7f) as u8];
     if let Some(rest) = length.checked_sub(0x7f) {

@@ -31,22 +31,23 @@ use super::stream::Stream;
 use super::tls::ServerTls;
 use crate::metrics::RatelimitMetrics;
 
-/// Most connections at once; more wait in the kernel's backlog. Envoy has one for each of its threads, nginx one for
-/// each request that it has in flight.
+/// The maximum number of open connections; more wait in the kernel's backlog. Envoy opens one per thread, and nginx one per
+/// request in flight.
 const CONNECTIONS_MAX: usize = 4096;
-/// Most calls at once on a connection of HTTP/2, and what hyper itself takes for a safe bound of streams.
+/// The maximum number of concurrent calls on an HTTP/2 connection, which is a stream limit that hyper considers safe.
 const STREAMS_MAX: u32 = 1024;
-/// Longest time between requests of HTTP/1: beyond nginx's own 60 s, so that nginx closes first.
+/// The maximum idle time between HTTP/1 requests. It exceeds nginx's 60 s, so that nginx closes first.
 const KEEP_ALIVE: Duration = Duration::from_secs(75);
-/// Longest time from a request's head to its answer.
+/// The maximum time from a request's headers to its response.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// A connection over which nothing was asked for so long is closed, whatever state it is in.
+/// The time without a request after which a connection is closed, whatever its state.
 const IDLE_MAX: Duration = Duration::from_secs(300);
-/// Spreads the ends of connections that began together, as gRPC servers do.
+/// The random factor on the maximum connection age, so that connections opened together do not close together. gRPC servers do
+/// the same.
 const AGE_JITTER: std::ops::Range<f64> = 0.9..1.1;
-/// How long requests in flight have once a connection is to close.
+/// The time that requests in flight have to finish once their connection starts to close.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Most headers of a request, and most bytes of its head.
+/// The maximum number of headers in a request. `HEAD_BYTES_MAX` limits their size.
 const HEADERS_MAX: usize = 100;
 const HEAD_BYTES_MAX: usize = 32 << 10;
 
@@ -57,10 +58,10 @@ type Handler =
 pub(crate) struct Server {
     handler: Box<Handler>,
     permits: Arc<Semaphore>,
-    /// Where connections are counted.
+    /// The metrics in which open connections are counted, if any.
     pub(crate) metrics: Option<Arc<RatelimitMetrics>>,
     pub(crate) tls: Option<Arc<ServerTls>>,
-    /// Connections are closed at this age. `None`: when they are idle.
+    /// The age at which connections are closed. If `None`, they are closed when idle.
     pub(crate) age_max: Option<Duration>,
 }
 
@@ -91,7 +92,7 @@ impl Server {
         }
     }
 
-    /// Serves each of `sockets` on a thread of its own until told to stop.
+    /// Serves each of `sockets` on its own thread until `stop` becomes true.
     pub(crate) fn spawn(
         self,
         name: &str,
@@ -156,7 +157,7 @@ async fn accept(listener: Listener, server: Arc<Server>, mut stop: watch::Receiv
                 }
                 Err(error) if is_connection_error(&error) => {}
                 Err(error) => {
-                    // It goes on until something is closed, and is one thing to know.
+                    // The error repeats until a resource is freed, so it is logged only once.
                     if !std::mem::replace(&mut is_exhausted, true) {
                         weir_telemetry::log::warn!(%error, "failed to accept rate limit service connections");
                     }
@@ -169,7 +170,7 @@ async fn accept(listener: Listener, server: Arc<Server>, mut stop: watch::Receiv
     while connections.join_next().await.is_some() {}
 }
 
-/// Returns once the service is to stop, or is gone.
+/// Waits until `stop` becomes true or its sender is dropped.
 async fn wait_for_stop(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
@@ -238,7 +239,7 @@ fn builder() -> auto::Builder<TokioExecutor> {
     builder
 }
 
-/// Returns when nothing was asked for [`IDLE_MAX`].
+/// Waits until `requests` has not changed for [`IDLE_MAX`].
 async fn wait_until_idle(requests: &AtomicU64) {
     let mut before = requests.load(Relaxed);
     loop {
@@ -251,15 +252,15 @@ async fn wait_until_idle(requests: &AtomicU64) {
     }
 }
 
-/// A response in JSON.
+/// Returns a response with `view` as its JSON body.
 pub(crate) fn json(status: StatusCode, view: &impl Serialize) -> Response<Body> {
     let mut text = serde_json::to_string(view).unwrap_or_default();
-    // A terminal shows the next prompt on a line of its own.
+    // The newline keeps a terminal's next prompt on its own line.
     text.push('\n');
     respond(status, "application/json", text)
 }
 
-/// A response that must not be cached.
+/// Returns a response with `Cache-Control: no-store`.
 pub(crate) fn respond(
     status: StatusCode,
     content_type: &'static str,

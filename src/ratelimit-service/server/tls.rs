@@ -19,10 +19,10 @@ use super::stream::Stream;
 
 const ALPN_HTTP2: &[u8] = b"h2";
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Largest PEM file: four times the bundle of all public CAs.
+/// The maximum size of a PEM file: four times the bundle of all public CAs.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// TLS of the gRPC listener.
+/// The reloadable TLS configuration of the gRPC listener.
 pub(crate) struct ServerTls {
     files: ServerTlsFiles,
     loaded: ArcSwap<LoadedTls>,
@@ -31,7 +31,7 @@ pub(crate) struct ServerTls {
 struct LoadedTls {
     material: TlsMaterial,
     server: Arc<ServerConfig>,
-    /// For calls to other replicas.
+    /// The client configuration for calls to other replicas.
     client: Arc<ClientConfig>,
 }
 
@@ -48,7 +48,7 @@ struct TlsIdentity {
 }
 
 impl ServerTls {
-    /// Reads `files`; blocks.
+    /// Loads the TLS configuration from `files`. Blocks on file I/O.
     pub(crate) fn load(files: &ServerTlsFiles) -> io::Result<Self> {
         let loaded = LoadedTls::new(TlsMaterial::read(files)?, files)?;
         Ok(Self {
@@ -57,7 +57,7 @@ impl ServerTls {
         })
     }
 
-    /// Uses changed files for new connections; blocks. An error changes nothing.
+    /// Reloads changed files for new connections. Blocks on file I/O. On an error, the previous configuration stays.
     pub(crate) fn reload(&self) -> io::Result<()> {
         let material = TlsMaterial::read(&self.files)?;
         if material != self.loaded.load().material {
@@ -140,7 +140,7 @@ impl LoadedTls {
     }
 }
 
-/// Reads the files of the xDS client; blocks.
+/// Builds the TLS configuration of the xDS client from `files`. Blocks on file I/O.
 pub(crate) fn client_config(files: &ClientTlsFiles) -> io::Result<Arc<ClientConfig>> {
     let verifier = match &files.ca {
         Some(path) => ServerVerifier::private(&certificates(path)?),
@@ -186,7 +186,7 @@ fn file_error(path: &Path, problem: impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("{}: {problem}", path.display()))
 }
 
-/// A certificate chain and its private key.
+/// The paths of a certificate chain and its private key.
 #[derive(Clone)]
 pub(crate) struct KeyPairFiles {
     pub(crate) cert: PathBuf,

@@ -1,4 +1,4 @@
-//! The requests that each port of `weir ratelimit` answers, as in envoyproxy/ratelimit (src/server/server_impl.go).
+//! The request handlers for each port of `weir ratelimit`, as in envoyproxy/ratelimit (src/server/server_impl.go).
 
 #![expect(
     clippy::disallowed_methods,
@@ -31,7 +31,7 @@ use crate::protocol::messages::Code;
 use crate::protocol::unit::Unit;
 use crate::server::listener::{self, REQUEST_TIMEOUT};
 
-/// Largest body of `/json`; the default bound of a gRPC message in the original.
+/// The maximum body size of `/json`, equal to the default gRPC message limit of envoyproxy/ratelimit.
 const JSON_BYTES_MAX: usize = 4 << 20;
 
 pub(crate) struct Handlers {
@@ -41,7 +41,7 @@ pub(crate) struct Handlers {
 }
 
 impl Handlers {
-    /// `GRPC_PORT`.
+    /// Handles a request on `GRPC_PORT`: a rate limit call, a health check or peer discovery.
     pub(crate) async fn grpc(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         let response = async {
             match request.uri().path() {
@@ -68,7 +68,7 @@ impl Handlers {
         response.unwrap_or_else(|_| grpc::error_response(tonic::Code::DeadlineExceeded, "request timed out"))
     }
 
-    /// `PORT`.
+    /// Handles a request on `PORT`: `/healthcheck` or `/json`.
     pub(crate) async fn http(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         match request.uri().path() {
             "/healthcheck" if self.is_healthy() => text(StatusCode::OK, "OK"),
@@ -81,7 +81,7 @@ impl Handlers {
         }
     }
 
-    /// `DEBUG_PORT`.
+    /// Handles a request on `DEBUG_PORT`: `/rlconfig` or `/stats`.
     pub(crate) async fn debug(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         match request.uri().path() {
             "/rlconfig" => text(
@@ -96,7 +96,7 @@ impl Handlers {
                     .collect();
                 text(StatusCode::OK, lines.concat())
             }
-            // The original serves its index for every other path, so a probe of any path succeeds.
+            // envoyproxy/ratelimit serves its index for every other path, so a probe of any path succeeds.
             _ => text(
                 StatusCode::OK,
                 "/rlconfig: the loaded configuration\n/stats: statistics\n",
@@ -104,7 +104,7 @@ impl Handlers {
         }
     }
 
-    /// `PROMETHEUS_ADDR`.
+    /// Handles a metrics scrape on `PROMETHEUS_ADDR`.
     pub(crate) async fn prometheus(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         let settings = self.service.environment.prometheus.as_ref();
         let path = settings.map_or("", |settings| &settings.path);
@@ -163,7 +163,7 @@ impl Handlers {
     }
 }
 
-/// Lists the limits in the format of the original's `/rlconfig`.
+/// Lists the limits in the format of `/rlconfig` in envoyproxy/ratelimit.
 fn dump_limits(tree: &Tree) -> String {
     let lines = tree.policies().filter_map(|(id, policy)| {
         let (period, limit) = match policy.limit {

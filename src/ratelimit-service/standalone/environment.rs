@@ -12,7 +12,7 @@ use weir_config::{ConfigError, Origin};
 use crate::decision::state::ResponseOptions;
 use crate::server::tls::{ClientTlsFiles, KeyPairFiles, ServerTlsFiles};
 
-/// Prefixes of the variables that have no effect in Weir: the original's, and those of its libraries and of Go.
+/// The prefixes of variables that have no effect in Weir: those of envoyproxy/ratelimit, of its libraries and of Go.
 const IGNORED_PREFIXES: [&str; 19] = [
     "BACKEND_TYPE",
     "CACHE_KEY_PREFIX",
@@ -35,7 +35,7 @@ const IGNORED_PREFIXES: [&str; 19] = [
     "XDS_CLIENT_",
 ];
 
-/// Longest duration: sums with the current time must not overflow.
+/// The cap on durations, so that adding one to the current time cannot overflow.
 const DURATION_MAX: Duration = Duration::from_secs(3_650 * 86_400);
 
 /// The settings of `weir ratelimit`.
@@ -49,7 +49,7 @@ pub struct Environment {
     pub(crate) tls: Option<ServerTlsFiles>,
     pub(crate) source: ConfigSource,
     pub(crate) merge_domains: bool,
-    /// Start without waiting for the first configuration.
+    /// Whether to start without waiting for the first configuration.
     pub force_start: bool,
     pub(crate) health_requires_domain: bool,
     pub(crate) behavior: ResponseOptions,
@@ -80,8 +80,8 @@ pub(crate) enum ConfigSource {
 pub(crate) struct FileSettings {
     pub(crate) root: PathBuf,
     pub(crate) directory: PathBuf,
-    /// With `watch_root`, the original loads every path whose dotted name starts with `RUNTIME_APPDIRECTORY` and a dot.
-    /// That includes siblings of `directory`, such as `config.yaml`. This is their parent and their prefix.
+    /// The parent directory and name prefix of siblings of `directory` that are also loaded, such as `config.yaml`. With
+    /// `watch_root`, envoyproxy/ratelimit loads every path whose dotted name starts with `RUNTIME_APPDIRECTORY` and a dot.
     pub(crate) siblings: Option<(PathBuf, String)>,
     pub(crate) watch_root: bool,
     pub(crate) ignore_dotfiles: bool,
@@ -89,7 +89,7 @@ pub(crate) struct FileSettings {
 
 pub(crate) struct XdsSettings {
     pub(crate) server: HostPort,
-    /// Replaces the TCP connection to `server`.
+    /// A Unix socket that is used instead of a TCP connection to `server`.
     pub(crate) socket: Option<PathBuf>,
     pub(crate) node_id: String,
     pub(crate) node_metadata: Vec<(String, String)>,
@@ -337,7 +337,7 @@ impl EnvReader {
         })
     }
 
-    /// Accepts the spellings of Go's `strconv.ParseBool`.
+    /// Reads a boolean variable, in any spelling that Go's `strconv.ParseBool` accepts.
     fn flag(&mut self, name: &'static str, default: bool) -> bool {
         let flag = self.parse(name, "`true` or `false`", |text| match text {
             "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
@@ -347,7 +347,7 @@ impl EnvReader {
         flag.unwrap_or(default)
     }
 
-    /// Zero stands for no end, as in gRPC's keepalive parameters.
+    /// Reads a duration variable. Zero means unlimited, as in gRPC's keepalive parameters.
     fn duration(&mut self, name: &'static str, default_seconds: u64) -> Duration {
         match self.parse(name, "a duration such as `30s`", |text| {
             humantime::parse_duration(text).ok()
@@ -363,7 +363,7 @@ impl EnvReader {
         HostPort::new(&self.text(host.0, host.1), number.unwrap_or(port.1))
     }
 
-    /// The error omits the value, which may be a secret.
+    /// Parses the variable `name`, and records an error if it is invalid. The error omits the value, which may be a secret.
     fn parse<T>(
         &mut self,
         name: &'static str,
@@ -432,7 +432,7 @@ impl HostPort {
         }
     }
 
-    /// Returns the form that resolvers take.
+    /// Returns the host and port as a tuple, for DNS resolution.
     pub(crate) fn as_tuple(&self) -> (&str, u16) {
         (&self.host, self.port)
     }

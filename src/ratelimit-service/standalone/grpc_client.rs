@@ -22,7 +22,8 @@ use tonic::codegen::{BoxFuture, Service};
 use super::environment::HostPort;
 use crate::server::stream::Stream;
 
-/// Detects a vanished server. HTTP/2 pings cannot: gRPC servers disconnect clients that send them this often.
+/// The TCP keepalive interval, which detects a dead server. HTTP/2 pings are unsuitable: gRPC servers disconnect clients that
+/// send them this often.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// One HTTP/2 connection, closed on drop.
@@ -31,7 +32,8 @@ pub(crate) struct Connection {
     _driver: JoinSet<hyper::Result<()>>,
 }
 
-/// Starts gRPC on `socket`, which leads to `server`. `tls` has the name that the server must prove.
+/// Starts a gRPC client on `socket`, which is connected to `server`. `tls` includes the name that the server's certificate must
+/// match.
 pub(crate) async fn connect(
     socket: TcpStream,
     server: &HostPort,

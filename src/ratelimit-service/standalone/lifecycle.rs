@@ -30,7 +30,7 @@ use crate::standalone::{config, statsd};
 const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Standalone {
-    /// Reads the certificates and the metrics mapping that `environment` names; blocks.
+    /// Creates the service, and loads the certificates and the metrics mapping that `environment` names. Blocks on file I/O.
     ///
     /// # Errors
     /// A certificate or key cannot be used.
@@ -61,10 +61,10 @@ impl Standalone {
         }
     }
 
-    /// Records `update`, and returns the rules that the node must load for it to take effect.
+    /// Stores `update`, and returns the rules that the node must load for it to take effect.
     ///
     /// # Errors
-    /// That of `update`; the previous configuration stays.
+    /// The error in `update`. The previous configuration stays active.
     pub fn stage(&self, update: ConfigUpdate) -> Result<Vec<Rule>, ConfigError> {
         let tree = update.inspect_err(|_| self.stats.increment(ServiceStat::ConfigLoadError))?;
         self.stats.increment(ServiceStat::ConfigLoadSuccess);
@@ -91,7 +91,7 @@ impl Standalone {
         self.tls.as_deref().map(ServerTls::private_key)
     }
 
-    /// Pushes statistics to statsd, for the last time when `stop` ends.
+    /// Pushes statistics to statsd periodically, and a final time when `stop` completes.
     pub async fn push_statistics(self: Arc<Self>, stop: impl Future) {
         let Some(settings) = &self.environment.statsd else {
             return;
@@ -115,7 +115,7 @@ impl Standalone {
         }
     }
 
-    /// Starts to answer on `sockets`. `limiter` has the rules of the staged configuration.
+    /// Starts serving on `sockets`. `limiter` must already have the rules of the staged configuration.
     ///
     /// # Errors
     /// A thread cannot be started.
@@ -171,9 +171,10 @@ impl Standalone {
     }
 }
 
-/// The released configuration type, which only `weir::compat` can name. [`Standalone`] has public fields, so it cannot be wrapped there.
+/// Lets [`Standalone::serve`] accept the public API's configuration type, which only `weir::compat` can name. [`Standalone`]
+/// has public fields, so it cannot be wrapped there.
 pub trait ServiceConfig {
-    /// The released form of [`RatelimitService`].
+    /// The public API's wrapper of [`RatelimitService`].
     type Service;
 
     /// Calls `start` with the internal configuration.
@@ -184,7 +185,8 @@ pub trait ServiceConfig {
     -> io::Result<Self::Service>;
 }
 
-/// An unusable file is no reason to stop: Envoy Gateway mounts it from an optional ConfigMap.
+/// Loads the metrics mapping file. Falls back to the default mapping if the file is unusable, because Envoy Gateway mounts it
+/// from an optional ConfigMap.
 fn load_mapper(settings: &PrometheusSettings) -> MetricMapper {
     let custom = settings.mapper_path.as_ref().and_then(|path| {
         let mut text = String::new();

@@ -22,20 +22,20 @@ use crate::api::grpc::SMALL_MESSAGE_BYTES_MAX;
 use crate::protocol::protobuf::BytesCodec;
 
 pub(crate) const METHOD: &str = "/weir.ratelimit.v1.Peers/List";
-/// Longest wait for the name, and then for the calls. A starting replica that gives up serves without the cluster's
+/// The timeout for DNS resolution, and then for each call. A starting replica that gives up serves without the cluster's
 /// counts, so this allows for a lost packet and a throttled CPU.
 const TIMEOUT: Duration = Duration::from_secs(4);
-/// Most addresses in a reply; one live peer is enough to join.
+/// The maximum number of addresses in a reply. One live peer is enough to join.
 const ADDRESSES_MAX: usize = 64;
 
-/// The reply of one replica.
+/// A replica's reply to a peer discovery call.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct PeerList {
     /// The gossip address of the replica, then those of its live peers.
     #[prost(string, repeated, tag = "1")]
     addresses: Vec<String>,
-    /// Equal on replicas that encrypt gossip with the same key. Reveals nothing about the key.
+    /// A fingerprint of the gossip key, equal on replicas that use the same key. It reveals nothing about the key.
     #[prost(string, tag = "2")]
     pub fingerprint: String,
     /// The Kubernetes workload of the replica, with its namespace. Empty if it is unknown.
@@ -58,7 +58,7 @@ pub trait Replica: Send + Sync {
 }
 
 impl PeerList {
-    /// Lists the replica at `own` and its `peers`.
+    /// Creates a list of the `local` gossip address and those of its `peers`.
     #[must_use]
     pub fn new(local: SocketAddr, peers: impl Iterator<Item = SocketAddr>, fingerprint: String) -> Self {
         let addresses = std::iter::once(local).chain(peers).take(ADDRESSES_MAX);
@@ -69,7 +69,7 @@ impl PeerList {
         }
     }
 
-    /// Names the workload of the replica.
+    /// Sets the Kubernetes workload of the replica.
     #[doc(hidden)]
     #[must_use]
     pub fn with_workload(self, workload: String) -> Self {

@@ -14,7 +14,7 @@ pub use weir_telemetry::problem::ServiceProblem as Problem;
 pub struct Problems(Arc<problem::Problems>);
 
 impl Problems {
-    /// Raises `problem` with `detail`, or clears it.
+    /// Raises `problem` with `detail`, or clears it if `detail` is `None`.
     pub fn set(&self, problem: Problem, detail: Option<String>) {
         let is_active = detail.is_some();
         let detail = truncated(&detail.unwrap_or_default()).to_owned();
@@ -37,7 +37,7 @@ impl Problems {
         conditions.collect()
     }
 
-    /// Returns the set for the node's monitor.
+    /// Returns the underlying set of problems, for the node's monitor.
     #[doc(hidden)]
     #[must_use]
     pub fn shared(&self) -> Arc<problem::Problems> {

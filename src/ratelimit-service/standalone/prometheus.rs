@@ -114,7 +114,7 @@ impl MetricMapper {
             .map(Self)
     }
 
-    /// Returns `None` if the statistic is dropped.
+    /// Maps a statsd name to its Prometheus series. Returns `None` if the mapping drops the statistic.
     fn map(&self, statistic: &str, types: &[&str]) -> Option<Series> {
         let has_type = |mapping: &Mapping| {
             mapping
@@ -199,7 +199,7 @@ fn braced(labels: &str) -> String {
     }
 }
 
-/// Replaces `$1` and `${1}`.
+/// Replaces references such as `$1` and `${1}` in `template` with the captured `groups`.
 fn expand(groups: &Captures<'_>, template: &str) -> String {
     let mut text = Vec::new();
     groups.expand(template.as_bytes(), &mut text);

@@ -11,7 +11,7 @@ use weir_io::sockets;
 use super::environment::{HostPort, Environment};
 use crate::server::listener::Socket;
 
-/// The bound sockets, which do not accept yet.
+/// The sockets of `weir ratelimit`, which are bound but not yet accepting connections.
 pub struct Sockets {
     pub(crate) grpc: BoundPort,
     pub(crate) http: BoundPort,
@@ -21,7 +21,7 @@ pub struct Sockets {
 
 /// The sockets of one address, one for each thread.
 pub(crate) struct BoundPort {
-    /// `None` for a Unix socket.
+    /// The TCP address; `None` for a Unix socket.
     pub(crate) address: Option<SocketAddr>,
     name: String,
     pub(crate) sockets: Vec<Socket>,
@@ -87,7 +87,7 @@ fn bind(endpoint: &HostPort, variable: &str, threads: usize) -> io::Result<Bound
     })
 }
 
-/// Like Go, listens on both IP versions for any wildcard address, and prefers IPv4 for a name.
+/// Resolves a listening address as Go does: a wildcard address covers both IP versions, and a name prefers IPv4.
 fn resolve(endpoint: &HostPort) -> io::Result<SocketAddr> {
     if matches!(endpoint.host.as_str(), "" | "0.0.0.0" | "::") {
         return Ok(match sockets::probe_host(Ipv6Addr::UNSPECIFIED.into()) {

@@ -1,4 +1,4 @@
-//! The state of `weir ratelimit` that outlives configurations, and the thread pool call that keeps its loading off the runtime.
+//! The state of `weir ratelimit` that persists across reloads, and a helper that runs blocking work on the thread pool.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use crate::envoy_stats::EnvoyStats;
 use crate::metrics::RatelimitMetrics;
 use crate::server::tls::ServerTls;
 
-/// The state that outlives configurations.
+/// The state of `weir ratelimit` that persists across configuration reloads.
 #[non_exhaustive]
 pub struct Standalone {
-    /// The settings.
+    /// The settings from environment variables.
     pub environment: Environment,
     /// Conditions that need attention.
     pub problems: Problems,

@@ -133,7 +133,7 @@ impl Replicas {
         }
     }
 
-    /// One turn of the gossip thread of a replica, which receives at most `frames`.
+    /// Runs one iteration of a replica's gossip loop, which receives at most `frames` frames.
     fn gossip(&mut self, index: usize, frames: usize) {
         let now = self.now();
         let Replica {
@@ -166,7 +166,7 @@ impl Replicas {
         }
     }
 
-    /// Returns the number of admitted calls. Waits for leases run out only `with_timeouts`.
+    /// Runs a burst of calls, and returns how many were admitted. Waits for leases time out only if `with_timeouts` is set.
     fn burst(&mut self, cost: u64, with_timeouts: bool, rng: &mut StdRng) -> u64 {
         let (mut started, deadline) = (0, self.monotonic + Duration::from_millis(150));
         while started < CALLS || !self.all.iter().all(Replica::is_done) {

@@ -45,7 +45,7 @@ ratelimit:
             - {key: address, windows: [2/year]}
 ";
 
-/// A running service on a node of its own.
+/// A running service on a single node.
 struct Service {
     service: RatelimitService,
     limiter: Arc<Limiter>,
@@ -122,7 +122,7 @@ impl Service {
         RateLimitResponse::decode(body).unwrap()
     }
 
-    /// The status of a call that fails.
+    /// Makes a call that is expected to fail, and returns its gRPC status and message.
     async fn call_error(&self, request: &RateLimitRequest) -> (String, String) {
         let (mut fields, _) = self
             .call(crate::api::grpc::SHOULD_RATE_LIMIT, request.encode_to_vec(), None)
@@ -133,7 +133,7 @@ impl Service {
         )
     }
 
-    /// What plain HTTP answers: the head with status and fields, and the body.
+    /// Sends a plain HTTP request, and returns the head and the body of the response.
     async fn http(&self, head: &str, body: &str) -> (String, String) {
         self.http_to("w", head, body).await
     }
@@ -150,7 +150,7 @@ impl Service {
         (head.to_owned(), body.to_owned())
     }
 
-    /// The status and the body of a GET.
+    /// Sends a GET request, and returns the status and the JSON body.
     async fn get(&self, target: &str) -> (u16, serde_json::Value) {
         let (head, body) = self.http(&format!("GET {target} HTTP/1.1"), "").await;
         (head[9..12].parse().unwrap(), serde_json::from_str(&body).unwrap())
@@ -180,7 +180,7 @@ fn request_for(descriptors: &[RateLimitDescriptor]) -> RateLimitRequest {
     }
 }
 
-/// Overall, and for each descriptor whether it is over, what its limit is and what is left.
+/// Returns the overall code, and the code, limit and remaining hits of each descriptor.
 fn summarize(response: &RateLimitResponse) -> (Code, Vec<(Code, u32, u32)>) {
     let statuses = response.statuses.iter().map(|status| {
         let limit = status

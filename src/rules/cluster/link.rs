@@ -1,4 +1,4 @@
-//! The path to a peer, and the waits that depend on its round-trip time.
+//! The network path to a peer, and the timeouts that depend on its round-trip time.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use super::replica::ReplicaId;
 
 /// The default of `sync.confirmation_wait`, and the cap of [`token_wait`]. Enough for 2.5 round trips between any two regions.
 pub const WAIT_MAX: Duration = Duration::from_secs(2);
-/// A node can need tokens from several peers in turn.
+/// The number of round trips that a wait for tokens allows, because a node may have to ask several peers in sequence.
 const TOKEN_WAIT_ROUND_TRIPS: u32 = 4;
 
-/// The path to one live peer.
+/// The health of the network path to one live peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LinkHealth {
@@ -34,12 +34,12 @@ impl LinkHealth {
     }
 }
 
-/// Whether leases work over a path.
+/// The state of the network path to a peer, which determines whether leases work over it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LinkState {
-    /// They do.
+    /// Leases work over the path.
     Healthy,
-    /// Membership hears of the peer, possibly through others, but probes get no answer.
+    /// Membership reports the peer as live, possibly through other nodes, but it does not respond to probes.
     Unreachable,
     /// Small probes are answered, and full-size ones are not.
     DropsLargeDatagrams,
@@ -47,7 +47,7 @@ pub enum LinkState {
     Unsupported,
 }
 
-/// Returns the longest wait for tokens in bounded mode: `base` on a local network.
+/// Returns the maximum wait for tokens in bounded mode: `base` plus an allowance for `round_trip`, capped at [`WAIT_MAX`].
 #[must_use]
 pub fn token_wait(base: Duration, round_trip: Duration) -> Duration {
     (base + round_trip * TOKEN_WAIT_ROUND_TRIPS).min(WAIT_MAX)

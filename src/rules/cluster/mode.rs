@@ -1,4 +1,4 @@
-//! The sync modes, and the policies for a node without a share or without room for a counter.
+//! The sync modes, and the policies for a node that has no share of a window's tokens or whose counter table is full.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,17 +7,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::rule::RuleError;
 
-/// How the nodes of a cluster keep one limit together, in the order of what they promise.
+/// The way in which the nodes of a cluster enforce a shared limit, ordered from the weakest guarantee to the strongest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SyncMode {
-    /// Each node counts alone: L per node, N·L per cluster. The baseline, as Kong's `policy: local`.
+    /// Each node counts independently, so N nodes admit N times the limit. The baseline, like Kong's `policy: local`.
     Local,
-    /// Counts are shared by gossip; a decision never waits for the network.
+    /// Counts are shared by gossip, and most decisions do not wait for the network.
     #[default]
     Gossip,
-    /// A bounded counter (Balegas et al. 2015): each node spends rights that it holds, and all nodes
-    /// together never hold more than the limit.
+    /// A bounded counter (Balegas et al. 2015): each node spends only the tokens that it holds, and all nodes together never
+    /// hold more than the limit.
     Bounded,
 }
 
@@ -45,21 +45,21 @@ impl fmt::Display for SyncMode {
     }
 }
 
-/// What becomes of requests under a bounded rule while this replica has taken no share of their window. What
-/// peers grant is spent in any case.
+/// The policy for requests under a bounded rule while this replica has no share of the window's tokens. Tokens that peers grant
+/// are spent under every policy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum NoSharePolicy {
-    /// They are denied unless peers grant rights: the promise holds.
+    /// Denies requests unless peers grant tokens, so the limit is never exceeded.
     #[default]
     Deny,
-    /// They are decided as in gossip mode: the promise does not hold meanwhile.
+    /// Decides requests as in gossip mode, so the limit may be exceeded meanwhile.
     Gossip,
-    /// They are decided as in local mode: the promise does not hold meanwhile.
+    /// Decides requests as in local mode, so the limit may be exceeded meanwhile.
     Local,
 }
 
 impl NoSharePolicy {
-    /// The mode that decides instead, if any.
+    /// Returns the sync mode that decides requests instead of bounded mode, if any.
     #[must_use]
     pub fn fallback(self) -> Option<SyncMode> {
         match self {
@@ -80,15 +80,15 @@ impl fmt::Display for NoSharePolicy {
     }
 }
 
-/// What becomes of a request under a bounded rule whose row finds no room in the table. Rows of a bounded
-/// rule are kept until their window ends, since one that came back would spend its share twice.
+/// The policy for a request under a bounded rule when the counter table is full. Rows of a bounded rule are not evicted before
+/// their window ends, because a recreated row would spend its share twice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum OverflowPolicy {
-    /// It is denied: the promise of the mode holds for every key.
+    /// Denies the request, so the limit holds for every key.
     #[default]
     Deny,
-    /// It passes uncounted: the promise holds only for the keys that found room.
+    /// Admits the request without counting it, so the limit holds only for keys that are in the table.
     Allow,
 }
 

@@ -12,7 +12,7 @@ use thiserror::Error;
 #[serde(try_from = "String", into = "String")]
 pub struct NodeId(Arc<str>);
 
-/// Why a text is no node id.
+/// The error for a string that is not a valid node ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error(
     "invalid node ID: expected 1 to {} ASCII letters, digits, `-`, `_` or `.`",
@@ -21,10 +21,10 @@ pub struct NodeId(Arc<str>);
 pub struct NodeIdError;
 
 impl NodeId {
-    /// Longest node id: a Kubernetes pod name fits a DNS label of 63.
+    /// The maximum length of a node ID. It fits a Kubernetes pod name, which is a DNS label of up to 63 bytes.
     pub const MAX_BYTES: usize = 64;
 
-    /// The id as text.
+    /// Returns the ID as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -62,18 +62,18 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// One life of a node: the microsecond it started (Unix time), so it rises strictly across restarts.
+/// The incarnation of a node: its start time in Unix microseconds, which increases strictly across restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Generation(pub u64);
 
-/// One replica: a node in one of its lives. A restarted node is a new replica, and the rows of its
-/// former life stay until their windows end.
+/// The ID of a replica: a node in one incarnation. A restarted node is a new replica, and the rows of its previous incarnation
+/// remain until their windows end.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplicaId {
-    /// The node.
+    /// The ID of the node.
     pub node: NodeId,
-    /// Its life.
+    /// The incarnation of the node.
     pub generation: Generation,
 }
 

@@ -1,23 +1,24 @@
 //! The threshold at which a changed count is sent at once instead of being batched.
 //!
-//! The threshold scheme of distributed functional monitoring (Cormode, Muthukrishnan, Yi 2008): with
-//! `remaining` known to be left and `replicas` nodes counting, a node announces its unsent hits when
-//! they reach `max(1, α·remaining / replicas)`. Peers can then hide at most `α·remaining` together, so
-//! nobody is misled before little remains, and then every hit is announced.
+//! This is the threshold scheme of distributed functional monitoring (Cormode, Muthukrishnan, Yi 2008). With `remaining` hits
+//! known to be left and `replicas` nodes counting, a node announces its unsent hits when they reach `max(1, α·remaining /
+//! replicas)`. The unsent hits of all peers then total at most `α·remaining`, so they cannot change a decision until few hits
+//! remain, and then every hit is announced.
 
-/// The share of what remains that all peers together may leave unannounced, and the share of a limit
-/// below which a row may be held back, both in parts per thousand.
+/// The thresholds for sending counts to peers: the fraction of the remaining hits that all peers together may leave unsent (α),
+/// and the fraction of a limit below which a row may be withheld (ε).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SendThresholds {
-    /// α in thousandths; 1 to 999.
+    /// The fraction of the remaining hits that all peers together may leave unsent (α), in thousandths; 1 to 999.
     pub alpha_permille: u32,
-    /// ε in thousandths; 0 sends every row.
+    /// The fraction of a limit below which a row may be withheld (ε), in thousandths; 0 sends every row.
     pub epsilon_permille: u32,
 }
 
 impl Default for SendThresholds {
-    /// α = 0.2: simulated at 34 to 331 datagrams per node and ten-second window, over-admission ≤ 1.003.
-    /// ε = 0.01: the error that an island adds if it never hears the release.
+    /// Returns α = 0.2 and ε = 0.01. In simulation, this α costs 34 to 331 datagrams per node and ten-second window, and admits
+    /// at most 1.003 times the limit. ε is the error that a partitioned group of nodes adds if it never receives the withheld
+    /// rows.
     fn default() -> Self {
         Self {
             alpha_permille: 200,
@@ -27,7 +28,7 @@ impl Default for SendThresholds {
 }
 
 impl SendThresholds {
-    /// Whether `unsent` hits are due: to be sent at the decision rather than at the next tick.
+    /// Returns whether `unsent` hits are urgent, and must be sent with the decision rather than at the next tick.
     #[must_use]
     pub fn is_due(self, unsent: u64, remaining: u64, replicas: u32) -> bool {
         // `unsent ≥ ⌊scaled / divisor⌋`, without the division, which costs more than the whole decision.
@@ -36,8 +37,8 @@ impl SendThresholds {
         unsent >= 1 && (u128::from(unsent) + 1) * divisor > scaled
     }
 
-    /// Whether a row of `own` hits under `limit` cannot matter yet and may stay unsent: it is at most
-    /// `ε·limit / replicas`, and the known `total` is below half of the limit.
+    /// Returns whether a row with `local` hits is too small to affect `limit` yet, and may stay unsent: it is at most `ε·limit
+    /// / replicas`, and the known `total` is below half of the limit.
     #[must_use]
     pub fn is_held_back(self, local: u64, total: u64, limit: u64, replicas: u32) -> bool {
         let share = u128::from(local) * 1000 * u128::from(replicas.max(1));

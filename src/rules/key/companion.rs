@@ -5,18 +5,18 @@
 
 use super::{RowKey, RuleId};
 
-/// The contents of a companion row.
+/// The kind of value that a companion row stores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum CompanionKind {
-    /// Hits that were returned. Usage is the count minus the refunds.
+    /// Refunded hits. Usage is the count minus the refunds.
     Refunds = b'f',
-    /// The hits of all holds. Each is refunded when its response counts the actual cost in the limit's own row. For a
-    /// bucket, the number of holds.
+    /// The hits of all holds (provisional charges). Each hold is refunded when its response adds the actual cost to the limit's
+    /// own row. For a bucket, the number of holds.
     Holds = b'h',
     /// The number of times that the holds of a key have moved to new rows.
     HoldGeneration = b'g',
-    /// The limit that the last request stated. Never replicated.
+    /// The limit that the most recent request supplied. Never replicated.
     RequestLimit = b'l',
     /// The level of a token bucket.
     BucketLevel = b't',
@@ -62,7 +62,7 @@ impl RuleId {
         Self((PREFIX << 8 | kind as u64) << KIND_SHIFT | self.0 & ((1 << KIND_SHIFT) - 1))
     }
 
-    /// Returns the contents of its rows, if they are companion rows.
+    /// Returns the kind of companion row that this ID denotes, if any.
     #[doc(hidden)]
     #[must_use]
     pub fn companion_kind(self) -> Option<CompanionKind> {
@@ -73,7 +73,7 @@ impl RuleId {
         CompanionKind::ALL.into_iter().find(|kind| *kind as u64 == tag & 0xff)
     }
 
-    /// Returns whether its rows hold refunds, bans or bucket levels instead of the hits of a window.
+    /// Returns whether this ID denotes companion rows, such as refunds, bans or bucket levels, instead of the hits of a window.
     #[must_use]
     pub fn is_companion(self) -> bool {
         self.companion_kind().is_some()

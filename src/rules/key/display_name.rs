@@ -8,7 +8,7 @@ use crate::text::is_safe_char;
 /// The default length of a client's name, in bytes. It distinguishes long paths, and keeps a table of names small.
 pub const NAME_BYTES_MAX: usize = 128;
 
-/// Takes text until its bound is reached, whole escapes at a time.
+/// A writer that escapes text and stops at `bytes_max`, without splitting an escape sequence.
 struct EscapingWriter {
     text: String,
     bytes_max: usize,
@@ -33,14 +33,14 @@ impl fmt::Write for EscapingWriter {
 }
 
 impl Identity<'_> {
-    /// At most `bytes_max` of it, as people read it, with control characters escaped.
+    /// Returns the identity as readable text of at most `bytes_max` bytes, with control characters escaped.
     #[must_use]
     pub fn printable(&self, bytes_max: usize) -> String {
         let mut name = EscapingWriter {
             text: String::new(),
             bytes_max,
         };
-        // An error says that the bound was reached, and what fits is wanted.
+        // An error only means that the text was truncated.
         let _ = write!(name, "{self}");
         name.text
     }

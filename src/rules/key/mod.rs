@@ -22,39 +22,39 @@ pub use companion::CompanionKind;
 pub use display_name::NAME_BYTES_MAX;
 pub use query_param::{FormEncoded, without_parameter};
 
-/// Names one (rule, window length) pair: the stable hash of the rule's name, what it counts by and the
-/// period. Not of the limit or the sync mode, so that those can change without losing counts.
+/// The ID of one (rule, period) pair: a stable hash of the rule's name, its key type and the period. The limit and the sync
+/// mode are not hashed, so they can change without losing counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RuleId(pub u64);
 
-/// A keyed 128-bit hash (SipHash-2-4) of one identity. All nodes of a cluster use the same key, so no
-/// client address crosses the wire and nobody outside can forge a collision.
+/// A keyed 128-bit hash (SipHash-2-4) of one identity. All nodes of a cluster use the same key, so no client address is sent to
+/// peers and no outsider can forge a collision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct KeyHash(pub u128);
 
-/// Names one counter: one identity under one rule in one window.
+/// The key of one counter: one identity under one rule in one window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RowKey {
     /// The rule and period.
     pub rule: RuleId,
     /// The window.
     pub window: Window,
-    /// The identity.
+    /// The hash of the identity.
     pub key: KeyHash,
 }
 
-/// Who or what a request is counted as, before hashing.
+/// The value that a request is counted by, before hashing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Identity<'a> {
     /// A client address. IPv4-mapped IPv6 equals IPv4.
     Ip(IpAddr),
     /// A network whose addresses count together.
     Network(IpNet),
-    /// The value of the header the rule names.
+    /// The value of the header that the rule counts by.
     Header(&'a [u8]),
-    /// The value of the cookie the rule names.
+    /// The value of the cookie that the rule counts by.
     Cookie(&'a [u8]),
-    /// The value of the parameter the rule names.
+    /// The value of the query parameter that the rule counts by.
     Query(FormEncoded<'a>),
     /// A request path.
     Path(&'a str),
@@ -66,27 +66,26 @@ pub enum Identity<'a> {
     Upstream(&'a str),
     /// A consumer, by name.
     Consumer(&'a str),
-    /// A credential: its SHA-256, and the name of its consumer, which is there to be read only.
+    /// A credential: its SHA-256, and the name of its consumer, which is only for display.
     Credential(&'a [u8; 32], &'a str),
-    /// What a token says under the name that the rule gives.
+    /// The value of the token claim that the rule counts by.
     Claim(&'a str),
-    /// Everyone together.
+    /// All requests together.
     All,
-    /// Several of these, in the order of what the rule counts by.
+    /// A combination of identities, in the order of the rule's key parts.
     Several(&'a [Identity<'a>]),
-    /// The entries of a descriptor, keys and values, as whoever asks the rate limit service gives them.
+    /// The key-value pairs of a descriptor, as sent to the rate limit service.
     Descriptor(&'a [(String, String)]),
 }
 
-/// How much of its address names a client: the bits of the network that counts as one.
+/// The prefix lengths by which client addresses are grouped: all addresses in one such network count as one client.
 ///
-/// Who has an IPv6 address as a rule has the whole /64 that it is in (RFC 4291 §2.5.1, RFC 6177), and so as many
-/// addresses as it likes.
+/// An IPv6 client usually controls a whole /64 (RFC 4291 §2.5.1, RFC 6177), and can use any number of addresses in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IpPrefixes {
-    /// Of an IPv4 address: 1 to 32.
+    /// The IPv4 prefix length: 1 to 32.
     pub v4: u8,
-    /// Of an IPv6 address: 1 to 128.
+    /// The IPv6 prefix length: 1 to 128.
     pub v6: u8,
 }
 
@@ -97,7 +96,7 @@ impl Default for IpPrefixes {
 }
 
 impl IpPrefixes {
-    /// Who the client at `address` counts as. An IPv4-mapped IPv6 address is the IPv4 one (RFC 4291 §2.5.5.2).
+    /// Returns the identity of the client at `address`. An IPv4-mapped IPv6 address counts as IPv4 (RFC 4291 §2.5.5.2).
     #[must_use]
     pub fn identity(self, address: IpAddr) -> Identity<'static> {
         let address = address.to_canonical();
@@ -118,7 +117,7 @@ pub struct IdentityHasher {
     hasher: SipHasher24,
 }
 
-/// The key of hashes that hide nothing and need only be the same everywhere, in every version.
+/// The key for hashes that need no secrecy, but must be equal on all nodes and in all versions.
 pub(crate) const FIXED_HASH_KEY: &[u8; 16] = b"weir public hash";
 
 /// Returns the value that spreads the keys of one rule and window over the counter table.
@@ -132,7 +131,7 @@ pub fn table_salt(rule: RuleId, window: Window) -> u128 {
 }
 
 impl IdentityHasher {
-    /// A hasher under the cluster's identity key.
+    /// Creates a hasher with the cluster's identity key.
     #[must_use]
     pub fn new(key: [u8; 16]) -> Self {
         Self {
@@ -140,8 +139,8 @@ impl IdentityHasher {
         }
     }
 
-    /// The hash that stands for `identity` (SipHash-2-4 with 128 bits of output). Identities of
-    /// different kinds never share a hash, even of equal text.
+    /// Returns the hash of `identity` (SipHash-2-4 with 128 bits of output). Identities of different kinds never share a hash,
+    /// even if their text is equal.
     #[must_use]
     pub fn hash(&self, identity: &Identity<'_>) -> KeyHash {
         let mut hasher = self.hasher;
@@ -150,7 +149,7 @@ impl IdentityHasher {
     }
 }
 
-/// Hands the bytes that stand for `identity` to `to`.
+/// Writes the bytes that are hashed for `identity` to `sink`.
 #[inline]
 fn encode(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
     match identity {
@@ -159,7 +158,7 @@ fn encode(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
     }
 }
 
-/// One byte for its kind, and what it says.
+/// Writes a single identity: a tag byte for its kind, then its value.
 #[inline]
 fn encode_single(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
     let mut tagged = |kind: u8, bytes: &[u8]| {
@@ -176,7 +175,7 @@ fn encode_single(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
         Identity::Route(name) => tagged(5, name.as_bytes()),
         Identity::Upstream(name) => tagged(6, name.as_bytes()),
         Identity::All => tagged(7, &[]),
-        // With its length, so that counts under another length never mix with these.
+        // The prefix length is included, so that counts under different lengths never mix.
         Identity::Network(network) => match network.network() {
             IpAddr::V4(v4) => {
                 tagged(8, &[network.prefix_len()]);
@@ -197,12 +196,12 @@ fn encode_single(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
         Identity::Credential(hash, _) => tagged(14, *hash),
         Identity::Claim(value) => tagged(15, value.as_bytes()),
         Identity::Descriptor(entries) => encode_descriptor(entries, sink),
-        // No part of several has parts.
+        // Combinations are never nested.
         Identity::Several(_) => sink(&[65]),
     }
 }
 
-/// Each text with its length, so that no two descriptors run together.
+/// Writes each key and value with a length prefix, so that different descriptors have different encodings.
 fn encode_descriptor(entries: &[(String, String)], sink: &mut impl FnMut(&[u8])) {
     sink(&[64]);
     for text in entries.iter().flat_map(|(key, value)| [key, value]) {
@@ -211,7 +210,7 @@ fn encode_descriptor(entries: &[(String, String)], sink: &mut impl FnMut(&[u8]))
     }
 }
 
-/// Each part is followed by its length: read from the end, there is one way to take the bytes apart.
+/// Writes each part followed by its length, so that the encoding is unambiguous when read from the end.
 fn encode_parts(parts: &[Identity<'_>], sink: &mut impl FnMut(&[u8])) {
     sink(&[65]);
     for part in parts {
@@ -225,14 +224,14 @@ fn encode_parts(parts: &[Identity<'_>], sink: &mut impl FnMut(&[u8])) {
     }
 }
 
-/// The key never shows in a log.
+/// Omits the key, so that it never appears in a log.
 impl fmt::Debug for IdentityHasher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("IdentityHasher")
     }
 }
 
-/// As the operator sees it. Not escaped: see [`Identity::printable`].
+/// Formats the identity for operators, without escaping. [`Identity::printable`] escapes it.
 impl fmt::Display for Identity<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -244,7 +243,7 @@ impl fmt::Display for Identity<'_> {
             Self::Route(name) => write!(f, "route {name}"),
             Self::Upstream(name) => write!(f, "upstream {name}"),
             Self::Consumer(name) => write!(f, "consumer {name}"),
-            // As much as tells the credentials of one consumer apart.
+            // Four bytes are enough to distinguish the credentials of one consumer.
             Self::Credential([a, b, c, d, ..], name) => {
                 write!(f, "consumer {name}, credential {a:02x}{b:02x}{c:02x}{d:02x}")
             }

@@ -1,32 +1,32 @@
 //! Reads query parameters in place, decoding them byte by byte without a copy.
 //!
-//! The encoding is that of forms (`application/x-www-form-urlencoded` in the URL Standard): `+` is a space, and `%61` is
-//! `a`. So a client cannot become another by writing its parameter in another way.
+//! The encoding is `application/x-www-form-urlencoded` from the URL Standard: `+` is a space, and `%61` is `a`. A client
+//! therefore cannot change its identity by encoding a parameter differently.
 //!
-//! The crate `form_urlencoded` says the same in the tests, and does not serve here: it replaces what is no UTF-8, by which
-//! clients called `%FE` and `%FF` would be one, and allocates for each text with an escape.
+//! The tests compare the results with the `form_urlencoded` crate. That crate is unsuitable here: it replaces invalid UTF-8,
+//! which would merge the clients `%FE` and `%FF`, and it allocates for each value with an escape.
 
 use std::fmt;
 use std::iter::from_fn;
 
-/// A text as forms encode it.
+/// A form-encoded name or value from a query string, decoded on demand.
 #[derive(Clone, Copy, Debug)]
 pub struct FormEncoded<'a>(&'a [u8]);
 
 impl<'a> FormEncoded<'a> {
-    /// The values of the parameters of `query` called `name`; those without a value are empty.
+    /// Returns the values of all parameters called `name` in `query`. A parameter without a value yields an empty one.
     pub fn parameters(query: &'a str, name: &'a str) -> impl Iterator<Item = Self> {
         let named = parameters(query).filter(|(found, _)| found.bytes().eq(name.bytes()));
         named.map(|(_, value)| value)
     }
 
-    /// The first of them.
+    /// Returns the value of the first parameter called `name` in `query`.
     #[must_use]
     pub fn parameter(query: &'a str, name: &'a str) -> Option<Self> {
         Self::parameters(query, name).next()
     }
 
-    /// The text, decoded. What is no valid escape stands for itself.
+    /// Returns the decoded bytes. An invalid escape is left unchanged.
     pub fn bytes(self) -> impl Iterator<Item = u8> + 'a {
         let mut rest = self.0;
         from_fn(move || {
@@ -47,7 +47,7 @@ impl<'a> FormEncoded<'a> {
     }
 }
 
-/// Both texts are the same once decoded.
+/// Compares the decoded bytes.
 impl PartialEq for FormEncoded<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.bytes().eq(other.bytes())
@@ -63,7 +63,7 @@ impl fmt::Display for FormEncoded<'_> {
     }
 }
 
-/// `query` without the parameters called `name`, the others as they were written.
+/// Returns `query` without the parameters called `name`. The others are unchanged.
 #[must_use]
 pub fn without_parameter(query: &str, name: &str) -> String {
     let others = query

@@ -1,4 +1,4 @@
-//! The rows that count the resets of a client, and the key under which it counts afterward.
+//! The rows that count how often a client was reset, and the key under which the client is counted after a reset.
 
 use siphasher::sip128::SipHasher24;
 
@@ -6,10 +6,11 @@ use super::{KeyHash, RowKey, RuleId};
 use crate::time::Window;
 
 impl RuleId {
-    /// Counts resets. Not the hash of any rule, but for one in 2^64.
+    /// The reserved ID of rows that count resets. A rule's hash equals it with a probability of 1 in 2^64.
     pub const RESETS: Self = Self(u64::from_be_bytes(*b"w:resets"));
 
-    /// The counter of the resets of `key` under this rule in `window`. The lower half of its key is that of `key`.
+    /// Returns the key of the row that counts the resets of `key` under this rule in `window`. Its lower 64 bits equal those of
+    /// `key`.
     #[must_use]
     pub fn resets_of(self, key: KeyHash, window: Window) -> RowKey {
         RowKey {
@@ -19,7 +20,7 @@ impl RuleId {
         }
     }
 
-    /// The client whose resets under this rule are counted under `key`, and the other way round.
+    /// Converts between a client's key and the key of its reset counter under this rule. The function is its own inverse.
     #[must_use]
     pub fn swap_reset(self, key: KeyHash) -> KeyHash {
         KeyHash(key.0 ^ u128::from(self.0) << 64)
@@ -27,8 +28,8 @@ impl RuleId {
 }
 
 impl KeyHash {
-    /// What stands for this client once it was reset so often: SipHash-2-4-128 of both under a public key. As hard
-    /// to forge as the key itself.
+    /// Returns the key under which this client is counted after `resets` resets: the SipHash-2-4-128 of both values under a
+    /// fixed key. It is as hard to forge as the original key.
     #[must_use]
     pub fn after_resets(self, resets: u64) -> Self {
         if resets == 0 {

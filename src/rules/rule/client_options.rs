@@ -5,31 +5,31 @@ use std::collections::HashMap;
 use super::{CountBy, KeyPart, Rule};
 use crate::time::Period;
 
-/// The properties of a rule that the limiter needs, and that the released [`Rule`] has no field for.
+/// The properties of a rule that the limiter needs, and that the public [`Rule`] type has no field for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RuleProperties {
-    /// Every count and name is replicated, and the previous window is kept.
+    /// Whether usage is reported: every count and client name is then replicated, and the previous window is retained.
     pub reports_usage: bool,
-    /// The only reported period, in place of those of the windows.
+    /// The period of usage reports, if it replaces the periods of the rule's windows.
     pub report_period: Option<Period>,
-    /// It is a tier that counts in the windows of its rule.
+    /// Whether this is a tier that uses the counters of its parent rule.
     pub shares_counters: bool,
-    /// The tier of each client's last request is replicated.
+    /// Whether the tier of each client's last request is replicated.
     pub tracks_tier: bool,
-    /// Its key is a location that authentication reads credentials from.
+    /// Whether the rule counts by a part of the request that authentication reads credentials from.
     pub counts_credentials: bool,
 }
 
-/// The traits of rules and tiers by name. An unlisted one has the default.
+/// The properties of rules and tiers, by name. Those that are not listed have the defaults.
 pub type PropertiesByRule = HashMap<String, RuleProperties>;
 
-/// Returns the name of `rule`, or of the rule whose tier it is.
+/// Returns the name of `rule`, or of its parent rule if it is a tier.
 #[must_use]
 pub fn family_name(rule: &Rule) -> &str {
     rule.overrides.as_ref().unwrap_or(&rule.name)
 }
 
-/// Returns whether the keys of `rule` stand for a part of the service, such as a route, instead of a client.
+/// Returns whether the keys of `rule` identify a part of the service, such as a route, instead of a client.
 #[must_use]
 pub fn has_service_key(rule: &Rule) -> bool {
     is_service_key(&rule.count_by)

@@ -7,7 +7,7 @@ use http::HeaderName;
 
 use super::error::RuleError;
 
-/// The key of a rule.
+/// The request attribute that a rule counts by.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CountBy {
     /// The client's address.
@@ -16,7 +16,7 @@ pub enum CountBy {
     Header(HeaderName),
     /// The value of a cookie.
     Cookie(String),
-    /// The value of a parameter of the query, by its decoded name.
+    /// The value of a query parameter, identified by its decoded name.
     Query(String),
     /// The request path.
     Path,
@@ -26,23 +26,23 @@ pub enum CountBy {
     Route,
     /// The upstream of the matched route.
     Upstream,
-    /// The consumer that the request proved to be from.
+    /// The authenticated consumer.
     Consumer,
-    /// The credential by which it did.
+    /// The credential that authenticated the request.
     Credential,
     /// The token's claim of this name (RFC 7519 §4).
     Claim(String),
-    /// Everyone together.
+    /// All requests together, in one counter.
     All,
-    /// Several of these at once: each combination of their values counts by itself.
+    /// A combination of attributes. Each distinct combination of values has its own counter.
     Combination(CompositeKey),
-    /// The descriptor that the rate limit service is asked about; no request that is forwarded has one.
+    /// A descriptor that is sent to the rate limit service. Proxied requests have none.
     Descriptor,
 }
 
 /// A key with two to four parts, or with a part that [`CountBy`] has no variant for.
 ///
-/// The parts are sorted by their texts, because their order is part of the identity of a rule.
+/// The parts are sorted by their text form, because their order affects the rule's ID.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CompositeKey {
     all: Box<[KeyPart]>,
@@ -63,7 +63,7 @@ pub enum KeyPart {
 }
 
 impl KeyPart {
-    /// The forms in addition to [`CountBy::FORMS`].
+    /// The accepted forms that [`CountBy::FORMS`] does not list.
     const FORMS: [&str; 3] = ["group", "client_cert", "model"];
 
     fn parse(text: &str) -> Result<Self, RuleError> {
@@ -88,7 +88,7 @@ impl fmt::Display for KeyPart {
 }
 
 impl CompositeKey {
-    /// The most parts of a key.
+    /// The maximum number of parts in a key.
     pub const PARTS_MAX: usize = 4;
 
     /// Returns the parts that are variants of [`CountBy`], in order.
@@ -151,7 +151,7 @@ impl CountBy {
         "all",
     ];
 
-    /// The things that are counted by together; one unless it is a combination.
+    /// Returns the parts of a combination, or else this key as the only part.
     #[must_use]
     pub fn parts(&self) -> &[Self] {
         match self {
@@ -170,7 +170,7 @@ impl CountBy {
         }
     }
 
-    /// Whether a request may lack what is counted by.
+    /// Returns whether a request can lack a value for this key.
     #[must_use]
     pub fn may_be_missing(&self) -> bool {
         matches!(self, Self::Combination(it) if it.all.len() > it.basic.len())
@@ -191,7 +191,7 @@ impl CountBy {
         let invalid_name = |kind: &str, name: &str| RuleError(format!("invalid {kind} name `{name}` in `{text}`"));
         Ok(match text.split_once(':') {
             Some(("header", name)) => Self::Header(name.parse().map_err(|_| invalid_name("header", name))?),
-            // RFC 6265 §4.1.1 has the same names for cookies as there are for headers, but in either case.
+            // Cookie names have the same syntax as header names (RFC 6265 §4.1.1), but are case-sensitive.
             Some(("cookie", name)) => {
                 HeaderName::from_str(name).map_err(|_| invalid_name("cookie", name))?;
                 Self::Cookie(name.to_owned())
@@ -257,7 +257,7 @@ impl fmt::Display for CountBy {
 
 impl FromStr for CountBy {
     type Err = RuleError;
-    /// Reads one of [`CountBy::FORMS`], or several with `+` between, in any order.
+    /// Parses one of [`CountBy::FORMS`], or several joined with `+` in any order.
     fn from_str(text: &str) -> Result<Self, RuleError> {
         let parts = text
             .split('+')

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-/// Why a piece of a rule could not be read. The message says what was expected.
+/// The error for a part of a rule that cannot be parsed. The message says what was expected.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct RuleError(pub String);

@@ -5,24 +5,24 @@ use std::str::FromStr;
 
 use super::RuleError;
 
-/// Which headers tell of a limit.
+/// The set of response headers that describe a rate limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum HeaderStyle {
-    /// Kong's: `X-RateLimit-*` and `RateLimit-*`.
+    /// Kong's headers: `X-RateLimit-*` and `RateLimit-*`.
     #[default]
     Kong,
     /// The structured fields `RateLimit` and `RateLimit-Policy` of the IETF's draft.
     Ietf,
-    /// Both of them.
+    /// Both Kong's headers and the IETF's.
     Both,
-    /// None, and no `Retry-After` either.
+    /// No rate limit headers, and no `Retry-After`.
     None,
 }
 
 impl HeaderStyle {
     const ALL: [Self; 4] = [Self::Kong, Self::Ietf, Self::Both, Self::None];
 
-    /// The name in the configuration.
+    /// Returns the name that is used in the configuration.
     #[must_use]
     pub fn label(self) -> &'static str {
         match self {
@@ -53,13 +53,14 @@ impl FromStr for HeaderStyle {
     }
 }
 
-/// What a node tells clients of their limits.
+/// The node-wide settings for rate limit response headers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeaderSettings {
-    /// Which headers tell of rules that do not say so themselves.
+    /// The header style for rules that do not set their own.
     pub style: HeaderStyle,
-    /// Hides all of them, `Retry-After` too, as Kong's `hide_client_headers`: whatever rules say.
+    /// Whether all rate limit headers, including `Retry-After`, are hidden regardless of rule settings, like Kong's
+    /// `hide_client_headers`.
     pub hidden: bool,
-    /// Denied clients are told which rule and window stopped them, and why.
+    /// Whether a denial tells the client which rule and window caused it, and why.
     pub explains_denials: bool,
 }

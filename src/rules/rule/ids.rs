@@ -18,7 +18,7 @@ impl RuleIds {
         Self::new(&rule.name, &rule.count_by.to_string())
     }
 
-    /// Returns the IDs of `rule`, or of the rule whose tier it is.
+    /// Returns the IDs of `rule`, or of its parent rule if it is a tier.
     #[must_use]
     pub fn for_family(rule: &Rule) -> Self {
         Self::new(family_name(rule), &rule.count_by.to_string())
@@ -36,7 +36,7 @@ impl RuleIds {
         RuleId(self.append(limit).0.finish())
     }
 
-    /// Each text is hashed with its length, so that no two sequences of texts run together.
+    /// Hashes `text` with a length prefix, so that different sequences of strings have different encodings.
     fn append(mut self, text: &str) -> Self {
         self.0.write(&(text.len() as u64).to_le_bytes());
         self.0.write(text.as_bytes());

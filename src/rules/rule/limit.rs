@@ -6,7 +6,7 @@ use super::error::RuleError;
 use super::limit_kind::LimitKind;
 use crate::time::Period;
 
-/// The most hits a window admits: 1 to [`Limit::MAX`].
+/// The maximum number of hits that a window admits: 1 to [`Limit::MAX`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Limit {
     hits: u64,
@@ -14,10 +14,10 @@ pub struct Limit {
 }
 
 impl Limit {
-    /// A trillion: what the packed counter of a row can hold with room to spare.
+    /// The largest limit: one trillion, which fits well within the packed counter of a row.
     pub const MAX: u64 = 1_000_000_000_000;
 
-    /// A limit of `hits`, or `None` when it is zero or above [`Limit::MAX`].
+    /// Returns a limit of `hits`, or `None` if it is zero or above [`Limit::MAX`].
     #[must_use]
     pub fn try_new(hits: u64) -> Option<Self> {
         let kind = LimitKind::Window;
@@ -31,17 +31,17 @@ impl Limit {
     }
 }
 
-/// How many hits one request counts: 1 to [`Hits::MAX`].
+/// The cost of one request in hits: 1 to [`Hits::MAX`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Hits(u32);
 
 impl Hits {
-    /// One hit, what a request costs unless a rule says otherwise.
+    /// One hit, the default cost of a request.
     pub const ONE: Self = Self(1);
     /// The most hits one request may cost.
     pub const MAX: u32 = 1_000_000_000;
 
-    /// `hits`, or `None` when it is zero or above [`Hits::MAX`].
+    /// Returns a cost of `hits`, or `None` if it is zero or above [`Hits::MAX`].
     #[must_use]
     pub fn try_new(hits: u32) -> Option<Self> {
         (1..=Self::MAX).contains(&hits).then_some(Self(hits))
@@ -57,16 +57,16 @@ impl Hits {
 /// One limit of a rule: hits per period, such as `5/minute`, or another [`LimitKind`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct WindowLimit {
-    /// Most hits in a window.
+    /// The maximum number of hits in a window.
     pub limit: Limit,
-    /// How time is cut into windows.
+    /// The period that divides time into windows.
     pub period: Period,
 }
 
 impl FromStr for WindowLimit {
     type Err = RuleError;
-    /// Reads `5/minute`, `100/10s`, `1_000_000/hour`, `20/1m30s`, and what else people write: `5 per minute`, `5r/s`, `1k/h`,
-    /// `1,000/day`. Also reads the forms in [`LimitKind`].
+    /// Parses `5/minute`, `100/10s`, `1_000_000/hour`, `20/1m30s`, and common variants such as `5 per minute`, `5r/s`, `1k/h`
+    /// and `1,000/day`. Also parses the forms in [`LimitKind`].
     fn from_str(text: &str) -> Result<Self, RuleError> {
         Self::parse_any(text)
     }
@@ -94,7 +94,7 @@ impl WindowLimit {
             ))
         })?;
         let period = match (unit, period.trim()) {
-            // As nginx has it, where no `m` is a month.
+            // In nginx's syntax, `r/m` always means per minute.
             ("r", "m") => Period::Minute,
             (_, "m" | "M") => {
                 return Err(RuleError(format!(
@@ -107,7 +107,7 @@ impl WindowLimit {
     }
 }
 
-/// The number at the beginning of `hits`, and the word behind it for what is counted, which may be missing.
+/// Splits `hits` into the number and its unit, such as `req`. The unit may be empty.
 fn split_unit(hits: &str) -> (&str, &str) {
     const UNITS: [&str; 7] = ["r", "req", "reqs", "request", "requests", "hit", "hits"];
     let unit = UNITS.into_iter().rev().find(|unit| {
@@ -118,7 +118,7 @@ fn split_unit(hits: &str) -> (&str, &str) {
     (hits.strip_suffix(unit).unwrap_or(hits).trim_end(), unit)
 }
 
-/// Reads a whole number. `_` may group its digits, and `,` those of thousands; `k` and `M` stand for thousands and millions.
+/// Parses an integer. `_` may separate any digits and `,` thousands; the suffixes `k` and `M` mean thousands and millions.
 pub(super) fn parse_number(text: &str) -> Option<u64> {
     let (digits, factor) = match text.strip_suffix(['k', 'K']) {
         Some(digits) => (digits, 1000),

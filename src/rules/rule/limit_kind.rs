@@ -33,9 +33,9 @@ pub enum LimitKind {
 
 /// The longest ban, and the longest time for a bucket to refill. Both are replicated in windows of limited length.
 const SPAN_MAX: Duration = Duration::from_secs(31 * 24 * 60 * 60);
-/// Clients and load balancers give up well before this.
+/// The maximum wait in a queue. Clients and load balancers give up well before this.
 const QUEUE_WAIT_MAX: Duration = Duration::from_secs(300);
-/// More requests than a node has connections.
+/// The maximum length of a queue, which exceeds the number of connections that a node has.
 const QUEUE_LENGTH_MAX: u64 = 65_536;
 
 impl WindowLimit {
@@ -45,13 +45,13 @@ impl WindowLimit {
         self.limit.kind
     }
 
-    /// Returns whether it counts hits in fixed or sliding windows.
+    /// Returns whether this limit counts hits in fixed or sliding windows.
     #[must_use]
     pub fn is_window(self) -> bool {
         self.kind() == LimitKind::Window
     }
 
-    /// Returns the largest cost that it can admit; `None` if costs do not apply to it.
+    /// Returns the largest cost that this limit can admit; `None` if costs do not apply to it.
     #[must_use]
     pub fn cost_max(self) -> Option<u64> {
         match self.kind() {
@@ -61,14 +61,14 @@ impl WindowLimit {
         }
     }
 
-    /// Returns whether a rule can have only one of the two: the same kind, and for windows the same period.
+    /// Returns whether this limit replaces `other` in a rule: both have the same kind and, for windows, the same period.
     #[must_use]
     pub fn replaces(self, other: Self) -> bool {
         let is_same_kind = std::mem::discriminant(&self.kind()) == std::mem::discriminant(&other.kind());
         is_same_kind && (!self.is_window() || self.period == other.period)
     }
 
-    /// Returns its configuration key and the reason, if `mode` cannot honor it.
+    /// Returns this limit's configuration key and an explanation, if `mode` cannot enforce it.
     #[must_use]
     pub fn objection_to(self, mode: SyncMode) -> Option<(&'static str, &'static str)> {
         match self.kind() {
@@ -115,10 +115,10 @@ impl WindowLimit {
         Self { limit, period }.with_kind(LimitKind::Concurrency)
     }
 
-    /// Returns a queue in which up to `requests_max` requests `wait`.
+    /// Returns a queue that holds up to `requests_max` requests, each for at most `wait`.
     ///
     /// # Errors
-    /// One of them is out of range.
+    /// `requests_max` or `wait` is out of range.
     pub fn queue(requests_max: u64, wait: Duration) -> Result<Self, RuleError> {
         let limit = Limit::try_new(requests_max).filter(|_| requests_max <= QUEUE_LENGTH_MAX);
         let limit = limit.ok_or_else(|| {
@@ -136,7 +136,7 @@ impl WindowLimit {
         Ok(Self { limit, period }.with_kind(LimitKind::Queue))
     }
 
-    /// Returns a ban of this `duration` after this many denials.
+    /// Returns a ban of `duration` that starts when a key's denials reach this limit.
     ///
     /// # Errors
     /// `duration` is out of range.
@@ -203,7 +203,7 @@ impl WindowLimit {
     }
 }
 
-/// As [`str::parse`] reads it.
+/// Formats the limit in the syntax that [`str::parse`] accepts.
 impl fmt::Display for WindowLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (hits, period) = (self.limit.hits(), self.period);

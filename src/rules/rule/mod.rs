@@ -43,7 +43,7 @@ pub use token_cost::{Price, TokenCost, LlmTokens, is_model_match};
 /// The windows of a rule.
 pub type Windows = SmallVec<[WindowLimit; 4]>;
 
-/// Which requests a rule applies to.
+/// The requests that a rule applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Default)]
 pub enum RuleScope {
     /// Every request; one shared set of counters.
@@ -55,57 +55,58 @@ pub enum RuleScope {
     Upstream(String),
 }
 
-/// What becomes of a request that lacks what a rule counts by.
+/// The policy for a request that lacks the key that a rule counts by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum MissingPolicy {
-    /// It counts by the client's address instead, as Kong has it.
+    /// Counts the request by the client's address instead, as Kong does.
     #[default]
     Ip,
-    /// The rule does not apply to it.
+    /// Does not apply the rule to the request.
     Skip,
-    /// It is refused.
+    /// Rejects the request.
     Deny,
 }
 
-/// A limit as an operator writes it: who is counted, over which windows, by which mode.
+/// A configured rate limit: the requests that it applies to, the key that it counts by, its limits and its sync mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// Unique name; part of the identity of its counters.
+    /// The unique name of the rule, which is part of the ID of its counters.
     pub name: String,
-    /// Which requests it applies to.
+    /// The routes or upstream that the rule applies to.
     pub scope: RuleScope,
-    /// Whom it applies to; empty: everybody.
+    /// The clients that the rule applies to; all clients if empty.
     pub only: Vec<Selector>,
-    /// Whom the rule applies to that it overrides; it has to name them, too. Empty: everybody.
+    /// For a tier, the clients that its parent rule applies to; a request must match these too. All clients if empty.
     pub within: Vec<Selector>,
-    /// Whom it spares: they count nowhere, and under no other rule of [`Rule::one_of`] either.
+    /// The clients that are exempt: they count neither under this rule nor under another rule of its [`Rule::one_of`] group.
     pub exempt: Vec<Selector>,
-    /// Whom it refuses.
+    /// The clients whose requests the rule rejects.
     pub deny: Vec<Selector>,
-    /// Of the rules that share this, a request counts under the first that applies to it.
+    /// The name of a group of mutually exclusive rules. A request counts under the first rule of the group that applies to it.
     pub one_of: Option<String>,
-    /// The rule whose place it takes for those whom it applies to.
+    /// For a tier, the name of the parent rule that it replaces for the clients that it applies to.
     pub overrides: Option<String>,
-    /// What it counts by.
+    /// The request attribute that the rule counts by.
     pub count_by: CountBy,
-    /// What becomes of a request that lacks it.
+    /// The policy for a request that lacks the attribute in `count_by`.
     pub missing: MissingPolicy,
-    /// How many bits of an IPv4 address name a client, where it is not what is so for all rules.
+    /// The IPv4 prefix length that identifies a client, if it overrides the global setting.
     pub ipv4_prefix: Option<u8>,
-    /// How many bits of an IPv6 address do.
+    /// The IPv6 prefix length that identifies a client, if it overrides the global setting.
     pub ipv6_prefix: Option<u8>,
-    /// Its windows and its other limits ([`LimitKind`]), decided together: a request counts in all or in none. Never empty.
+    /// The rule's windows and other limits ([`LimitKind`]), decided together: a request counts in all or in none. Never empty.
     pub windows: SmallVec<[WindowLimit; 4]>,
     /// Hits per request.
     pub hits: Hits,
     /// Overrides the cluster's sync mode.
     pub mode: Option<SyncMode>,
-    /// What it does in its own way.
+    /// Further options, such as the algorithm, shadow mode and the denial response.
     pub options: RuleOptions,
 }
 
 impl Rule {
-    /// A rule for every request, by address, at one hit a request, in the cluster's sync mode.
+    /// Creates a rule that applies to every request, counts one hit per request by client address, and uses the cluster's sync
+    /// mode.
     #[must_use]
     pub fn new(name: impl Into<String>, windows: impl IntoIterator<Item = WindowLimit>) -> Self {
         Self {
@@ -128,30 +129,31 @@ impl Rule {
         }
     }
 
-    /// The identity of this rule's counters over `period`.
+    /// Returns the ID of this rule's counters for `period`.
     #[must_use]
     pub fn id(&self, period: Period) -> RuleId {
         RuleIds::for_rule(self).id(&period.to_string())
     }
 
-    /// Returns its fixed or sliding windows, without the other kinds of limits.
+    /// Returns the rule's fixed or sliding windows, without the other kinds of limits.
     pub fn counted_windows(&self) -> impl Iterator<Item = &WindowLimit> {
         self.windows.iter().filter(|window| window.is_window())
     }
 
-    /// Returns whether requests are decided by windows alone, at the rule's number of hits, and need no further attention.
+    /// Returns whether the rule has only windows and a fixed cost, and is not in shadow mode, so that a request needs no work
+    /// after the decision.
     #[must_use]
     pub fn decides_plainly(&self) -> bool {
         self.options.decides_plainly() && self.has_only_windows()
     }
 
-    /// Returns whether it has no bucket, concurrency limit, queue or ban.
+    /// Returns whether the rule has no bucket, concurrency limit, queue or ban.
     #[must_use]
     pub fn has_only_windows(&self) -> bool {
         self.windows.iter().all(|limit| limit.is_window())
     }
 
-    /// Returns whether it has a concurrency limit.
+    /// Returns whether the rule has a concurrency limit.
     #[must_use]
     pub fn has_concurrency_limit(&self) -> bool {
         self.windows
@@ -159,7 +161,8 @@ impl Rule {
             .any(|limit| limit.kind() == LimitKind::Concurrency)
     }
 
-    /// Returns whether it has a bucket or a concurrency limit that nodes share where the cluster's mode is `mode`.
+    /// Returns whether the rule has a bucket or a concurrency limit that nodes share through leases, given the cluster's
+    /// `mode`.
     #[must_use]
     pub fn needs_leases(&self, mode: SyncMode) -> bool {
         let is_pool =
@@ -175,7 +178,8 @@ impl Rule {
         conflict.or_else(|| self.options.objection_to(mode))
     }
 
-    /// Returns the mode that decides it where the cluster's is `mode`. Gossip mode stands in where bounded mode objects.
+    /// Returns the rule's effective sync mode, given the cluster's `mode`. A rule that bounded mode cannot enforce falls back
+    /// to gossip mode.
     #[must_use]
     pub fn mode_in(&self, mode: SyncMode) -> SyncMode {
         let mode = self.mode.unwrap_or(mode);
@@ -183,17 +187,17 @@ impl Rule {
     }
 }
 
-/// Rules of the same set exclude one another.
+/// The name of a set of mutually exclusive rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RuleSet<'r> {
-    /// Those that say the same in [`Rule::one_of`].
+    /// The rules that have this value in [`Rule::one_of`].
     OneOf(&'r str),
-    /// A rule by this name, and what overrides it.
+    /// The rule with this name, and its tiers.
     Own(&'r str),
 }
 
 impl Rule {
-    /// The set that it is of.
+    /// Returns the set of mutually exclusive rules that this rule belongs to.
     #[must_use]
     pub fn set(&self) -> RuleSet<'_> {
         match &self.one_of {
@@ -202,7 +206,7 @@ impl Rule {
         }
     }
 
-    /// How much of its address names a client here, where it is `general` for all rules.
+    /// Returns the prefix lengths that identify a client: the rule's own, or else those in `default`.
     #[must_use]
     pub fn prefixes(&self, default: IpPrefixes) -> IpPrefixes {
         IpPrefixes {

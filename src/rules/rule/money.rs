@@ -5,7 +5,7 @@ use std::fmt;
 use super::limit::parse_number;
 use super::{LimitKind, Price, RuleError, WindowLimit};
 
-/// Millionths of a dollar. Displays exactly: `$200`, `$0.05`, `$0.0021`.
+/// An amount in millionths of a dollar. It is displayed without rounding: `$200`, `$0.05`, `$0.0021`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Money(pub u64);
 

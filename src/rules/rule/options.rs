@@ -9,56 +9,57 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use super::{HeaderStyle, Hits, RequestHits, Rule, RuleError};
 use crate::cluster::{OverflowPolicy, SyncMode, NoSharePolicy};
 
-/// How a limit treats the window before the one in progress.
+/// The window algorithm, which determines whether the previous window still counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Algorithm {
-    /// Each window starts afresh, as Kong's `rate-limiting` has it.
+    /// Each window starts at zero, as in Kong's `rate-limiting` plugin.
     #[default]
     Fixed,
-    /// The window before still counts, by its part that lies within one period before now.
+    /// The previous window still counts, weighted by the part of it that lies within one period before now.
     Sliding,
 }
 
-/// What a rule does in its own way. The default is what Kong's `rate-limiting` does.
+/// The optional settings of a rule. The defaults match Kong's `rate-limiting` plugin.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RuleOptions {
-    /// How its windows follow one another.
+    /// Whether the rule's windows are fixed or sliding.
     pub algorithm: Algorithm,
-    /// What requests cost, where that is not the same for all.
+    /// The sources of a request's cost, if it varies between requests.
     pub hits: RequestHits,
-    /// It counts and reports, and denies nobody.
+    /// Whether the rule is in shadow mode: it counts and reports, but never denies.
     pub shadow: bool,
-    /// What it answers those whom it denies.
+    /// The response to denied requests.
     pub denied: Arc<DenialResponse>,
-    /// Which headers tell of it, where it does not leave that to the node's settings.
+    /// The style of the rate limit headers, if it overrides the node's setting.
     pub headers: Option<HeaderStyle>,
-    /// What becomes of requests that its mode cannot decide.
+    /// The policy for requests that the rule's sync mode cannot decide.
     pub fails: FailPolicy,
 }
 
 /// A rule's overrides of the cluster's settings for requests that its sync mode cannot decide.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FailPolicy {
-    /// For requests that find no room to count in.
+    /// The policy for requests when the counter table is full.
     pub overflow: Option<OverflowPolicy>,
-    /// For requests while this replica has taken no share of their window.
+    /// The policy for requests while this replica has no share of the window's tokens.
     pub without_share: Option<NoSharePolicy>,
 }
 
-/// What a denied client is told. The default is what Kong's `rate-limiting` says.
+/// The response to a denied request. The default matches Kong's `rate-limiting` plugin.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DenialResponse {
-    /// 400 to 599.
+    /// The status code: 400 to 599.
     pub status: StatusCode,
-    /// What is wrong, in words.
+    /// The error message for the client.
     pub message: String,
-    /// The message is the body as it stands, of this type. Otherwise the body has the form that the client accepts.
+    /// If set, the message is sent verbatim as the body, with this content type. Otherwise the body has the format that the
+    /// client accepts.
     pub content_type: Option<HeaderValue>,
-    /// More header fields.
+    /// Additional response headers.
     pub headers: Vec<(HeaderName, HeaderValue)>,
 }
 
-/// Without what it says, which may be meant for few.
+/// Omits the message and the headers, which may be confidential.
 impl fmt::Debug for DenialResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DeniedAnswer")
@@ -80,7 +81,7 @@ impl Default for DenialResponse {
 }
 
 impl RuleOptions {
-    /// What `mode` cannot promise of such a rule: the option that stands against it, and why.
+    /// Returns the name of an option that `mode` cannot support, and the reason.
     #[must_use]
     pub fn objection_to(&self, mode: SyncMode) -> Option<(&'static str, &'static str)> {
         if mode != SyncMode::Bounded {
@@ -98,7 +99,7 @@ impl RuleOptions {
         }
     }
 
-    /// The mode that such a rule is decided in where `mode` is asked for: what bounded mode cannot promise is left to
+    /// Returns the effective sync mode if `mode` is requested. Options that bounded mode cannot support cause a fallback to
     /// gossip mode.
     #[must_use]
     pub fn mode(&self, mode: SyncMode) -> SyncMode {
@@ -108,7 +109,7 @@ impl RuleOptions {
         }
     }
 
-    /// Whether a request is decided by its rule's number of hits alone, and at once.
+    /// Returns whether every request costs the rule's fixed number of hits, and the rule is not in shadow mode.
     #[must_use]
     pub fn decides_plainly(&self) -> bool {
         !self.shadow && self.hits == RequestHits::default()
@@ -116,7 +117,7 @@ impl RuleOptions {
 }
 
 impl Rule {
-    /// The hits of a request as it comes; never more than fit its smallest window.
+    /// Returns the cost of a request on arrival, capped at the rule's smallest limit.
     #[must_use]
     pub fn hits_of(&self, method: &Method, headers: &HeaderMap) -> Hits {
         self.hits_on_route(None, method, headers)
@@ -130,7 +131,7 @@ impl Rule {
         self.hits_within(smallest, route, method, headers)
     }
 
-    /// Like [`Rule::hits_on_route`], for a client with this `smallest` limit.
+    /// Like [`Rule::hits_on_route`], but caps the cost at `smallest`, the client's smallest limit.
     #[doc(hidden)]
     #[must_use]
     pub fn hits_within(

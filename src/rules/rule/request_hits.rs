@@ -9,18 +9,18 @@ use http::{HeaderMap, HeaderName, Method, StatusCode};
 use super::error::RuleError;
 use super::limit::Hits;
 
-/// Where the hits of a request come from, beyond the number that its rule gives for all.
+/// The sources of a request's cost, besides the rule's fixed number of hits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestHits {
-    /// Hits of requests by some methods, in place of the rule's.
+    /// The cost of requests with these methods, which replaces the rule's cost.
     pub by_method: Vec<(Method, Hits)>,
-    /// A request header that says how many hits it costs. It can only raise them: clients write it too.
+    /// A request header that specifies the cost. It can only raise the cost, because clients can set it.
     pub request_header: Option<HeaderName>,
-    /// A response header that says what the request has cost.
+    /// A response header that reports the cost of the request.
     pub response_header: Option<HeaderName>,
-    /// Clients do not get to see that header.
+    /// Whether `response_header` is removed from the response to the client.
     pub hides_response_header: bool,
-    /// The response statuses that count; those of any status where there are none.
+    /// The response statuses for which a request counts; all statuses if empty.
     pub statuses: Vec<StatusRange>,
 }
 
@@ -49,7 +49,7 @@ impl RequestHits {
         header_number(headers, self.response_header.as_ref()?)
     }
 
-    /// The response header that clients do not get to see.
+    /// Returns the response header to remove from the response to the client, if any.
     #[must_use]
     pub fn hidden(&self) -> Option<&HeaderName> {
         self.response_header
@@ -57,8 +57,9 @@ impl RequestHits {
             .filter(|_| self.hides_response_header)
     }
 
-    /// The hits of a request as it comes: `rule` unless its method or a header says otherwise, and `most` at most. What
-    /// the header says is taken as the largest that the upstream could read into it; what is no number is `most`.
+    /// Returns the cost of a request on arrival: `rule`, unless the method or the request header changes it, capped at `max`.
+    /// If the header has several values, the largest applies, because the upstream could read any of them. A value that is not
+    /// a number costs `max`.
     #[must_use]
     pub fn by_request(&self, rule: Hits, max: Hits, method: &Method, headers: &HeaderMap) -> Hits {
         let by_method = self.by_method.iter().find(|(known, _)| known == method);
@@ -66,7 +67,7 @@ impl RequestHits {
         let lines = self.request_header.iter().flat_map(|name| headers.get_all(name));
         let parts = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b','));
         let declared = parts.map(|part| parse_integer(part).unwrap_or(u64::MAX)).max();
-        // What is more than can be counted is as much as can be.
+        // A value that is too large saturates.
         let declared = declared.map(|declared| u32::try_from(declared).unwrap_or(u32::MAX).clamp(1, Hits::MAX));
         let declared = declared.and_then(Hits::try_new).unwrap_or(min);
         declared.max(min).min(max)
@@ -82,7 +83,7 @@ impl RequestHits {
         Some(self.by_request(rule, max, method, headers))
     }
 
-    /// What a request has cost that was let in for `hits`, by its response.
+    /// Returns the actual cost, according to its response, of a request that was admitted for `hits`.
     #[must_use]
     pub fn by_response(&self, hits: Hits, status: StatusCode, headers: &HeaderMap) -> u64 {
         let counts =
@@ -94,8 +95,7 @@ impl RequestHits {
     }
 }
 
-/// The whole number that a header states; the last one where it is repeated. What is no number says nothing, and one
-/// beyond 64 bits is as much as there can be.
+/// Returns the integer in the last header called `name`, or `None` if it is not a number. A value beyond 64 bits saturates.
 fn header_number(headers: &HeaderMap, name: &HeaderName) -> Option<u64> {
     parse_integer(headers.get_all(name).iter().next_back()?.as_bytes())
 }

@@ -9,12 +9,12 @@ use ipnet::IpNet;
 
 use super::error::RuleError;
 
-/// Somebody whom a rule names.
+/// Selects requests by client address, consumer, group, header or path.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Selector {
     /// Clients with an address in this network.
     Network(IpNet),
-    /// Clients with an address that is not of the internet: [`Selector::PRIVATE`].
+    /// Clients with a non-public address, as listed in [`Selector::PRIVATE`].
     Private,
     /// One consumer.
     Consumer(String),
@@ -40,7 +40,7 @@ impl Selector {
         "fe80::/10",
     ];
 
-    /// The networks that it stands for.
+    /// Returns the networks that this selector matches.
     pub fn networks(&self) -> impl Iterator<Item = IpNet> + '_ {
         let one = match self {
             Self::Network(network) => Some(*network),
@@ -55,7 +55,7 @@ impl Selector {
         one.into_iter().chain(private)
     }
 
-    /// Whether every request that `other` names is one that this names.
+    /// Returns whether this selector matches every request that `other` matches.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         let other_networks: Vec<_> = other.networks().collect();
@@ -63,7 +63,7 @@ impl Selector {
         self == other || (!other_networks.is_empty() && other_networks.iter().all(is_within))
     }
 
-    /// Whether no request can be one that both name.
+    /// Returns whether no request can match both selectors.
     #[must_use]
     pub fn excludes(&self, other: &Self) -> bool {
         match (self, other) {
@@ -83,7 +83,7 @@ impl Selector {
     }
 }
 
-/// As [`Selector::from_str`] reads it. The value of a header is written out: it may be a secret.
+/// Formats the selector in the syntax of [`Selector::from_str`]. The output includes a header's value, which may be a secret.
 impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -100,7 +100,7 @@ impl fmt::Display for Selector {
     }
 }
 
-/// The same without the value of a header.
+/// Like `Display`, but redacts the value of a header.
 impl fmt::Debug for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -112,8 +112,8 @@ impl fmt::Debug for Selector {
 
 impl FromStr for Selector {
     type Err = RuleError;
-    /// Reads an address, `ADDRESS/BITS`, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE` and `path:PATH`, whose
-    /// path is taken as it stands.
+    /// Parses an address, `ADDRESS/BITS`, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE` or `path:PATH`. The
+    /// path is not normalized.
     fn from_str(text: &str) -> Result<Self, RuleError> {
         const FORMS: &str = "an IP address, a CIDR range (`ADDRESS/BITS`), `private`, `consumer:NAME`, `group:NAME`, \
              `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`, `header:NAME=VALUE` or `path:PATH`";
@@ -123,7 +123,7 @@ impl FromStr for Selector {
             Some(("group", name)) => named(name).map(Self::Group),
             Some(("header", field)) => {
                 let field = field.split_once('=').filter(|(_, value)| !value.is_empty());
-                // What is said of it must not repeat it.
+                // The error must not repeat the value, which may be a secret.
                 let Some((name, value)) = field else {
                     return Err(RuleError(
                         "invalid header selector: expected `header:NAME=VALUE`".to_owned(),
@@ -136,13 +136,13 @@ impl FromStr for Selector {
             _ if text == "private" => Some(Self::Private),
             _ => parse_network(text).map(Self::Network),
         };
-        // Nor what stands behind the name of a header where `header:` is missing.
+        // The text after `=` is omitted too, in case it is a header value and `header:` is missing.
         let (prefix, ellipsis) = text.split_once('=').map_or((text, ""), |(name, _)| (name, "=…"));
         parsed.ok_or_else(|| RuleError(format!("invalid selector `{prefix}{ellipsis}`: expected {FORMS}")))
     }
 }
 
-/// An IPv4-mapped IPv6 network is the IPv4 one (RFC 4291 §2.5.5.2).
+/// Parses an address or a CIDR range. An IPv4-mapped IPv6 network is converted to IPv4 (RFC 4291 §2.5.5.2).
 fn parse_network(text: &str) -> Option<IpNet> {
     let network = match text.parse::<IpAddr>() {
         Ok(address) => IpNet::from(address.to_canonical()),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-/// The tokens of one request. No token is in two fields.
+/// The LLM token usage of one request. Each token is counted in exactly one field.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LlmTokens {
     /// Input that was neither read from nor written to the prompt cache.
@@ -17,7 +17,7 @@ pub struct LlmTokens {
     pub output: u64,
 }
 
-/// The meaning of `hits.usage`.
+/// The conversion of LLM tokens into hits, as set by `hits.usage`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenCost {
     /// One hit for each token, except for cache reads.
@@ -37,7 +37,7 @@ pub struct Price {
 }
 
 impl TokenCost {
-    /// The length of a model name that is compared and logged. Real names have up to about 70 bytes.
+    /// The maximum length of a model name that is compared and logged. Real names have up to about 70 bytes.
     pub const MODEL_BYTES_MAX: usize = 96;
 
     /// Returns whether its hits are millionths of a dollar.
@@ -72,7 +72,8 @@ pub fn is_model_match(pattern: &str, model: &str) -> bool {
         .map_or(pattern == model, |prefix| model.starts_with(prefix))
 }
 
-/// Returns the price of the longest prefix of `model`, or else the highest of each kind, and whether it is meant for that model.
+/// Returns the price for the longest configured prefix of `model`, or else the highest price for each kind of token. The flag
+/// is false if the price is only a fallback for this model.
 fn find_price(prices: &BTreeMap<String, Price>, model: &str) -> (Price, bool) {
     let mut pattern = String::new();
     let mut splits = (0..=model.len())
@@ -118,7 +119,7 @@ impl Price {
         }
     }
 
-    /// Returns millionths of a hit.
+    /// Returns the cost of `tokens`, in millionths of a hit.
     fn cost(self, tokens: LlmTokens) -> u128 {
         let parts = [
             (tokens.input, self.input),

@@ -52,7 +52,7 @@ impl BillingPeriod {
         }
     }
 
-    /// The billing period that is packed into `period`, if any.
+    /// Returns the billing period that is packed into `period`, if any.
     #[inline]
     pub(super) fn unpack(period: Period) -> Option<Self> {
         let Period::Every(packed) = period else {
@@ -68,7 +68,8 @@ impl BillingPeriod {
         })
     }
 
-    /// UTC days, months and years become their own variants, so that both spellings share counters.
+    /// Packs this into a [`Period`]. UTC days, months and years become their own variants, so that both spellings share
+    /// counters.
     pub(super) fn pack(self) -> Period {
         match (self.unit, self.first_day, self.zone) {
             (Unit::Day, _, Zone::UTC) => Period::Day,
@@ -121,7 +122,7 @@ impl BillingPeriod {
         })
     }
 
-    /// The same unit in UTC, without a start day.
+    /// Returns the same unit in UTC, without a start day.
     pub(super) fn unqualified(self) -> Period {
         Self::utc(self.unit).pack()
     }
@@ -140,7 +141,7 @@ impl BillingPeriod {
         Duration::from_secs(days * 86_400)
     }
 
-    /// The window that contains `at`. The calendar ends in the year 9999, and its last window never does.
+    /// Returns the window that contains `at`. The calendar ends in the year 9999, and its last window is unbounded.
     pub(super) fn window_at(self, at: UnixMillis) -> Window {
         // A few days before the end, so that the window's first day has a midnight in every zone.
         let latest = Timestamp::MAX.as_millisecond() - 3 * 86_400_000;
@@ -148,7 +149,7 @@ impl BillingPeriod {
         let instant = Timestamp::from_millisecond(millis).expect("clamped to the calendar's range");
         let mut first = self.first_date(self.zone.rules().to_datetime(instant).date());
         let mut start = self.midnight(first).unwrap_or(UnixMillis(0));
-        // Usually one round. Clocks that are set back across midnight show a date whose window has already ended.
+        // Usually one iteration. A clock that is set back across midnight shows a date whose window has already ended.
         while let Some((next, end)) = self
             .next_date(first)
             .and_then(|next| Some((next, self.midnight(next)?)))

@@ -1,7 +1,7 @@
 //! Periods, and the windows of wall-clock time in which a limit counts.
 //!
-//! Owns how time is cut. Calendar units are aligned to UTC, as in Kong, unless they name a time zone (see `calendar`).
-//! Other lengths are aligned to the Unix epoch.
+//! Calendar units are aligned to UTC, as in Kong, unless they name a time zone (see `calendar`). Other lengths are aligned to
+//! the Unix epoch.
 
 use std::fmt;
 use std::num::NonZeroU64;
@@ -12,16 +12,16 @@ use super::calendar::BillingPeriod;
 use super::instant::UnixMillis;
 use crate::rule::RuleError;
 
-/// How a limit cuts time into windows.
+/// The length and alignment of a limit's windows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Period {
-    /// A second, minute, hour or day, aligned to UTC.
+    /// A second, aligned to UTC.
     Second,
-    /// See [`Period::Second`].
+    /// A minute, aligned to UTC.
     Minute,
-    /// See [`Period::Second`].
+    /// An hour, aligned to UTC.
     Hour,
-    /// See [`Period::Second`].
+    /// A day, aligned to UTC.
     Day,
     /// A calendar month, UTC.
     Month,
@@ -35,7 +35,7 @@ pub enum Period {
     Every(NonZeroU64),
 }
 
-/// One window: a half-open stretch `[start, end)` of wall-clock time.
+/// A half-open interval `[start, end)` of wall-clock time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Window {
     /// First millisecond of the window.
@@ -49,7 +49,7 @@ const MINUTE: u64 = 60 * SECOND;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// The calendar units by name, in rising length.
+/// The calendar units and their names, shortest first.
 const UNITS: [(&str, Period); 6] = [
     ("second", Period::Second),
     ("minute", Period::Minute),
@@ -60,13 +60,13 @@ const UNITS: [(&str, Period); 6] = [
 ];
 
 impl Period {
-    /// Shortest window. Below it the flight time of a gossip datagram is no longer small against it.
+    /// The shortest window. Below it, the latency of gossip is a significant part of the window.
     pub const MIN: Duration = Duration::from_millis(100);
     /// Longest window: a leap year.
     pub const MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 
-    /// Windows of `length`, a whole number of milliseconds within [`Period::MIN`] and [`Period::MAX`].
-    /// The length of a second, minute, hour or day gives that unit: both ways to say it count together.
+    /// Returns the period of `length`, or `None` unless that is a whole number of milliseconds from [`Period::MIN`] to
+    /// [`Period::MAX`]. The length of a second, minute, hour or day gives that unit, so that both spellings share counters.
     #[must_use]
     pub fn try_every(length: Duration) -> Option<Self> {
         if !(Self::MIN..=Self::MAX).contains(&length) || !length.subsec_nanos().is_multiple_of(1_000_000) {
@@ -118,13 +118,13 @@ impl Period {
         BillingPeriod::unpack(self)?.zone_fingerprint()
     }
 
-    /// The window that ends where `window`, one of this period, starts. The first of all is its own.
+    /// Returns the window of this period that precedes `window`. The first window after the epoch returns itself.
     #[must_use]
     pub fn window_before(self, window: Window) -> Window {
         self.window_at(UnixMillis(window.start.0.saturating_sub(1)))
     }
 
-    /// The nominal length: a month counts as 30 days and a year as 365, as Kong has it.
+    /// Returns the nominal length: a month counts as 30 days and a year as 365, as in Kong.
     #[must_use]
     pub fn nominal(self) -> Duration {
         Duration::from_millis(match self {
@@ -163,7 +163,8 @@ impl fmt::Display for Period {
     }
 }
 
-/// A duration without spaces. Days are the largest unit: humantime would write 31 days as a month of 30.44 and a remainder.
+/// Formats a duration without spaces. Days are the largest unit: humantime would write 31 days as a month of 30.44 days and a
+/// remainder.
 pub(crate) struct DurationText(pub(crate) Duration);
 
 impl fmt::Display for DurationText {
@@ -233,7 +234,7 @@ impl FromStr for Period {
 }
 
 fn parse_length(text: &str) -> Result<Period, RuleError> {
-    // humantime takes a month for 30.44 days, which nobody means.
+    // humantime would parse a month as 30.44 days, which users do not expect.
     let calendar = text.split(|c: char| !c.is_ascii_alphabetic()).find(|unit| {
         *unit == "M" || *unit == "y" || *unit == "yr" || unit.starts_with("mon") || unit.starts_with("year")
     });

@@ -18,7 +18,7 @@ pub(super) struct Zone(u16);
 
 struct ZoneEntry {
     name: &'static str,
-    /// Parsed when the zone is first named, so a request never waits for it.
+    /// The zone's rules. They are parsed when the zone is first looked up by name, so a request never waits for that.
     rules: OnceLock<TimeZone>,
 }
 
@@ -33,9 +33,9 @@ static ZONES: LazyLock<Vec<ZoneEntry>> = LazyLock::new(|| {
     names.map(entry).collect()
 });
 
-/// The fingerprint ignores corrections to history before 2026-01-01.
+/// The fingerprint starts at 2026-01-01 (in Unix seconds), so it ignores corrections to earlier history.
 const FINGERPRINT_FROM_SECONDS: i64 = 1_767_225_600;
-/// Fifty years of daylight saving time.
+/// The number of offset transitions in a fingerprint: fifty years of daylight saving time.
 const FINGERPRINT_TRANSITIONS: usize = 100;
 
 impl Zone {

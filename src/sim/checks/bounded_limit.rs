@@ -1,33 +1,31 @@
-//! Checks the guarantee of bounded mode at every admission: the hits that all nodes admitted for one key in one
-//! window never exceed its limit.
+//! Checks the guarantee of bounded mode at every admission: the hits that all nodes admitted for one key in one window never
+//! exceed its limit.
 //!
-//! These are the only exceptions (docs/internals/bounded.md, §3.3):
+//! Only these windows are exempt (docs/internals/bounded.md, §3.3):
 //!
-//! 1. A window that no node decided as bounded is not judged.
-//! 2. A window that some nodes decided as bounded and some did not is not judged where it started after a switch
-//!    away from bounded mode, of which some may hear late.
-//! 3. Nor where it started no later than the switch to bounded mode was to hold: until then others decide by the
-//!    former mode.
-//! 4. Nor where whoever did not decide it as bounded had started after the last switch, with another mode in its
-//!    configuration, and had not heard of the switch.
+//! 1. No node used bounded mode for the window.
+//! 2. Only some nodes did, and the window started after a switch away from bounded mode, which some may learn of late.
+//! 3. Only some did, and it started no later than a switch to bounded mode took effect. Until then, others use the previous
+//!    mode.
+//! 4. Only some did, and the others started after the last switch, configured with another mode, and had not learned of it.
 
 use std::collections::BTreeMap;
 
 use weir_core::{RowKey, UnixMillis};
 
-/// One admission, or a part of it: hits of one row.
+/// The hits that an admitted request adds to one row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RowAdmission {
     pub(crate) row: RowKey,
     pub(crate) limit: u64,
     pub(crate) hits: u64,
-    /// Decided as bounded.
+    /// Whether the node decided in bounded mode.
     pub(crate) is_bounded: bool,
-    /// By a node that started after the last switch.
+    /// Whether the node started after the last mode switch.
     pub(crate) is_by_new_node: bool,
 }
 
-/// What was admitted of one row.
+/// The hits admitted for one row, in bounded mode and in other modes.
 #[derive(Clone, Copy, Debug, Default)]
 struct RowTotals {
     bounded: u64,
@@ -35,32 +33,32 @@ struct RowTotals {
     is_exempt: bool,
 }
 
-/// Sums up admissions.
+/// Sums the admissions of all nodes, and checks them against the limit.
 #[derive(Debug, Default)]
 pub(crate) struct LimitChecker {
     rows: BTreeMap<RowKey, RowTotals>,
-    /// Windows that start later may be decided by other modes.
+    /// The time after which new windows may be decided in other modes.
     unbounded_from: Option<UnixMillis>,
-    /// Windows that start later are to be decided as bounded, by whoever has heard of it.
+    /// The time after which new windows must be decided in bounded mode, by the nodes that know of the switch.
     bounded_from: Option<UnixMillis>,
-    /// Admissions judged.
+    /// The number of admissions checked.
     pub(crate) checked: u64,
-    /// Rows that came to exactly their limit.
+    /// The number of rows that reached exactly their limit.
     pub(crate) rows_at_limit: u64,
 }
 
 impl LimitChecker {
-    /// The cluster is switched away from bounded mode at `now`, by the clock of whom that was asked of.
+    /// Records a switch away from bounded mode at `now`, by the clock of the node that received the command.
     pub(crate) fn switched_away(&mut self, now: UnixMillis) {
         self.unbounded_from.get_or_insert(now);
     }
 
-    /// The cluster is switched to bounded mode, for windows that start after `from`.
+    /// Records a switch to bounded mode, for windows that start after `from`.
     pub(crate) fn switched_to_bounded(&mut self, from: UnixMillis) {
         self.bounded_from = self.bounded_from.max(Some(from));
     }
 
-    /// Judges an admission.
+    /// Records an admission, and fails if it exceeds the limit.
     pub(crate) fn check(&mut self, admission: &RowAdmission) -> Result<(), String> {
         let RowAdmission { row, limit, hits, .. } = *admission;
         let totals = self.rows.entry(row).or_default();
@@ -84,7 +82,7 @@ impl LimitChecker {
         Ok(())
     }
 
-    /// What was admitted of `row` so far, if it is judged and nobody decided it by another mode.
+    /// Returns the hits admitted for `row` so far, or `None` if a node admitted any outside bounded mode.
     pub(crate) fn spent(&self, row: &RowKey) -> Option<u64> {
         let totals = self.rows.get(row).copied().unwrap_or_default();
         (totals.unbounded == 0).then_some(totals.bounded)

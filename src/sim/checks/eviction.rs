@@ -1,16 +1,16 @@
-//! What must hold of a node at every step, with eviction.
+//! The invariants of a node's counter table, including eviction, which are checked after every event.
 //!
-//! In a full table a new row replaces another, and inherits at most the highest total of its group (rule and window)
-//! that this node has evicted.
+//! In a full table a new row replaces another, and inherits at most the highest total of its group (rule and window) that this
+//! node has evicted.
 //!
-//! 1. No node counts more for a replica than that replica admitted. Only in local mode is the inherited count part of
-//!    the own one.
+//! 1. No node counts more for a replica than that replica admitted. Only in local mode is the inherited count part of the local
+//!    count.
 //!
-//! As long as the window lasts on the node's clock:
+//! Until the window ends on the node's clock:
 //!
 //! 2. The cached sum of the peers is at most their counts plus the inherited one.
 //! 3. The total never falls, even if the row is evicted and created again.
-//! 4. A row that its owner has never evicted counts at least what was released of it.
+//! 4. A row that its owner has never evicted counts at least its published count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,25 +24,25 @@ use weir_core::{RowKey, RuleId, SyncMode, Window};
 use super::oracle::Oracle;
 use crate::cluster::node::Node;
 
-/// Rows that can inherit from each other.
+/// Identifies a group of rows that can inherit counts from each other.
 type GroupKey = (RuleId, Window);
 
-/// A row that an event named, with the count that a frame claimed for it, if it was one.
+/// A row that an event may have changed. If the event was a frame, `claimed` is the row's count in it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TouchedRow {
     pub(crate) row: RowKey,
     pub(crate) claimed: Option<u64>,
 }
 
-/// One tenancy of a row in a node's table.
+/// A row's entry in a node's table, from its creation to its eviction.
 #[derive(Clone, Copy, Debug)]
 struct TableEntry {
     row: RowRef,
-    /// What the peers' sum may have begun with.
+    /// The highest count with which the sum of the peers may have started.
     inherited_max: u64,
 }
 
-/// A row as its owner released it.
+/// A row's count as published in a replica's log.
 #[derive(Clone, Debug)]
 pub(crate) struct PublishedRow {
     pub(crate) subject: ReplicaId,
@@ -50,39 +50,39 @@ pub(crate) struct PublishedRow {
     pub(crate) count: u64,
 }
 
-/// What is known of one life of one node.
+/// The observed history of one incarnation of a node.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaHistory {
     entries: BTreeMap<RowKey, TableEntry>,
     totals: BTreeMap<RowKey, u64>,
     group_max: BTreeMap<GroupKey, u64>,
     evictions: u64,
-    /// Rows that it has evicted, or refused while it evicted others.
+    /// The rows that the node has evicted, or rejected while it evicted others.
     lost_rows: BTreeSet<RowKey>,
-    /// Its log, as it sent it.
+    /// The node's log, reconstructed from the frames that it sent.
     pub(crate) log: BTreeMap<Version, Vec<PublishedRow>>,
     own_published: BTreeMap<RowKey, u64>,
     is_hostile: bool,
 }
 
-/// Follows every life of every node.
+/// Checks the counter tables of all replicas against their histories.
 #[derive(Debug, Default)]
 pub(crate) struct TableChecker {
     histories: BTreeMap<ReplicaId, ReplicaHistory>,
 }
 
 impl TableChecker {
-    /// What is known of a replica.
+    /// Returns the history of `replica`.
     pub(crate) fn history(&self, replica: &ReplicaId) -> Option<&ReplicaHistory> {
         self.histories.get(replica)
     }
 
-    /// What `replica` says is not judged.
+    /// Exempts the counts of `replica` from the checks.
     pub(crate) fn mark_hostile(&mut self, replica: &ReplicaId) {
         self.histories.entry(replica.clone()).or_default().is_hostile = true;
     }
 
-    /// The rows that a frame names, for [`TableChecker::check_event`].
+    /// Returns the rows in `frame`, for [`TableChecker::check_event`].
     pub(crate) fn touched_rows(frame: &[u8]) -> Vec<TouchedRow> {
         let Ok(Body::Deltas(deltas)) = decode(frame).map(|frame| frame.body) else {
             return Vec::new();
@@ -95,7 +95,7 @@ impl TableChecker {
         .collect()
     }
 
-    /// `sender` sent a frame: what it says of its own log is released.
+    /// Records the rows of its own log that `sender` published in `frame`.
     pub(crate) fn record_sent(&mut self, sender: &ReplicaId, frame: &[u8]) {
         let Ok(Body::Deltas(deltas)) = decode(frame).map(|frame| frame.body) else {
             return;
@@ -111,7 +111,7 @@ impl TableChecker {
                 let here = history.log.entry(row.version).or_default();
                 let same = |r: &&mut PublishedRow| r.subject == subject && r.row == row.key;
                 match here.iter_mut().find(same) {
-                    // A repair may carry a newer count at the same place; the place promises the first.
+                    // A repair may carry a newer count at the same version, but the version guarantees only the first.
                     Some(known) => known.count = known.count.min(row.count),
                     None => here.push(PublishedRow {
                         subject,
@@ -123,7 +123,7 @@ impl TableChecker {
         }
     }
 
-    /// An event on `node` is over at virtual time `now`; `touched` are the rows it may have changed.
+    /// Checks `node` after an event at virtual time `now`. `touched` are the rows that the event may have changed.
     pub(crate) fn check_event(
         &mut self,
         node: &Node,
@@ -136,7 +136,7 @@ impl TableChecker {
         if evictions > history.evictions {
             history.evictions = evictions;
             history.record_evictions(node);
-            // What was made and evicted within the event was never seen: what it stood at, at most.
+            // A row that was created and evicted within the event was never observed, so use an upper bound of its total.
             for touched in touched {
                 if let Some(claimed) = touched.claimed
                     && node.limiter.counters().find(&touched.row).is_none()
@@ -153,7 +153,7 @@ impl TableChecker {
         Ok(())
     }
 
-    /// Returns whether any node has evicted `row`. It then passes its positions in logs on as empty.
+    /// Returns whether any node has evicted `row`. That node then relays the row's log positions as empty.
     pub(crate) fn was_evicted(&self, row: &RowKey) -> bool {
         self.histories.values().any(|history| history.lost_rows.contains(row))
     }
@@ -182,8 +182,8 @@ impl TableChecker {
             }
         }
         if row.window.end <= node.now(now).wall {
-            // Rows of ended windows are the first to be displaced, those of one frame by each other, and leave no
-            // count behind. Nothing is decided by them any more.
+            // Rows of ended windows are evicted first, even by rows of the same frame, and no row inherits their counts. No
+            // decision depends on them any more.
             return Ok(());
         }
         let Some(history) = self.histories.get_mut(me) else {
@@ -216,7 +216,7 @@ impl TableChecker {
 }
 
 impl ReplicaHistory {
-    /// Records the rows of this life that are gone from the table.
+    /// Records the rows that have disappeared from the node's table.
     fn record_evictions(&mut self, node: &Node) {
         let counters = node.limiter.counters();
         let gone = self
@@ -225,7 +225,7 @@ impl ReplicaHistory {
         self.lost_rows.extend(gone.map(|(row, _)| row));
     }
 
-    /// The present tenancy of a row, begun now if it is not the one known.
+    /// Returns the current entry of `row`, and starts a new one if the row was created since the last check.
     fn current_entry(&mut self, row: &RowKey, found: RowRef) -> &mut TableEntry {
         let inherited_max = if self.evictions > 0 {
             // Large counts are rounded up.
@@ -250,23 +250,23 @@ fn group_of(row: &RowKey) -> GroupKey {
     (row.rule, row.window)
 }
 
-/// Slots of the longest log that are kept however few rows there are: see `VersionLog`.
+/// The number of log slots that may be retained regardless of the number of rows (see `VersionLog`).
 const LOG_MIN: usize = 1_024;
 
-/// Says what of `kept` is out of proportion to a table of `capacity` rows and `replicas` nodes up or only
-/// just gone, where peers have `made_up` so many more.
+/// Checks that the sizes in `kept` are proportional to a table of `capacity` rows, to `replicas` live or recently stopped
+/// nodes, and to the `forged` replicas that peers have invented.
 pub(crate) fn check_memory(
     kept: &StateSizes,
     capacity: usize,
     replicas: usize,
     forged: usize,
 ) -> Result<(), String> {
-    // A table has up to three slots a row, and an evicted row is known until its slot has a new one.
+    // A table has up to three slots per row, and an evicted row is remembered until its slot is reused.
     let slots = (capacity + capacity / 2).next_power_of_two();
     let bounds = [
         ("rows", kept.rows, slots),
-        // Half of the places of a long window, or a few hundred, may be vacant before they are looked
-        // through; those of an ended one are not, for the two seconds that it still has.
+        // Half of the entries of a long window, or a few hundred, may be vacant before they are compacted. An ended window is
+        // not compacted during the two seconds for which it is retained.
         ("rows listed", kept.listed, 4 * slots + 512 * kept.windows.max(1)),
         ("windows", kept.windows, kept.rows + 16),
         (

@@ -7,34 +7,34 @@ use thiserror::Error;
 use weir_core::RowKey;
 use weir_core::replica::ReplicaId;
 
-/// An invariant that did not hold.
+/// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("at {at:?}: {what}")]
 pub struct Violation {
-    /// Virtual time.
+    /// The virtual time of the violation.
     pub at: Duration,
-    /// What was wrong, where.
+    /// A description of the violation and its location.
     pub what: String,
 }
 
-/// Every admission, by counter and by the replica that made it.
+/// The true record of all admissions, by counter and by admitting replica.
 #[derive(Clone, Debug, Default)]
 pub struct Oracle {
     admitted: BTreeMap<RowKey, BTreeMap<ReplicaId, u64>>,
-    /// Requests offered.
+    /// The number of requests offered.
     pub offered: u64,
-    /// Requests admitted.
+    /// The number of requests admitted.
     pub total: u64,
 }
 
 impl Oracle {
-    /// A request was admitted.
+    /// Records an admitted request.
     pub fn admit(&mut self, row: RowKey, by: &ReplicaId, hits: u64) {
         self.count(row, by, hits);
         self.total += 1;
     }
 
-    /// A request counts so many hits in one of its rows.
+    /// Adds `hits` to one of a request's rows, without counting the request.
     pub fn count(&mut self, row: RowKey, by: &ReplicaId, hits: u64) {
         *self
             .admitted
@@ -44,7 +44,7 @@ impl Oracle {
             .or_default() += hits;
     }
 
-    /// What `replica` truly admitted.
+    /// Returns the hits that `replica` admitted for `row`.
     #[must_use]
     pub fn admitted_by(&self, row: &RowKey, replica: &ReplicaId) -> u64 {
         self.admitted
@@ -54,20 +54,20 @@ impl Oracle {
             .unwrap_or(0)
     }
 
-    /// Every replica that admitted anything of `row`, and how much.
+    /// Returns each replica that admitted hits for `row`, with their number.
     #[deprecated(note = "`rows` has it for every counter")]
     pub fn admitted_of(&self, row: &RowKey) -> impl Iterator<Item = (&ReplicaId, u64)> {
         let by = self.admitted.get(row).into_iter().flatten();
         by.map(|(replica, hits)| (replica, *hits))
     }
 
-    /// What all together truly admitted.
+    /// Returns the hits that all replicas admitted for `row`.
     #[must_use]
     pub fn admitted(&self, row: &RowKey) -> u64 {
         self.admitted.get(row).map_or(0, |by| by.values().sum())
     }
 
-    /// Every counter that admitted anything.
+    /// Returns every counter that has admissions, with the hits of each replica.
     pub fn rows(&self) -> impl Iterator<Item = (&RowKey, &BTreeMap<ReplicaId, u64>)> {
         self.admitted.iter()
     }

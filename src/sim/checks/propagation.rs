@@ -7,26 +7,26 @@ use weir_core::replica::ReplicaId;
 
 use crate::cluster::node::Node;
 
-/// Admissions followed at once. Looking for each after every datagram costs time in proportion.
+/// The maximum number of admissions tracked at once. Each is looked up after every datagram.
 const PENDING_MAX: usize = 16;
 
-/// Admissions followed in all: enough for a steady 99th percentile.
+/// The maximum number of samples in total: enough for a stable 99th percentile.
 const SAMPLES_MAX: usize = 4_000;
 
-/// One admission on its way to the others.
+/// An admission that has not reached all nodes yet.
 #[derive(Debug)]
 struct PendingSample {
     row: RowKey,
     replica: ReplicaId,
-    /// What the admitting replica had counted with it.
+    /// The count of the admitting replica, including this admission.
     count: u64,
     admitted_at: Duration,
-    /// The peers' total that each node held when it was last looked at; `None` once it has the admission.
+    /// Each node's sum of peer counts at the last check; `None` once the node knows of the admission.
     peer_totals: Vec<Option<u64>>,
     nodes_left: usize,
 }
 
-/// Follows a sample of admissions.
+/// Measures the propagation time of a sample of admissions.
 #[derive(Debug, Default)]
 pub(crate) struct PropagationTracker {
     pending: Vec<PendingSample>,
@@ -34,7 +34,7 @@ pub(crate) struct PropagationTracker {
 }
 
 impl PropagationTracker {
-    /// Follows what `nodes[at]` has counted of `row` so far, if there is room for one more.
+    /// Starts tracking the current count of `row` on `nodes[index]`, unless too many are tracked.
     pub(crate) fn track(&mut self, nodes: &[Node], index: usize, row: RowKey, now: Duration) {
         let counters = nodes[index].limiter.counters();
         let has_room = self.pending.len() < PENDING_MAX && self.latencies.len() < SAMPLES_MAX;
@@ -60,7 +60,7 @@ impl PropagationTracker {
         }
     }
 
-    /// Node `at` has just handled a datagram.
+    /// Updates the pending samples after node `index` has handled a datagram.
     pub(crate) fn observe(&mut self, index: usize, node: &Node, now: Duration) {
         let counters = node.limiter.counters();
         for sample in &mut self.pending {
@@ -93,12 +93,12 @@ impl PropagationTracker {
         });
     }
 
-    /// Whether admissions are still on their way.
+    /// Returns whether any tracked admission has yet to reach a node.
     pub(crate) fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }
 
-    /// How long each took; those still on their way count with their age at `now`, the least they take.
+    /// Returns the propagation time of each sample. Pending samples count with their age at `now`, a lower bound.
     pub(crate) fn all_latencies(&self, now: Duration) -> Vec<Duration> {
         let ages = self.pending.iter().map(|sample| now - sample.admitted_at);
         self.latencies.iter().copied().chain(ages).collect()

@@ -14,36 +14,36 @@ use weir_core::membership::{ModeAnnouncement, Attributes, MemberTable, ModeVersi
 use weir_core::replica::ReplicaId;
 use weir_core::{Now, SyncMode};
 
-/// Membership's knowledge of one replica.
+/// The membership state of one replica.
 #[derive(Clone, Debug)]
 pub(crate) struct MemberState {
     pub(crate) address: SocketAddr,
     pub(crate) attributes: Attributes,
 }
 
-/// What one node tells another: replicas, and what is known of them.
+/// A membership message: replicas and their states.
 pub(crate) type MemberUpdates = Vec<(ReplicaId, MemberState)>;
 
-/// How far a node has come in leaving.
+/// A node's progress in a graceful leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LeaveStage {
     Staying,
-    /// It waits for acknowledgements and its heir.
+    /// The node waits for acknowledgements and for its successor.
     Leaving,
-    /// It has said its last word.
+    /// The node has announced that it has left.
     Departed,
 }
 
-/// What came of one turn.
+/// The result of one poll of the escrow.
 #[derive(Debug, Default)]
 pub(crate) struct TurnResult {
-    /// Wills executed here.
+    /// The number of token handoffs that this node received.
     pub(crate) handoffs: usize,
-    /// There is something new to publish.
+    /// Whether the node has new records to publish.
     pub(crate) has_update: bool,
 }
 
-/// The escrow of one node, and what it hears.
+/// The escrow and the membership state of one node.
 pub(crate) struct BoundedNode {
     pub(crate) escrow: Escrow,
     pub(crate) stage: LeaveStage,
@@ -51,19 +51,19 @@ pub(crate) struct BoundedNode {
     table: MemberTable,
     members: BTreeMap<ReplicaId, MemberState>,
     live: BTreeSet<ReplicaId>,
-    /// Since when those who are not live have not been.
+    /// The time at which each dead replica was first seen as dead.
     dead_since: BTreeMap<ReplicaId, Duration>,
-    /// Those whose last words were let go.
+    /// The dead replicas whose state has expired.
     forgotten: BTreeSet<ReplicaId>,
     mode: ModeVersion,
     announced: ModeAnnouncement,
     published_versions: [u64; 2],
-    /// The next view is planned.
+    /// Whether an update of the membership view is already scheduled.
     pub(crate) is_view_scheduled: bool,
 }
 
 impl BoundedNode {
-    /// The steward of `me`, whose configuration says `mode`. Rows begin with the shares it takes.
+    /// Starts bounded mode for `me`, which is configured with `mode`. New rows start with the shares that its escrow takes.
     pub(crate) fn start(
         me: ReplicaId,
         address: SocketAddr,
@@ -98,24 +98,24 @@ impl BoundedNode {
         }
     }
 
-    /// The mode that it decides by.
+    /// Returns the node's current sync mode.
     pub(crate) fn mode(&self) -> ModeVersion {
         self.mode
     }
 
-    /// What it says of itself.
+    /// Returns the node's own membership state.
     pub(crate) fn local_state(&self) -> (ReplicaId, MemberState) {
         (self.me.clone(), self.members[&self.me].clone())
     }
 
-    /// All that it knows.
+    /// Returns the states of all known replicas.
     pub(crate) fn known_members(&self) -> MemberUpdates {
         let known = self.members.iter();
         known.map(|(id, known)| (id.clone(), known.clone())).collect()
     }
 
-    /// Takes in what a peer says; true when something of it is new. Of each value the newest counts, in whatever
-    /// order they come.
+    /// Merges a peer's updates, and returns whether anything changed. The newest version of each value wins, in any order of
+    /// arrival.
     pub(crate) fn merge_updates(&mut self, updates: MemberUpdates) -> bool {
         let mut is_new = false;
         for (replica, received) in updates {
@@ -133,8 +133,7 @@ impl BoundedNode {
         is_new
     }
 
-    /// Membership calls these alive at virtual time `at`; what is known of the others is let go once they have
-    /// been gone for `retention`.
+    /// Sets the live replicas at virtual time `at`, and forgets those that have been dead for `retention`.
     pub(crate) fn set_live(&mut self, live: BTreeSet<ReplicaId>, at: Duration, retention: Duration) {
         self.live = live;
         let (live, me) = (&self.live, &self.me);
@@ -171,7 +170,7 @@ impl BoundedNode {
         }
     }
 
-    /// Tells the node what membership knows by now. True when a mode was adopted.
+    /// Applies the current membership to the node. Returns the view, and whether the node adopted a new mode.
     pub(crate) fn update_view(
         &mut self,
         limiter: &Limiter,
@@ -198,7 +197,7 @@ impl BoundedNode {
         (view, newer.is_some())
     }
 
-    /// One turn of the gossip thread, as far as the escrow goes.
+    /// Runs the escrow's part of one iteration of the gossip thread.
     pub(crate) fn poll_escrow(&mut self, limiter: &Limiter, replication: &mut Replication, now: Now) -> TurnResult {
         self.escrow.look_at_rules(limiter, self.mode.into(), now);
         let outcome = replication.advance_escrow(&mut self.escrow, now.wall);
@@ -208,7 +207,7 @@ impl BoundedNode {
         }
     }
 
-    /// Begins to leave.
+    /// Starts a graceful leave.
     pub(crate) fn leave(&mut self, replication: &mut Replication, now: Now) {
         self.stage = LeaveStage::Leaving;
         self.escrow.leave(now.wall);
@@ -216,12 +215,12 @@ impl BoundedNode {
         self.update_local(|local| local.presence = Presence::Leaving);
     }
 
-    /// Whether it may go: all that it counted has arrived, and its rights are another's.
+    /// Returns whether the node may finish leaving: its counts are acknowledged, and its tokens are handed off.
     pub(crate) fn may_depart(&self, replication: &Replication) -> bool {
         self.stage == LeaveStage::Leaving && replication.is_acknowledged() && self.escrow.is_settled()
     }
 
-    /// Says its last word.
+    /// Marks the node as having left.
     pub(crate) fn depart(&mut self) {
         self.stage = LeaveStage::Departed;
         self.update_local(|local| local.presence = Presence::Left);
@@ -246,7 +245,7 @@ impl BoundedNode {
     }
 }
 
-/// Takes over what is newer; true when anything was.
+/// Merges the newer values of `received` into `known`. Returns whether there were any.
 fn merge(known: &mut Attributes, received: &Attributes) -> bool {
     let mut is_new = false;
     let newer_mode = received

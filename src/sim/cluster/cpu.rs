@@ -8,13 +8,14 @@ use std::time::Duration;
 /// The default period of a cgroup's CPU quota.
 pub(crate) const QUOTA_PERIOD: Duration = Duration::from_millis(100);
 
-/// Twice the default of `net.core.rmem_max` on Linux.
+/// The size of the receive buffer: twice the default of `net.core.rmem_max` on Linux.
 const SOCKET_BYTES: usize = 416 << 10;
 
-/// A socket holds no more than this much work. A scenario with few, expensive datagrams then has the delays of a real crowd.
+/// The most CPU time that a socket's backlog may cost. A scenario with few, expensive datagrams then has the delays of real
+/// load.
 const SOCKET_WORK_MAX: Duration = Duration::from_millis(130);
 
-/// Each datagram that is received or sent costs as much as this many more bytes.
+/// The fixed CPU cost of receiving or sending a datagram, as a number of extra bytes.
 pub(crate) const DATAGRAM_OVERHEAD: usize = 100;
 
 /// Membership declares a node dead after this much silence.
@@ -24,19 +25,19 @@ pub(crate) const FAILURE_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(crate) struct Cpu {
     pub(crate) time_per_byte: Duration,
-    /// The same for datagrams that arrive or leave during the `throttle`.
+    /// The CPU time per byte of datagrams that arrive or leave during `throttle`.
     pub(crate) throttled_time_per_byte: Duration,
-    /// The process does not run at all.
+    /// The interval in which the process does not run at all.
     pub(crate) stall: Range<Duration>,
-    /// The first turn after the stall finds the socket empty, as when the runtime has not polled it yet.
+    /// Whether the first iteration after the stall skips the socket, as when the runtime has not polled it yet.
     pub(crate) runs_timers_first: bool,
-    /// The process runs only for `quota` in each period.
+    /// The interval in which the process runs only for `quota` in each period.
     pub(crate) throttle: Range<Duration>,
     pub(crate) quota: Duration,
-    /// Each datagram with its time of arrival.
+    /// The unread datagrams, with their arrival times.
     pub(crate) socket: VecDeque<(Vec<u8>, Duration)>,
     pub(crate) socket_bytes: usize,
-    /// A request has woken the thread.
+    /// Whether a request has woken the thread.
     pub(crate) is_woken: bool,
     pub(crate) busy_until: Duration,
     pub(crate) next_poll_at: Option<Duration>,

@@ -6,118 +6,117 @@ use weir_core::SyncMode;
 
 use super::flood::Flood;
 
-/// One fault, at a time of the virtual clock.
+/// A fault or operator action that can be injected into a simulation.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fault {
-    /// The node stops without a word; what it did not send is lost.
+    /// The node stops abruptly, and loses its unsent counts.
     Crash {
-        /// Which.
+        /// The node's index.
         node: usize,
     },
-    /// A stopped node starts again under the same id, with a new generation and no memory.
+    /// A stopped node restarts with the same ID, a new generation and no state.
     Restart {
-        /// Which.
+        /// The node's index.
         node: usize,
     },
-    /// As [`Fault::Restart`], with the counts of its last moment from a snapshot.
+    /// Like [`Fault::Restart`], but the node restores its last counts from a snapshot.
     Restore {
-        /// Which.
+        /// The node's index.
         node: usize,
     },
     /// A new node starts.
     Join,
-    /// The node leaves in good order: pushes what it has, waits until it is acknowledged, stops.
+    /// The node leaves gracefully: it pushes its counts, waits for acknowledgements, and stops.
     Leave {
-        /// Which.
+        /// The node's index.
         node: usize,
     },
-    /// The node stands still, as a virtual machine that is moved: what reaches it lies in its socket, as far as that holds
-    /// it.
+    /// The node is suspended, like a migrating virtual machine. Datagrams queue in its socket until that is full.
     Pause {
-        /// Which.
+        /// The node's index.
         node: usize,
-        /// How long.
+        /// The duration of the pause.
         lasts: Duration,
     },
-    /// The wall clock of the node is set.
+    /// The node's wall clock jumps.
     SetClock {
-        /// Which.
+        /// The node's index.
         node: usize,
-        /// Ahead by so many milliseconds; back where that is negative.
+        /// The size of the jump in milliseconds; negative for backward.
         by_ms: i64,
     },
-    /// Nothing gets from one side to the other until the end.
+    /// The network drops all datagrams between two sides.
     Partition {
-        /// One side; everybody else is the other.
+        /// The nodes on one side. All others are on the other side.
         side: Vec<usize>,
-        /// Only from that side outwards; the other direction still works.
+        /// Whether only the datagrams that leave `side` are dropped.
         one_way: bool,
-        /// How long.
+        /// The duration of the partition.
         lasts: Duration,
     },
-    /// The operator gives a node up that has stopped.
+    /// The operator removes a stopped node from the roster.
     Forget {
-        /// Which.
+        /// The node's index.
         node: usize,
     },
     /// The operator switches the mode of the whole cluster.
     Switch {
-        /// To what.
+        /// The new mode.
         mode: SyncMode,
     },
-    /// A peer appears that sends made-up rows to everybody, and answers nobody.
+    /// A hostile peer joins, sends forged rows to all nodes, and never replies.
     Flood {
-        /// Of what kind.
+        /// The kind of forged rows.
         flood: Flood,
-        /// So many frames.
+        /// The number of frames to send.
         frames: u32,
     },
 }
 
-/// How often each fault really happened.
+/// The number of times that each fault actually occurred.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FaultReport {
-    /// Nodes stopped without a word.
+    /// Nodes that crashed.
     pub crashes: u64,
-    /// Nodes started again.
+    /// Nodes that restarted.
     pub restarts: u64,
-    /// Counts that nodes found in their snapshots.
+    /// Counts that nodes restored from snapshots.
     pub restored: u64,
     /// Nodes added.
     pub joins: u64,
-    /// Nodes that left in good order.
+    /// Nodes that started a graceful leave.
     pub leaves: u64,
-    /// Of those, the ones whose rights and counts all arrived.
+    /// Leaving nodes that delivered all their tokens and counts.
     pub departed: u64,
-    /// Replicas whose rights others inherited.
+    /// Replicas whose tokens were handed off to a successor.
     pub inherited: u64,
-    /// Nodes given up by an operator.
+    /// Nodes that an operator removed from the roster.
     pub forgets: u64,
     /// Switches of the cluster's mode.
     pub switches: u64,
-    /// Nodes that stood still for a while.
+    /// Pauses of nodes.
     pub pauses: u64,
-    /// Wall clocks that were set.
+    /// Jumps of wall clocks.
     pub clocks_set: u64,
-    /// Partitions begun.
+    /// Partitions that started.
     pub partitions: u64,
-    /// Floods begun.
+    /// Floods that started.
     pub floods: u64,
-    /// Rows made up.
+    /// Forged rows that floods sent.
     pub flooded: u64,
-    /// Rows evicted for others at the bound of the table.
+    /// Rows evicted from a full table.
     pub evicted: u64,
-    /// Rows of peers refused.
+    /// Rows from peers that were rejected.
     pub refused: u64,
     /// Datagrams dropped at partitions.
     pub cut: u64,
-    /// Datagrams lost by chance.
+    /// Datagrams dropped by random loss.
     pub lost: u64,
     /// Datagrams delivered twice.
     pub duplicated: u64,
     /// Datagrams overtaken by a later one.
     pub reordered: u64,
-    /// Datagrams dropped for their size.
+    /// Datagrams dropped for exceeding the MTU.
     pub oversized: u64,
 }
 

@@ -8,31 +8,31 @@ use weir_core::gossip::codec::{Body, COUNT_MAX, Delta, DeltaRow, Frame, Interval
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::{KeyHash, RowKey, Rule, UnixMillis, Window};
 
-/// Rows of one frame.
+/// The number of rows in each frame of a flood.
 pub(crate) const ROWS_PER_FRAME: u64 = 24;
 
-/// Between two frames of a flood.
+/// The time between two frames of a flood.
 pub(crate) const FRAME_INTERVAL: Duration = Duration::from_millis(5);
 
-/// What a flood is made of.
+/// The kind of forged rows that a flood sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Flood {
-    /// Keys that nobody else knows, in the present window, with low counts.
+    /// Random keys in the current window, with low counts.
     Keys,
-    /// The same in windows that are far from beginning.
+    /// Random keys in windows far in the future.
     Future,
-    /// The same at versions near the end of the log, which leap.
+    /// Random keys at very high log versions, with large gaps.
     Versions,
-    /// The same with the highest counts there are.
+    /// Random keys with the maximum count.
     Counts,
-    /// The same in the logs of replicas that do not exist.
+    /// Random keys in the logs of replicas that do not exist.
     Logs,
-    /// The same as rows adopted from replicas that do not exist.
+    /// Random keys in rows adopted from replicas that do not exist.
     Subjects,
 }
 
 impl Flood {
-    /// The `serial`th frame of the flood.
+    /// Returns frame number `serial` of the flood.
     pub(crate) fn frame(
         self,
         sender: &ReplicaId,
@@ -99,7 +99,7 @@ impl Flood {
         RowKey {
             rule: rule.id(period),
             window,
-            // Even, where the clients of the simulations are odd.
+            // Forged keys are even, and the keys of simulated clients are odd.
             key: KeyHash(rng.random::<u128>() & !1),
         }
     }

@@ -6,12 +6,12 @@ use std::time::Duration;
 use rand::Rng;
 use rand::rngs::SmallRng;
 
-/// How one direction between two nodes behaves.
+/// The behavior of one direction of the link between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Link {
-    /// Least delay.
+    /// The minimum delay.
     pub delay: Duration,
-    /// Mean of the exponential delay added to it: what reorders datagrams.
+    /// The mean of an additional, exponentially distributed delay, which reorders datagrams.
     pub jitter: Duration,
     /// Share of datagrams lost, 0 to 1.
     pub loss: f64,
@@ -20,7 +20,7 @@ pub struct Link {
 }
 
 impl Default for Link {
-    /// A quiet data centre: 1 ms, nothing lost.
+    /// Returns the link of an idle data center: 1 ms of delay, and no loss.
     fn default() -> Self {
         Self {
             delay: Duration::from_millis(1),
@@ -31,38 +31,38 @@ impl Default for Link {
     }
 }
 
-/// What became of the datagrams sent so far.
+/// Statistics of the datagrams sent so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Datagrams handed to the network.
     pub sent: u64,
-    /// Their bytes.
+    /// The total size of the sent datagrams.
     pub bytes: u64,
-    /// Lost by chance.
+    /// Datagrams dropped by random loss.
     pub lost: u64,
-    /// Delivered twice.
+    /// Datagrams delivered twice.
     pub duplicated: u64,
-    /// Dropped at a partition.
+    /// Datagrams dropped by a partition.
     pub cut: u64,
-    /// Dropped for their size.
+    /// Datagrams dropped for exceeding the MTU.
     pub oversized: u64,
-    /// Delivered after a datagram that was sent later on the same link.
+    /// Datagrams delivered after one that was sent later on the same link.
     pub reordered: u64,
 }
 
-/// The links between nodes, by index.
+/// The virtual network between nodes, which are identified by index.
 #[derive(Clone, Debug)]
 pub struct Network {
     link: Link,
     mtu: usize,
     cut_depths: BTreeMap<(usize, usize), u32>,
     last_arrival: BTreeMap<(usize, usize), Duration>,
-    /// What happened so far.
+    /// The traffic statistics so far.
     pub traffic: Traffic,
 }
 
 impl Network {
-    /// A network in which every link behaves like `link` and datagrams above `mtu` bytes vanish.
+    /// Creates a network whose links all behave like `link`, and drop datagrams above `mtu` bytes.
     #[must_use]
     pub fn new(link: Link, mtu: usize) -> Self {
         Self {
@@ -79,7 +79,7 @@ impl Network {
         self.link = link;
     }
 
-    /// Cuts (or mends) the direction from one node to another. Cuts nest.
+    /// Blocks or unblocks the direction from one node to another. Each block needs its own unblock.
     pub fn cut(&mut self, from: usize, to: usize, is_cut: bool) {
         let depth = self.cut_depths.entry((from, to)).or_default();
         *depth = if is_cut {
@@ -89,14 +89,14 @@ impl Network {
         };
     }
 
-    /// Mends everything: no cuts, no loss, no duplication.
+    /// Ends all partitions, loss and duplication.
     pub fn heal(&mut self) {
         self.cut_depths.clear();
         self.link.loss = 0.0;
         self.link.duplication = 0.0;
     }
 
-    /// Whether anything gets from one node to another.
+    /// Returns whether the direction from one node to another is blocked.
     #[must_use]
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
         self.cut_depths.get(&(from, to)).is_some_and(|depth| *depth > 0)
@@ -108,7 +108,7 @@ impl Network {
         self.link.loss
     }
 
-    /// When a datagram sent now arrives: never, once or twice.
+    /// Sends a datagram at `now`, and returns its arrival times: none if it is dropped, two if it is duplicated.
     pub fn send(
         &mut self,
         from: usize,

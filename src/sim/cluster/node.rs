@@ -14,28 +14,27 @@ use weir_core::{Now, Rule, SendThresholds, SyncMode, UnixMillis};
 use super::bounded_node::BoundedNode;
 use super::cpu::Cpu;
 
-/// Where simulations start unless told otherwise: a Monday at noon, so that no calendar window ends by
-/// accident.
+/// The default start time of simulations: a Monday at noon, so that no calendar window ends by accident.
 pub(crate) const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
 
-/// How wrong a node's wall clock is.
+/// The skew and drift of a node's wall clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClockError {
-    /// Milliseconds ahead at the start.
+    /// The clock's initial offset in milliseconds; positive if it is ahead.
     pub(crate) skew_ms: i64,
-    /// Millionths that it runs fast.
+    /// The clock's drift in parts per million; positive if it runs fast.
     pub(crate) drift_ppm: i64,
 }
 
 impl ClockError {
-    /// How far it is ahead at virtual time `at`.
+    /// Returns the milliseconds by which the clock is ahead at virtual time `at`.
     fn offset_ms(self, at: Duration) -> i128 {
         let drift = at.as_millis() as i128 * i128::from(self.drift_ppm) / 1_000_000;
         drift + i128::from(self.skew_ms)
     }
 }
 
-/// What a node needs to start.
+/// The settings of a simulated node.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeConfig {
     pub(crate) rules: Vec<Rule>,
@@ -43,9 +42,9 @@ pub(crate) struct NodeConfig {
     pub(crate) significance: SendThresholds,
     pub(crate) max_keys: u32,
     pub(crate) replication: ReplicationConfig,
-    /// What a right wall clock shows at virtual time zero.
+    /// The true wall-clock time at virtual time zero.
     pub(crate) wall_start: UnixMillis,
-    /// Where bounded mode is played, what its operator decided.
+    /// The roster settings, if bounded mode is simulated.
     pub(crate) roster: Option<RosterConfig>,
 }
 
@@ -54,20 +53,20 @@ pub(crate) struct Node {
     pub(crate) limiter: Limiter,
     pub(crate) replication: Replication,
     pub(crate) alive: bool,
-    /// It stands still until then.
+    /// The virtual time at which the node's pause ends.
     pub(crate) paused_until: Duration,
-    /// Datagrams that lie in its socket.
+    /// The number of datagrams that wait in the node's socket.
     pub(crate) unread_datagrams: usize,
-    /// Its core stands still: what it says is made up.
+    /// Whether the node only sends forged frames, and does not run its replication core.
     pub(crate) is_hostile: bool,
     pub(crate) clock: ClockError,
-    /// Without a CPU model, all work takes no time.
+    /// The CPU model. Without one, work takes no time.
     pub(crate) cpu: Option<Cpu>,
-    /// Its part in bounded mode, where that is played.
+    /// The node's bounded mode state, if that mode is simulated.
     pub(crate) bounded: Option<BoundedNode>,
     started_at: Duration,
     wall_start: UnixMillis,
-    /// When the pending wake-up fires, so that later ones are not queued again.
+    /// The time of the pending wake-up, which prevents scheduling later ones.
     pub(crate) wake_at: Option<Duration>,
 }
 
@@ -89,7 +88,7 @@ pub(crate) fn index_of(address: SocketAddr) -> Option<usize> {
 }
 
 impl Node {
-    /// Lets requests wait up to `patience` for a lease. Every other node understands leases.
+    /// Lets requests wait up to `wait` for a lease. Assumes that all peers support leases.
     pub(crate) fn set_lease_wait(&mut self, wait: Duration) {
         if !wait.is_zero() {
             self.replication.set_frame_version(FRAME_VERSION_NEWEST);
@@ -97,15 +96,15 @@ impl Node {
         self.replication.set_confirmation_patience(wait);
     }
 
-    /// Starts node `index` in a new life at virtual time `now`.
+    /// Starts a new incarnation of node `index` at virtual time `now`.
     pub(crate) fn start(index: usize, config: &NodeConfig, clock: ClockError, seed: u64, now: Duration) -> Self {
         let node: NodeId = format!("n{index:04}")
             .parse()
             .expect("letters and digits are a node id");
-        // As long on the wire as in production, so that bytes are counted truly.
+        // The generation has the same encoded size as in production, so that byte counts are realistic.
         let generation = config.wall_start.0 * 1_000 + u64::try_from(now.as_micros()).unwrap_or(0);
         let generation = match config.roster {
-            // In bounded mode it matters that it is the instant of its boot by its own clock.
+            // Bounded mode requires the generation to be the start time by the node's own clock.
             Some(_) => {
                 let ahead = clock.offset_ms(now) * 1_000;
                 generation.saturating_add_signed(i64::try_from(ahead).unwrap_or(0))
@@ -146,7 +145,7 @@ impl Node {
         }
     }
 
-    /// What its clocks show at virtual time `at`.
+    /// Returns the time on the node's clocks at virtual time `at`.
     pub(crate) fn now(&self, at: Duration) -> Now {
         let true_ms = i128::from(self.wall_start.0) + at.as_millis() as i128;
         let wall = true_ms + self.clock.offset_ms(at);
@@ -156,13 +155,13 @@ impl Node {
         }
     }
 
-    /// When it started, in virtual time.
+    /// Returns the virtual time at which the node started.
     pub(crate) fn started_at(&self) -> Duration {
         self.started_at
     }
 
-    /// The first virtual time, not before `earliest`, at which its wall clock shows `wall`; `None` where that is
-    /// never.
+    /// Returns the first virtual time from `earliest` on at which the node's wall clock has reached `wall`, or `None` if it
+    /// never does.
     pub(crate) fn virtual_time_of_wall(&self, wall: UnixMillis, earliest: Duration) -> Option<Duration> {
         if self.now(earliest).wall >= wall {
             return Some(earliest);
@@ -170,7 +169,7 @@ impl Node {
         let ms = i128::from(wall.0) - i128::from(self.wall_start.0) - i128::from(self.clock.skew_ms);
         let at = ms * 1_000_000 / (1_000_000 + i128::from(self.clock.drift_ppm));
         let at = u64::try_from(at - 2).unwrap_or(0);
-        // Beyond any simulation.
+        // This is later than any simulation runs.
         if at > 1 << 40 {
             return None;
         }
@@ -180,7 +179,7 @@ impl Node {
             .find(|at| self.now(*at).wall >= wall)
     }
 
-    /// What a snapshot holds of it at virtual time `at`.
+    /// Returns the rows of a snapshot taken at virtual time `at`.
     pub(crate) fn snapshot(&self, at: Duration) -> Vec<DeltaRow> {
         let kept = self
             .replication
@@ -188,13 +187,13 @@ impl Node {
         kept.0
     }
 
-    /// Rows that it evicted, and rows of peers that it refused.
+    /// Returns the number of rows that the node evicted, and of peers' rows that it rejected.
     pub(crate) fn evicted_and_rejected(&self) -> (u64, u64) {
         let evicted = self.limiter.counters().stats().evicted;
         (evicted, self.replication.stats().rows_refused)
     }
 
-    /// The virtual time at which its monotonic clock shows `monotonic`.
+    /// Converts a time on the node's monotonic clock to virtual time.
     pub(crate) fn virtual_time(&self, monotonic: Duration) -> Duration {
         self.started_at + monotonic
     }

@@ -9,7 +9,7 @@ use super::model::{FIRST, LimitType, LAST, LimitModel, PickTime, Usage};
 use super::run::{Reply, RunResult, ReplyKind};
 use super::scenario::{HitSource, DENIALS_PER_BAN, MS, FaultClass, Rule, SECOND, Scenario, Situation, TICK};
 
-/// The longest that a client is denied early, and that the effects of a fault outlast it.
+/// The longest time for which a client may be denied early, and for which the effects of a fault may outlast it.
 const GRACE: Duration = Duration::from_secs(3);
 /// The longest round trip on a local network.
 const LAN_ROUND_TRIP: Duration = Duration::from_millis(1);
@@ -19,15 +19,15 @@ const EPSILON: f64 = 1e-6;
 /// The first violation of each kind.
 pub(super) type Violations = BTreeMap<&'static str, String>;
 
-/// The distance of some runs from a single node. The gain of a special case is a difference in these figures.
+/// Measures how much some runs differ from a single node. These numbers show the benefit of a special case in the code.
 #[derive(Default)]
 pub(super) struct AccuracyStats {
-    /// The largest excess of each run as a part of the limit: their sum, and their maximum.
+    /// The sum and the maximum of each run's largest over-admission, as a fraction of the limit.
     excess: (f64, f64),
     early_denials: u64,
-    /// The hits of clients over their limits: in the cluster, and on one node.
+    /// The hits admitted for clients that exceed their limits: by the cluster, and by a single node.
     hits: (u64, u64),
-    /// On nodes without a fault, under rules without a queue.
+    /// The waits of requests on healthy nodes, under rules without a queue.
     waits: Vec<Duration>,
     datagrams: u64,
     runs: u32,
@@ -37,10 +37,10 @@ struct Checker<'a> {
     scenario: &'a Scenario,
     run: &'a RunResult,
     fault_class: FaultClass,
-    /// Empty without a fault.
+    /// The interval that the fault affects; empty without a fault.
     fault: Range<Duration>,
     violations: Violations,
-    /// The first decision that the first row would not permit.
+    /// The first decision that would be a violation without a fault.
     deviation: Option<String>,
     excess: f64,
     stats: &'a mut AccuracyStats,
@@ -84,7 +84,7 @@ pub(super) fn check(scenario: &Scenario, run: &RunResult, stats: &mut AccuracySt
 }
 
 impl FaultClass {
-    /// The column "Finding".
+    /// Returns the codes in the fault table's "Finding" column for this class.
     fn expected_findings(self) -> &'static [&'static str] {
         match self {
             Self::NoFault => &[],
@@ -116,7 +116,7 @@ impl Checker<'_> {
         self.violations.entry(kind).or_insert(detail);
     }
 
-    /// Records a difference from one node, which is a violation unless a fault `permits` it.
+    /// Records a difference from a single node. It is a violation unless the fault allows it.
     fn record_deviation(&mut self, kind: &'static str, is_allowed: bool, detail: String) {
         if is_allowed {
             self.deviation.get_or_insert(format!("{kind}: {detail}"));
@@ -137,7 +137,7 @@ impl Checker<'_> {
         self.fault_class == FaultClass::FaultyNode && self.is_affected(reply)
     }
 
-    /// Returns the use of the rule at `place` by an answered request.
+    /// Returns the usage that a decided request causes under rule `index`.
     fn usage(&self, index: usize, reply: &Reply) -> Usage {
         let (scenario, rule) = (self.scenario, &self.scenario.rules[index]);
         let mut usage = reply.request.usage(rule, reply.at);
@@ -154,7 +154,7 @@ impl Checker<'_> {
         usage
     }
 
-    /// Returns whether the fault can have hidden the `earlier` request from the node of `answer`.
+    /// Returns whether the fault can have hidden the `earlier` request from the node that sent `reply`.
     fn is_hidden(&self, rule: &Rule, earlier: &Reply, reply: &Reply, has_met_fault: bool) -> bool {
         // The holds of a crashed node are refunded.
         let is_unsent = || self.fault.start <= earlier.request.usage(rule, earlier.at).counted_at + 2 * TICK;
@@ -172,7 +172,7 @@ impl Checker<'_> {
         }
     }
 
-    /// The column "Admitted", for the `answers` of one key.
+    /// Checks the `replies` for one key against the fault table's "Admitted" column.
     fn check_admitted(&mut self, rule_index: usize, replies: &[Reply]) {
         let admitted = replies.iter().filter(|reply| reply.is_admitted());
         let admitted = Vec::from_iter(admitted.map(|reply| (reply, self.usage(rule_index, reply))));
@@ -233,7 +233,8 @@ impl Checker<'_> {
         }
     }
 
-    /// A bucket can charge a request late and twice if it is in transit when an arbiter changes, or on a faulty node. Returns how late.
+    /// Returns the latest time at which a bucket can charge a request again. That can happen if the request is in transit when
+    /// an arbiter changes, or on a faulty node.
     fn double_charge_time(&self, index: usize, reply: &Reply) -> Option<Duration> {
         let (usage, replication) = (self.usage(index, reply), self.scenario.replication_delay());
         let fault = self.is_faulty(reply).then_some(&self.scenario.interval);
@@ -246,7 +247,7 @@ impl Checker<'_> {
             .filter(|_| is_bucket)
     }
 
-    /// Returns whether the rule at `place` has room for `answer` even if all `others` are admitted.
+    /// Returns whether rule `index` has room for the request of `reply` even if all `others` are admitted.
     fn has_room<'a>(&self, index: usize, reply: &Reply, others: impl Iterator<Item = &'a Reply>) -> bool {
         let model = self.scenario.model(index, reply.request.client);
         let others = others.filter(|other| !std::ptr::eq(*other, reply)).map(|other| {
@@ -270,7 +271,7 @@ impl Checker<'_> {
         model.most_usage(others, &request) <= model.smallest_size(&request) + EPSILON
     }
 
-    /// The column "Early denials", for the `answers` of one client.
+    /// Checks the `replies` to one client against the fault table's "Early denials" column.
     fn check_denials(&mut self, replies: &[Reply], run: &RunResult) {
         let mut first = None;
         for reply in replies {
@@ -295,7 +296,7 @@ impl Checker<'_> {
         }
     }
 
-    /// A ban follows the denials of the rule, applies on all nodes, and ends in time.
+    /// Checks that a ban follows the rule's denials, applies on all nodes, and ends on time.
     fn check_ban(&mut self, replies: &[Reply]) {
         let Some(lasts) = self.scenario.rules[0].ban else {
             return;
@@ -332,7 +333,7 @@ impl Checker<'_> {
         }
     }
 
-    /// On a local network without a fault, a client gets 90% of the hits that one node gives it.
+    /// Checks that on a local network without a fault, a client gets 90% of the hits that a single node would admit.
     fn check_throughput(&mut self, replies: &[Reply]) {
         let (scenario, client) = (self.scenario, replies[0].request.client);
         if replies.iter().all(Reply::is_admitted) {
@@ -415,7 +416,7 @@ impl Checker<'_> {
         }
     }
 
-    /// The column "Finding".
+    /// Checks the run against the fault table's "Finding" column.
     fn check_findings(&mut self, run: &RunResult) {
         let takeover = (!run.arbiter_changes.is_empty()).then(|| "a takeover".to_owned());
         match (self.fault_class, self.deviation.take().or(takeover)) {

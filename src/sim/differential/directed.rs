@@ -1,4 +1,4 @@
-//! Scenarios for the special cases that seeds rarely reach. The fault table judges them too.
+//! Handwritten scenarios for special cases that seeds rarely reach. They are checked against the fault table too.
 
 use std::time::Duration;
 

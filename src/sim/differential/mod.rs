@@ -1,8 +1,10 @@
-//! The oracle: generated scenarios run on a cluster, and must keep the contract in the fault table of docs/reliability.md.
+//! Differential tests: generated scenarios run on a cluster, and must satisfy the fault table of docs/reliability.md.
 //!
-//! `scenario` generates rules, requests and a situation from a seed, and `run` plays them. `check` has the table, and `model`
-//! the rules as the manual defines them. `WEIR_SCENARIOS=FROM..TO` selects the seeds, and `WEIR_SCENARIO_CLIENT=N` prints the
-//! decisions and lease messages of one client. `directed` has scenarios that seeds rarely generate. With `--nocapture`, each test prints its distance from a single node.
+//! `scenario` generates rules, requests and a situation from a seed, and `run` simulates them. `check` implements the table,
+//! and `model` the rules as the manual defines them. `directed` has scenarios that seeds rarely generate.
+//!
+//! `WEIR_SCENARIOS=FROM..TO` selects the seeds, and `WEIR_SCENARIO_CLIENT=N` prints the decisions and lease messages of one
+//! client. With `--nocapture`, each test prints how much it differs from a single node.
 //!
 //! If a seed fails, fix the cause or change the table. The checks have no tolerances of their own.
 
@@ -24,7 +26,7 @@ use run::{Runner, ReplyKind};
 use scenario::{FaultClass, SECOND, Scenario, Situation};
 
 const SEEDS: u64 = 600;
-/// The default run includes these seeds too.
+/// Seeds that reach rare cases. The default run includes them too.
 const RARE_SEEDS: [u64; 9] = [
     2_015,   // holds that a full table forgets
     102_561, // the slots of several slow nodes
@@ -44,7 +46,8 @@ fn seeds() -> Range<u64> {
     })
 }
 
-/// Plays the seeds of `row`, and fails if any breaks the contract. With the default seeds, it stops at the first.
+/// Runs the seeds of one fault class, and fails if any violates the fault table. With the default seeds, it stops at the first
+/// failure.
 fn assert_contract(row: FaultClass) {
     let (mut failed, mut figures) = (Vec::new(), BTreeMap::<_, AccuracyStats>::new());
     let is_default = seeds() == (0..SEEDS);

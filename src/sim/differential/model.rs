@@ -1,7 +1,7 @@
-//! The reference of the oracle: the limits as docs/algorithms.md defines them. It uses no code of Weir.
+//! The reference model: the limits as docs/algorithms.md defines them. It uses none of Weir's code.
 //!
-//! A cluster decides a request at some time between its arrival and its answer, and news takes time to reach other nodes. The
-//! model therefore has two readings of a history: the least usage that it can imply, and the most.
+//! A cluster decides a request at some time between its arrival and its reply, and counts take time to reach other nodes. The
+//! model therefore computes two bounds for a history: the least usage that it can imply, and the most.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use std::time::Duration;
 pub(super) enum LimitType {
     Fixed,
     Sliding,
-    /// Gains this many tokens per period.
+    /// A token bucket that gains this many tokens per period.
     Bucket(u64),
     Concurrency,
 }
@@ -22,37 +22,37 @@ pub(super) struct Limit {
     pub(super) period: Duration,
 }
 
-/// One request under one limit.
+/// The timing and cost of one request under one limit.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Usage {
     pub(super) sent_at: Duration,
     pub(super) decided_at: Duration,
-    /// When it enters the count of its window: on admission, or with the response.
+    /// The time at which the request is counted in its window: on admission, or with the response.
     pub(super) counted_at: Duration,
     pub(super) ended_at: Duration,
-    /// All nodes know of its response by then.
+    /// The time by which all nodes know of the response.
     pub(super) replicated_at: Duration,
-    /// Its hits until the response, and afterward.
+    /// The hits counted until the response arrives. Afterward, `cost` applies.
     pub(super) hold: u64,
     pub(super) cost: u64,
 }
 
-/// Chooses a time within an event.
+/// Selects an instant within the interval of a reset or a change.
 pub(super) type PickTime = fn(&Range<Duration>) -> Duration;
 pub(super) const FIRST: PickTime = |during| during.start;
 pub(super) const LAST: PickTime = |during| during.end;
 
-/// One limit of one key.
+/// The reference model of one limit for one key.
 #[derive(Clone, Debug)]
 pub(super) struct LimitModel {
     pub(super) limit: Limit,
-    /// The limit after a change, and the time in which the nodes apply it.
+    /// The interval in which the nodes apply a change of the limit, and the new limit.
     pub(super) change: Option<(Range<Duration>, Limit)>,
-    /// The time in which the nodes learn of a reset.
+    /// The interval in which the nodes learn of a reset.
     pub(super) reset: Option<Range<Duration>>,
-    /// The time in which a count reaches all nodes. A bucket can charge a request that late.
+    /// The time that a count needs to reach all nodes. A bucket can charge a request that late.
     pub(super) replication_delay: Duration,
-    /// The refill of this time can be in transit, in addition to the burst.
+    /// The tokens that a bucket gains in this time can be in transit, in addition to the burst.
     pub(super) refill_slack: Duration,
 }
 
@@ -94,7 +94,8 @@ impl LimitModel {
         one.size.min(other.size) as f64
     }
 
-    /// Returns the refills of `span` if the first node changes the rate, and if the last one does.
+    /// Returns the tokens gained during `span`, if a rate change applies at the start of its interval and if it applies at the
+    /// end.
     fn refills(&self, span: Range<Duration>) -> [f64; 2] {
         let (during, after) = self.change.clone().unwrap_or((span.clone(), self.limit));
         [during.start, during.end].map(|at| {
@@ -103,8 +104,8 @@ impl LimitModel {
         })
     }
 
-    /// Returns the least that is used once `request` is admitted after the `earlier` ones. The previous part of a sliding window can
-    /// weigh `discount` hits less.
+    /// Returns the lowest possible usage once `request` is admitted after the `earlier` ones. In a sliding window, the previous
+    /// window can weigh `discount` hits less.
     pub(super) fn least_usage(
         &self,
         earlier: impl Iterator<Item = Usage>,
@@ -172,7 +173,7 @@ impl LimitModel {
         current + (previous * limit.previous_weight(now) - discount as f64).max(0.0)
     }
 
-    /// Returns the most that would be used if `request` and all `others` were admitted.
+    /// Returns the highest possible usage if `request` and all `others` were admitted.
     pub(super) fn most_usage(&self, others: impl Iterator<Item = Usage>, request: &Usage) -> f64 {
         let limit = self.limit;
         let others = others.filter(|other| other.sent_at <= request.decided_at);
@@ -221,13 +222,13 @@ impl LimitModel {
         }
     }
 
-    /// Returns the time in which the nodes apply a reset or a change.
+    /// Returns the interval in which the nodes apply a reset or a change.
     pub(super) fn event_interval(&self) -> Option<Range<Duration>> {
         let change = self.change.as_ref().map(|(during, _)| during);
         self.reset.as_ref().or(change).cloned()
     }
 
-    /// Returns this limit on a single node, which applies each event at one `moment` of it.
+    /// Returns this model for a single node, which applies a reset or a change at the instant that `moment` selects.
     pub(super) fn on_one_node(&self, moment: PickTime) -> Self {
         let instant = |during: &Range<Duration>| moment(during)..moment(during);
         Self {
@@ -247,7 +248,8 @@ impl LimitModel {
     }
 }
 
-/// Returns the tokens that a bucket lacks: the most that was `taken` since any time, less the `refill` since then.
+/// Returns the tokens missing from a bucket: the maximum, over all start times, of the tokens `taken` minus the `refill` since
+/// then.
 fn max_deficit(taken: impl Iterator<Item = (Duration, f64)>, refill: impl Fn(Duration) -> f64) -> f64 {
     let mut taken = Vec::from_iter(taken);
     taken.sort_by_key(|(at, _)| *at);
@@ -259,13 +261,13 @@ fn max_deficit(taken: impl Iterator<Item = (Duration, f64)>, refill: impl Fn(Dur
     max_deficit
 }
 
-/// A single node with the limits of one client.
+/// A reference limiter: a single node with the limits of one client.
 pub(super) struct SingleNode {
-    /// Each with the admitted requests.
+    /// Each limit, with the requests that it has admitted.
     limits: Vec<(LimitModel, Vec<Usage>)>,
     /// The longest wait in the queue.
     wait_max: Duration,
-    /// The previous request left the queue then.
+    /// The time at which the previous request left the queue.
     last_dequeued_at: Duration,
 }
 
@@ -278,7 +280,8 @@ impl SingleNode {
         }
     }
 
-    /// Decides the next request, which arrives `at` that time. `under` returns its use of a limit if it is admitted at a time.
+    /// Decides a request that arrives at `at`, and returns its admission time. `usage_at` maps a limit's index and an admission
+    /// time to the request's usage.
     pub(super) fn admit(&mut self, at: Duration, usage_at: impl Fn(usize, Duration) -> Usage) -> Option<Duration> {
         let mut now = at.max(self.last_dequeued_at);
         loop {

@@ -1,4 +1,4 @@
-//! Plays a scenario on a simulated cluster, and records the answer to every request.
+//! Runs a scenario on a simulated cluster, and records the reply to every request.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -21,19 +21,19 @@ use crate::world::state::World;
 
 /// The CPU time per byte of a datagram.
 const TIME_PER_BYTE: Duration = Duration::from_nanos(30);
-/// The same on a slow node, in nanoseconds. Expensive messages stand for a crowd of other clients.
+/// The possible CPU times per byte on a slow node, in nanoseconds. Expensive messages simulate the load of many other clients.
 const SLOW_NANOS_PER_BYTE: [u64; 3] = [300, 3_000, 10_000];
-/// Membership spreads a change within this time.
+/// The minimum and maximum time that membership takes to spread a change.
 const DETECTION_DELAY: (Duration, Duration) = (Duration::ZERO, Duration::from_millis(300));
 /// After a stall, the proxy waits at most this long for its node to catch up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(4);
-/// A node that has started is not ready before this time.
+/// The minimum time from a node's start until it is ready.
 const READY_AFTER: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplyKind {
     Admitted,
-    /// By the rule at this place.
+    /// Denied by the rule with this index.
     Denied(usize),
     Banned,
 }
@@ -46,11 +46,11 @@ pub(super) struct Reply {
 }
 
 pub(super) struct RunResult {
-    /// In the order of the decisions. The requests that waited on a node when it crashed have none.
+    /// The replies in the order of their decisions. Requests that were waiting on a node when it crashed have none.
     pub(super) replies: Vec<Reply>,
     /// The findings that `weir status` shows at the end.
     pub(super) findings: BTreeSet<&'static str>,
-    /// The times in which a node changed its arbiters, from the start of the situation on.
+    /// The intervals in which a node changed its arbiters, since the start of the situation.
     pub(super) arbiter_changes: Vec<Range<Duration>>,
     pub(super) datagrams: u64,
 }
@@ -63,7 +63,7 @@ enum Step {
     NextOperation,
 }
 
-/// A step of a restart or of scaling. Each waits for the one before.
+/// A step of a restart or of scaling. Each waits for the previous one.
 #[derive(Clone, Copy)]
 enum Operation {
     Drain(usize),
@@ -96,7 +96,7 @@ fn key_of(client: u64) -> KeyHash {
     KeyHash((u128::from(client) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835))
 }
 
-/// Returns the text of `rule` with this `limit`.
+/// Returns the limits of `rule` in configuration syntax, with the given main limit.
 pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<String> {
     let seconds = period.as_secs();
     let limit = match kind {
@@ -113,7 +113,7 @@ pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<St
     [Some(limit), queue, ban].into_iter().flatten().collect()
 }
 
-/// Returns the rules of `scenario`, with this `first` limit.
+/// Builds the rules of `scenario`, using `first` as the limit of the first rule.
 fn rules(scenario: &Scenario, first: Limit) -> Vec<weir_core::Rule> {
     let rule = |(index, text): (usize, &Rule)| {
         let limits = limits(text, if index == 0 { first } else { text.limit });
@@ -200,7 +200,7 @@ impl<'s> Runner<'s> {
         runner
     }
 
-    /// Plays the steps that are due by `end`.
+    /// Runs the steps that are scheduled up to `end`.
     pub(super) fn run_steps(&mut self, end: Duration) {
         while let Some(entry) = self.steps.first_entry().filter(|entry| entry.key().0 <= end) {
             let ((at, _), step) = entry.remove_entry();

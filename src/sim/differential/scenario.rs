@@ -13,22 +13,22 @@ use super::model::{LimitType, LAST, Limit, LimitModel, PickTime, SingleNode, Usa
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
-/// The cluster has formed by then.
+/// The time by which the cluster has formed.
 const START: Duration = Duration::from_secs(6);
 /// The default of `sync.tick`, with its jitter. A node sends its counts within this time.
 pub(super) const TICK: Duration = Duration::from_millis(110);
-/// A node denies by the last answer of an arbiter for this long, and so can miss a reset or a change.
+/// The time for which a node denies requests based on an arbiter's last reply, and so can miss a reset or a change.
 const ARBITER_REPLY_TTL: Duration = Duration::from_millis(250);
-/// A ban follows this many denials.
+/// The number of denials that trigger a ban.
 pub(super) const DENIALS_PER_BAN: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Situation {
     Healthy,
     Loss,
-    /// The nodes restart in order, one after the other.
+    /// The nodes restart gracefully, one at a time.
     Restarts,
-    /// Nodes join, or leave in order. One may remain.
+    /// Nodes join, or leave gracefully. The cluster may shrink to one node.
     Scaling,
     /// An operator resets the clients with even numbers.
     Reset,
@@ -41,7 +41,7 @@ pub(super) enum Situation {
     /// All nodes have 10% of a CPU.
     SlowCluster,
     Partition,
-    /// A crowd of new clients overflows the counter table.
+    /// Many new clients overflow the counter table.
     FullTable,
 }
 
@@ -98,7 +98,7 @@ pub(super) enum HitSource {
 pub(super) struct Rule {
     pub(super) limit: Limit,
     pub(super) hit_source: HitSource,
-    /// It counts all clients together.
+    /// Whether the rule counts all clients together.
     pub(super) is_shared: bool,
     pub(super) queue: Option<Duration>,
     pub(super) ban: Option<Duration>,
@@ -107,11 +107,11 @@ pub(super) struct Rule {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Arrival {
     pub(super) at: Duration,
-    /// Another node gets it if this one does not serve.
+    /// The node that receives the request. If it is not serving, another does.
     pub(super) node: usize,
     pub(super) client: u64,
     pub(super) hits: u32,
-    /// The duration of the exchange, and the cost that its response implies.
+    /// The time from admission to the response. `cost` is the cost that the response implies.
     pub(super) duration: Duration,
     pub(super) cost: u64,
 }
@@ -121,22 +121,22 @@ pub(super) struct Scenario {
     pub(super) seed: u64,
     pub(super) situation: Situation,
     pub(super) interval: Range<Duration>,
-    /// At the start, and after [`Situation::Scaling`].
+    /// The initial number of nodes. [`Situation::Scaling`] changes it to `final_nodes`.
     pub(super) nodes: usize,
     pub(super) final_nodes: usize,
     pub(super) round_trip: Duration,
     /// The faulty nodes, or one side of the partition.
     pub(super) affected: Vec<usize>,
-    /// A shared rule is the last.
+    /// The rules. A shared rule, if any, comes last.
     pub(super) rules: Vec<Rule>,
     /// The limit after [`Situation::LimitChange`], and whether it is for all clients.
     pub(super) change: (Limit, bool),
-    /// In the order of their times.
+    /// The requests, in order of arrival.
     pub(super) arrivals: Vec<Arrival>,
 }
 
 impl Arrival {
-    /// Returns its use of `rule` on a single node that admits it `at` that time.
+    /// Returns the request's usage under `rule` on a single node that admits it at `at`.
     pub(super) fn usage(&self, rule: &Rule, at: Duration) -> Usage {
         let hold = self.hits.into();
         Usage {
@@ -204,13 +204,14 @@ impl Scenario {
         scenario
     }
 
-    /// Returns the time in which a count, a ban or a reset reaches all nodes. A lost one needs some rounds of repair.
+    /// Returns the time that a count, a ban or a reset needs to reach all nodes. With loss, this includes some rounds of
+    /// repair.
     pub(super) fn replication_delay(&self) -> Duration {
         let rounds = if self.situation == Situation::Loss { 4 } else { 1 };
         rounds * (TICK + self.round_trip)
     }
 
-    /// Returns the model of the rule at `place` for `client`.
+    /// Returns the model of rule `index` for `client`.
     pub(super) fn model(&self, index: usize, client: u64) -> LimitModel {
         let (rule, is_even) = (&self.rules[index], client.is_multiple_of(2));
         let during = self.interval.start..self.interval.end + ARBITER_REPLY_TTL + self.round_trip;
@@ -338,7 +339,7 @@ impl Scenario {
         self.arrivals.sort_by_key(|arrival| arrival.at);
     }
 
-    /// Adds a limit for all clients together, with twice the room that they need on one node.
+    /// Adds a limit for all clients together, twice as large as they need on a single node.
     fn add_shared_rule(&mut self, rng: &mut SmallRng) {
         let mut admitted = Vec::new();
         for client in 0..=self.arrivals.iter().map(|arrival| arrival.client).max().unwrap() {

@@ -1,4 +1,4 @@
-//! Predicts how well a cluster keeps a limit under a given traffic and network. `report` has the results.
+//! Predicts how accurately a cluster enforces a limit under a given traffic and network. `report` has the results.
 
 pub(crate) mod report;
 
@@ -24,49 +24,48 @@ use crate::world::config::{BoundedWorld, WorldConfig};
 use crate::world::state::World;
 use report::{PlanOutcome, PlanReport, Waits, percentiles, rounded};
 
-/// Requests of one plan at most: some minutes of work.
+/// The maximum number of requests in a plan, which take some minutes to simulate.
 const REQUESTS_MAX: f64 = 5_000_000.0;
 
-/// Datagrams of one plan at most, so that a plan that asks too much ends with a word and not never.
+/// The maximum number of datagrams in a plan, so that an oversized plan fails instead of running indefinitely.
 const DATAGRAMS_MAX: u64 = 200_000_000;
 
-/// Counts of one peer for one client held by all nodes together at most: at some 40 bytes each, what a
-/// machine has to spare.
+/// The maximum number of peer counts that all nodes store together. At about 40 bytes each, they fit a typical machine's free
+/// memory.
 const PEER_COUNTS_MAX: u64 = 60_000_000;
 
-/// Before the traffic, for the nodes to find each other.
+/// The time before the traffic starts, in which the nodes discover each other.
 const WARM_UP: Duration = Duration::from_secs(1);
 
-/// The same for buckets and concurrency limits, which also need their arbiter to have settled.
+/// The warm-up for buckets and concurrency limits, which also need a stable arbiter.
 const POOL_WARM_UP: Duration = Duration::from_secs(6);
 
 /// The default duration for limits without windows.
 const POOL_DURATION: Duration = Duration::from_secs(10);
 
-/// After the traffic, what is still on its way is waited for so long.
+/// The longest wait for pending counts and requests after the traffic ends.
 const DRAIN_TIME: Duration = WaitLimits::CAP;
 
-/// How long a request waits for tokens on a local network, as by default.
+/// The longest wait of a request for tokens on a local network, as in the default configuration.
 const TOKEN_WAIT: Duration = Duration::from_millis(20);
 
-/// Clocks are right in a plan; so little of their difference is tolerated that nodes that have just started hold
-/// shares of the first window.
+/// The tolerated clock skew. A plan's clocks are exact, and a small value lets new nodes get shares of the first window.
 const SKEW: Duration = Duration::from_millis(200);
 
-/// Virtual time between two looks at the bounds.
+/// The virtual time between two checks of [`DATAGRAMS_MAX`].
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How requests spread over clients and time. They spread over the nodes at random.
+/// The distribution of requests over clients and time. Each request goes to a random node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Pattern {
-    /// Every client asks alike, at random times (Poisson).
+    /// All clients send at the same rate, at random times (Poisson).
     Even,
-    /// The nth client asks 1/n as often as the first (Zipf's law with exponent 1).
+    /// The nth client sends 1/n as many requests as the first (Zipf's law with exponent 1).
     Zipf,
-    /// One client asks for all.
+    /// One client sends all requests.
     One,
-    /// As even, but the requests of each second come within its first ten milliseconds.
+    /// Like `Even`, but the requests of each second arrive within its first ten milliseconds.
     Burst,
 }
 
@@ -94,77 +93,77 @@ impl fmt::Display for Pattern {
     }
 }
 
-/// A cluster to be planned.
+/// The cluster, network and traffic to simulate.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// Nodes, 1 to 1,000.
+    /// The number of nodes, from 1 to 1,000.
     pub nodes: u16,
     /// The limit of each client.
     pub limit: WindowLimit,
-    /// Requests per second, all together.
+    /// The total number of requests per second.
     pub rate: u32,
-    /// How they come.
+    /// The distribution of requests over clients and time.
     pub pattern: Pattern,
-    /// Clients; `None` for as many as the pattern needs and memory has room for.
+    /// The number of clients; `None` for a default that suits the pattern and fits in memory.
     pub clients: Option<u32>,
-    /// One-way delay; a tenth of it is the mean of the exponential jitter on top.
+    /// The one-way delay. Exponential jitter with a tenth of it as the mean is added.
     pub delay: Duration,
     /// Share of datagrams lost, 0 to below 1.
     pub loss: f64,
     /// The sync mode.
     pub mode: SyncMode,
-    /// How long requests come, from the start of a window; `None` for one window, at most a minute.
+    /// The duration of the traffic, which starts with a window; `None` for one window, at most a minute.
     pub duration: Option<Duration>,
-    /// Decides everything that is random.
+    /// The seed for all random choices.
     pub seed: u64,
 }
 
-/// Why there is no report.
+/// The reason why a plan could not be simulated.
 #[derive(Clone, Debug, PartialEq, Error)]
 pub enum PlanError {
-    /// More requests than a plan may have.
+    /// The plan has too many requests.
     #[error(
         "--rate {rate} for {duration:?} is more than {REQUESTS_MAX} requests: lower --rate, or set --duration to at most {most:?}"
     )]
     Requests {
-        /// What was asked for.
+        /// The requested rate per second.
         rate: u32,
-        /// What was asked for, or its default.
+        /// The requested duration, or its default.
         duration: Duration,
-        /// The longest that fits.
+        /// The longest duration allowed at this rate.
         most: Duration,
     },
-    /// More counters than a plan may have.
+    /// The plan needs too many counters.
     #[error(
         "--clients {clients} on {nodes} nodes exceeds the simulator's memory limit: set --clients to at most {most}, or lower --nodes"
     )]
     Clients {
-        /// What was asked for.
+        /// The requested number of clients.
         clients: u32,
-        /// What was asked for.
+        /// The requested number of nodes.
         nodes: u16,
-        /// The most that fits.
+        /// The maximum number of clients for this many nodes.
         most: u64,
     },
-    /// More nodes than share a limit in bounded mode.
+    /// The plan has more nodes than bounded mode supports.
     #[error("--nodes {nodes} exceeds the bounded mode maximum of {most}")]
     Members {
-        /// What was asked for.
+        /// The requested number of nodes.
         nodes: u16,
-        /// The most that a roster holds.
+        /// The maximum size of a roster.
         most: usize,
     },
-    /// `one` with several clients.
+    /// The pattern `one` was combined with several clients.
     #[error("--pattern one uses a single client: omit --clients, or use --pattern even")]
     OneClient,
-    /// The network carried more than a plan waits for.
+    /// The simulation sent too many datagrams.
     #[error(
         "the simulation exceeded {DATAGRAMS_MAX} datagrams after {at:?} of {duration:?}: shorten --duration or lower --nodes"
     )]
     Datagrams {
         /// Time since requests began.
         at: Duration,
-        /// How long they were to come.
+        /// The planned duration of the traffic.
         duration: Duration,
     },
     /// An invariant did not hold.
@@ -176,7 +175,7 @@ impl Plan {
     /// Runs the plan.
     ///
     /// # Errors
-    /// When it asks for more than fits, naming the flag to change. A limit that cannot be simulated is a
+    /// The plan is too large; the error names the flag to change. A limit that cannot be simulated is a
     /// [`PlanError::Violation`] at time zero.
     pub fn run(&self) -> Result<PlanReport, PlanError> {
         self.check(None).map_err(|error| Violation {
@@ -293,7 +292,7 @@ impl Plan {
         Ok(clients)
     }
 
-    /// Windows whose rows a node holds at once: the present one, and those that ended within the grace.
+    /// Returns the number of windows that a node stores at once: the current one, and those that ended within the grace period.
     fn retained_windows(&self) -> u64 {
         let length = self.limit.period.nominal().as_millis().max(1);
         u64::try_from(2_000 / length).unwrap_or(0) + 2
@@ -341,11 +340,11 @@ struct PlanRun<'a> {
     plan: &'a Plan,
     world: World,
     traffic: RequestGenerator,
-    /// For a window: the requests offered.
+    /// The requests offered for each row, if the limit has windows.
     offered: HashMap<RowKey, u64>,
-    /// For other limits: the reference for a new client.
+    /// The initial exact limiter of a client, if the limit has no windows.
     reference: Option<ExactLimiter>,
-    /// Each client's reference, and the requests that it has admitted.
+    /// Each client's exact limiter, and the number of requests that it has admitted.
     references: HashMap<KeyHash, (ExactLimiter, u64)>,
     duration: Duration,
     upstream_delay: Duration,
@@ -460,7 +459,7 @@ impl PlanRun<'_> {
     }
 }
 
-/// Requests, one after the other.
+/// Generates the requests of a plan in order of arrival.
 struct RequestGenerator {
     rng: SmallRng,
     rate: f64,
@@ -484,7 +483,7 @@ impl RequestGenerator {
             sum
         });
         Self {
-            // Not the stream that decides the network's delays.
+            // A separate random stream from that of the network's delays.
             rng: SmallRng::seed_from_u64(plan.seed ^ 0x7472_6166_6669_6300),
             rate: f64::from(plan.rate),
             nodes: usize::from(plan.nodes),
@@ -494,7 +493,7 @@ impl RequestGenerator {
         }
     }
 
-    /// When, who, and to which node.
+    /// Returns the time, client and node of the next request.
     fn next(&mut self) -> (Duration, KeyHash, usize) {
         self.elapsed_seconds += -(1.0 - self.rng.random::<f64>()).ln() / self.rate;
         let at = match self.pattern {

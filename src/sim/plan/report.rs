@@ -7,42 +7,42 @@ use weir_core::SyncMode;
 
 use crate::plan::Pattern;
 
-/// What a plan came to.
+/// The results of simulating a plan.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct PlanReport {
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: u16,
     /// The sync mode.
     pub mode: SyncMode,
-    /// How requests came.
+    /// The distribution of requests over clients and time.
     pub pattern: Pattern,
     /// The limit in hits: per window, the rate of a bucket, or the requests in flight.
     pub limit: u64,
-    /// Its period, as in `1000/minute`; empty for a concurrency limit.
+    /// The limit's period, as in `1000/minute`; empty for a concurrency limit.
     pub period: String,
-    /// Clients.
+    /// The number of clients.
     pub clients: u32,
     /// Requests offered.
     pub offered: u64,
     /// Requests admitted.
     pub admitted: u64,
-    /// `admitted` over what a single exact counter would have admitted of the same requests.
+    /// The ratio of `admitted` to the number of requests that a single exact limiter would admit.
     pub ratio: f64,
-    /// The most that one client got in one window, over the limit. Without windows, the highest `ratio` of a client.
+    /// The most hits admitted for one client in one window, divided by the limit. Without windows, the highest `ratio` of a
+    /// client.
     pub worst_ratio: f64,
-    /// From an admission within the last tenth of its limit until every node knew of it; `None` where no
-    /// client came so far, or nodes count alone.
+    /// The time from an admission within the last tenth of its limit until every node knew of it; `None` if no client got that
+    /// close, or nodes count independently.
     pub convergence_ms: Option<Convergence>,
-    /// UDP payload that a node sent for its counters, sealed, while requests came. Membership's own gossip
-    /// is not in it.
+    /// The encrypted UDP payload that a node sent for its counters during the traffic, excluding membership gossip.
     pub bytes_per_node_per_second: f64,
-    /// Datagrams that a node sent likewise.
+    /// The datagrams that a node sent for its counters during the traffic.
     pub datagrams_per_node_per_second: f64,
-    /// Datagrams that all nodes sent likewise, over the requests offered.
+    /// The datagrams that all nodes sent for their counters, divided by the requests offered.
     pub datagrams_per_request: f64,
     /// The waits for a lease or for tokens; `None` in local mode.
     pub waits: Option<Waits>,
-    /// The seed.
+    /// The random seed of the run.
     pub seed: u64,
 }
 
@@ -61,33 +61,33 @@ pub struct PlanOutcome {
     pub upstream_peak: Option<usize>,
 }
 
-/// Requests that waited for a lease in gossip mode, or for tokens in bounded mode.
+/// Statistics of the requests that waited for a lease in gossip mode, or for tokens in bounded mode.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Waits {
-    /// Of the requests admitted, the share that waited.
+    /// The fraction of admitted requests that waited.
     pub admitted_share: f64,
-    /// Median wait of those, in milliseconds; `None` where none did.
+    /// The median wait of admitted requests that waited, in milliseconds; `None` if none did.
     pub p50_ms: Option<f64>,
-    /// 99th percentile.
+    /// The 99th percentile of the same waits, in milliseconds.
     pub p99_ms: Option<f64>,
     /// Requests that were denied after they had waited.
     pub denied: u64,
 }
 
-/// Percentiles in milliseconds.
+/// Percentiles of the time until all nodes knew of an admission, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Convergence {
     /// Median.
     pub p50: f64,
     /// 99th percentile.
     pub p99: f64,
-    /// Admissions that were followed.
+    /// The number of admissions sampled.
     pub samples: usize,
 }
 
 pub(super) fn percentiles(mut times: Vec<Duration>) -> Option<Convergence> {
     times.sort_unstable();
-    // The nearest rank: the least time that so many of a hundred do not exceed.
+    // Uses the nearest-rank method.
     let at = |percent: usize| {
         let rank = (times.len() * percent).div_ceil(100).max(1);
         let time = times.get(rank - 1)?;

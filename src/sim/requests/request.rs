@@ -5,37 +5,37 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use weir_core::decide::Charge;
 
-/// One request.
+/// A simulated client request.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// What it is charged, each to another rule.
+    /// The request's charges, each under a different rule.
     pub charges: SmallVec<[Charge; 2]>,
-    /// How long it waits for tokens at most. [`World::set_confirmation_patience`] bounds its wait for a lease.
+    /// The longest wait for tokens. [`World::set_confirmation_patience`] bounds the wait for a lease.
     pub wait: Duration,
-    /// Its client goes away after so long, unless it was answered.
+    /// The time after which the client disconnects if it has no response.
     pub stays: Duration,
 }
 
-/// What became of requests.
+/// The number of requests by outcome, and their wait times.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WaitReport {
-    /// Admitted at once.
+    /// Requests admitted immediately.
     pub at_once: u64,
-    /// Admitted after waiting.
+    /// Requests admitted after waiting.
     pub served: u64,
-    /// Denied at once.
+    /// Requests denied immediately.
     pub denied: u64,
-    /// Denied after waiting until nobody had any rights.
+    /// Requests denied after waiting, because no node had tokens left.
     pub exhausted: u64,
-    /// Denied at their deadline, or decided then without a lease.
+    /// Requests denied at their deadline, or decided then without a lease.
     pub timed_out: u64,
-    /// Denied because too many waited.
+    /// Requests denied because the queue was full.
     pub turned_away: u64,
-    /// Gone while they waited.
+    /// Requests abandoned while they waited.
     pub gone: u64,
-    /// How long those that were served waited.
+    /// The wait times of the requests that were admitted after waiting.
     pub waits: Vec<Duration>,
-    /// How long those that were denied after all waited.
+    /// The wait times of the requests that were denied after waiting.
     pub in_vain: Vec<Duration>,
 }
 
@@ -54,7 +54,7 @@ impl std::ops::AddAssign for WaitReport {
 }
 
 impl Request {
-    /// A request with one charge, whose client waits for the answer.
+    /// Creates a request with one charge, whose client never disconnects.
     pub(crate) fn single(charge: Charge, wait: Duration) -> Self {
         Self {
             charges: [charge].as_slice().into(),
@@ -65,7 +65,7 @@ impl Request {
 }
 
 impl WaitReport {
-    /// Of the waits of those that were served, the one that so many of a hundred do not exceed.
+    /// Returns a percentile of the wait times of admitted requests.
     #[must_use]
     pub fn percentile(&self, percent: usize) -> Option<Duration> {
         let mut waits = self.waits.clone();
@@ -75,12 +75,12 @@ impl WaitReport {
     }
 }
 
-/// What happens to a request once it is admitted.
+/// The upstream exchange of a request, if it is admitted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Exchange {
-    /// Identifies it in [`Waits::decisions`].
+    /// Identifies the request in [`Waits::decisions`].
     pub(crate) id: Option<usize>,
-    /// How long it keeps its concurrency slots and its holds.
+    /// The time for which the request keeps its concurrency slots and holds.
     pub(crate) duration: Duration,
     /// The cost that its response implies, for the rules that count responses.
     pub(crate) cost: u64,

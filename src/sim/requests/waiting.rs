@@ -11,7 +11,7 @@ use weir_core::decide::{Admission, Decision};
 use crate::requests::request::{Exchange, Request, WaitReport};
 use crate::requests::slots::ActiveExchanges;
 
-/// A request that waits.
+/// A request that waits for a decision.
 pub(crate) struct Waiter {
     pub(crate) node: usize,
     pub(crate) request: Request,
@@ -22,25 +22,25 @@ pub(crate) struct Waiter {
     pub(crate) timer: Option<Duration>,
 }
 
-/// Those who wait, and whom to look at.
+/// The waiting and in-flight requests of a simulation, and the record of their decisions.
 #[derive(Default)]
 pub(crate) struct RequestTracker {
     pub(crate) waiters: BTreeMap<u64, Waiter>,
     pub(crate) woken: Arc<Mutex<VecDeque<u64>>>,
     last_id: u64,
     pub(crate) report: WaitReport,
-    /// Follow admissions near the limit until every node knows of them.
+    /// Whether to track admissions near the limit until every node knows of them.
     pub(crate) measures_convergence: bool,
-    /// Every final decision with its time and node, if they are kept.
+    /// Every final decision with its time and node; `None` disables the log.
     pub(crate) log: Option<Vec<(Duration, usize, Decision)>>,
-    /// The admitted requests of each client, if they are kept.
+    /// The number of admitted requests per client; `None` disables counting.
     pub(crate) admitted: Option<BTreeMap<KeyHash, u64>>,
     /// The decisions of the exchanges that have an ID, with their times.
     pub(crate) decisions: Vec<(usize, Duration, Decision)>,
     pub(crate) exchanges: ActiveExchanges,
 }
 
-/// Says which request was woken.
+/// A waker that adds the ID of its request to the queue of woken requests.
 pub(crate) struct RequestWaker {
     pub(crate) waiter_id: u64,
     pub(crate) woken: Arc<Mutex<VecDeque<u64>>>,
@@ -70,7 +70,7 @@ impl RequestTracker {
         self.waiters.values().any(|waiter| waiter.node == node) || self.exchanges.has_requests(node)
     }
 
-    /// Drops all who wait at `node`.
+    /// Drops the waiting requests and the exchanges of `node`.
     pub(crate) fn abandon(&mut self, node: usize) {
         let before = self.waiters.len();
         self.waiters.retain(|_, waiter| waiter.node != node);

@@ -16,44 +16,44 @@ use crate::requests::request::Request;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
-/// What one seed stands for.
+/// The cluster, faults and requests of one gossip mode run.
 #[derive(Clone, Debug)]
 pub struct Schedule {
-    /// The world.
+    /// The cluster's settings.
     pub world: WorldConfig,
-    /// What happens when.
+    /// The faults, with their times.
     pub faults: Vec<(Duration, Fault)>,
-    /// Requests, each (time, client, choice of node).
+    /// The requests, each with its time, its client, and a number that selects the node.
     pub requests: Vec<(Duration, u64, u64)>,
-    /// When the faults are over.
+    /// The time at which the faults end.
     pub heals_at: Duration,
-    /// More keys live than a table holds.
+    /// Whether there are more keys than a table can store.
     pub overflows: bool,
-    /// Whether the network loses nothing any more once the faults are over.
+    /// Whether datagram loss stops when the faults end.
     pub mends: bool,
 }
 
-/// What a schedule that held came to.
+/// The results of a schedule that violated no invariant.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct ScheduleReport {
     /// Requests offered.
     pub offered: u64,
     /// Requests admitted.
     pub admitted: u64,
-    /// How long after the network healed every node agreed.
+    /// The time from the healing of the network until all nodes agreed.
     pub converged_after: Duration,
-    /// What went wrong on purpose.
+    /// The injected faults that occurred.
     pub faults: FaultReport,
 }
 
-/// After the network has healed, agreement must come within this.
+/// The time within which all nodes must agree after the network has healed.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// A cluster has formed by then.
+/// The time by which a cluster has formed.
 const FORMATION_TIME: Duration = Duration::from_secs(2);
 
 impl Schedule {
-    /// The schedule of `seed`.
+    /// Generates the schedule for `seed`.
     #[must_use]
     pub fn random(seed: u64) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
@@ -80,8 +80,8 @@ impl Schedule {
         schedule
     }
 
-    /// Ten nodes on a network that loses one datagram in five and takes 50 ms, until the end, and a few
-    /// seconds of traffic. Nothing is held back, so that agreement means the exact total.
+    /// Generates a few seconds of traffic for ten nodes, on a network with 50 ms of delay and 20% loss that never heals. No
+    /// count is held back, so the nodes must agree on the exact total.
     #[must_use]
     pub fn lossy(seed: u64) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
@@ -93,7 +93,7 @@ impl Schedule {
         };
         let (clients, count) = (rng.random_range(1..=100), rng.random_range(100..=1_000));
         let mut requests = random_requests(&mut rng, Duration::from_secs(3), clients, count);
-        // The cluster has formed before the first.
+        // The first request arrives after the cluster has formed.
         requests.iter_mut().for_each(|(at, ..)| *at += FORMATION_TIME);
         Self {
             heals_at: requests.last().map_or(FORMATION_TIME, |(at, ..)| *at),
@@ -120,7 +120,7 @@ impl Schedule {
         }
     }
 
-    /// More clients than a table has rows.
+    /// Uses more clients than a table has rows.
     fn add_overflow(&mut self, rng: &mut SmallRng) {
         self.overflows = true;
         self.world.max_keys = rng.random_range(64..=256);
@@ -130,7 +130,7 @@ impl Schedule {
         self.requests = random_requests(rng, self.heals_at, clients, count);
     }
 
-    /// Rolling restarts of nodes, some of them at once, whose logs are longer than one answer to a digest.
+    /// Adds rolling restarts, some of them simultaneous, with logs that do not fit into one reply to a digest.
     fn add_restarts(&mut self, rng: &mut SmallRng) {
         self.world.max_keys = 16_384;
         let clients = rng.random_range(1_000..=3_000);
@@ -149,7 +149,7 @@ impl Schedule {
         self.faults.sort_by_key(|(at, _)| *at);
     }
 
-    /// A peer that makes up more rows than a table holds.
+    /// Adds a peer that forges more rows than a table can store.
     fn add_flood(&mut self, rng: &mut SmallRng) {
         self.world.max_keys = 512;
         let floods = [
@@ -239,7 +239,7 @@ fn random_requests(
 ) -> Vec<(Duration, u64, u64)> {
     let mut requests: Vec<_> = (0..count)
         .map(|_| {
-            // The square favours low numbers: few clients ask most.
+            // Squaring favors low numbers, so a few clients send most requests.
             let client = (rng.random::<f64>().powi(2) * clients as f64) as u64;
             (heals_at.mul_f64(rng.random_range(0.0..1.0)), client, rng.random())
         })

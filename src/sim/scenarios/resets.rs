@@ -1,11 +1,11 @@
-//! Clients that start anew, judged by an oracle of its own.
+//! Resets of clients' usage, checked by a separate oracle.
 //!
-//! It knows, for each client, how often it was reset and how many resets the node knew of that admitted a request.
-//! Whatever is lost, cut off, restarted or replayed:
+//! The oracle records each client's resets, and how many of them the admitting node knew of for each request. Despite loss,
+//! partitions, restarts and replays:
 //!
-//! 1. what a decision counts was admitted by nodes that knew of as many resets: older hits never weigh again;
-//! 2. once the network is whole, all nodes know of the same resets, those of every living node among them;
-//! 3. and then they count exactly what was admitted since the last of them, but for what died with a node.
+//! 1. A decision counts only hits admitted by nodes that knew of as many resets. Older hits never count again.
+//! 2. Once the network heals, all nodes know of the same resets, including those made on every live node.
+//! 3. They then count exactly the hits admitted since the last reset, except those lost with a stopped node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,33 +24,33 @@ use crate::cluster::node::Node;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
-/// What one run came to.
+/// The results of one run with resets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResetReport {
-    /// Requests that passed.
+    /// The number of requests admitted.
     pub admitted: u64,
-    /// Resets.
+    /// The number of resets.
     pub resets: u64,
-    /// Of them, those made on a node that had not heard of another one.
+    /// The number of resets made on a node that had not learned of an earlier one.
     pub concurrent: u64,
-    /// What went wrong on purpose.
+    /// The injected faults that occurred.
     pub faults: FaultReport,
 }
 
-/// What happened to one client.
+/// The admissions and resets of one client.
 #[derive(Debug, Default)]
 struct ClientHistory {
-    /// Hits by the resets that the node knew of, and by the replica that admitted them.
+    /// The admitted hits, by the number of resets that the node knew of, and by admitting replica.
     admitted: BTreeMap<u64, BTreeMap<ReplicaId, u64>>,
-    /// By the replica that was told.
+    /// The number of resets, by the replica that made them.
     resets: BTreeMap<ReplicaId, u64>,
 }
 
 const LIMIT: u64 = 12;
 const CLIENTS: u64 = 4;
-/// The network is whole from then on.
+/// The time at which the network heals.
 const HEALS_AT: Duration = Duration::from_secs(6);
-/// All agree so long after it.
+/// The time within which all nodes agree after the network has healed.
 const CONVERGENCE_TIME: Duration = Duration::from_secs(8);
 
 struct ResetRun {
@@ -60,15 +60,15 @@ struct ResetRun {
     report: ResetReport,
 }
 
-/// Plays the cluster that `seed` stands for.
+/// Generates a cluster with requests, resets and faults from `seed`, and runs it.
 ///
 /// # Errors
-/// The first thing that the oracle objects to.
+/// The first invariant that does not hold.
 pub fn run_resets(seed: u64) -> Result<ResetReport, Violation> {
     let mut rng = SmallRng::seed_from_u64(seed);
     let rule = Rule::new("reset", [format!("{LIMIT}/day").parse().expect("a valid limit")]);
     let mut config = WorldConfig::quiet(rng.random_range(2..=5), vec![rule], SyncMode::Gossip);
-    // Every hit is told, so that agreement means the exact total.
+    // Every hit is replicated, so the nodes must agree on the exact total.
     config.significance.epsilon_permille = 0;
     config.replication.significance = config.significance;
     config.link = Link {
@@ -98,7 +98,7 @@ pub fn run_resets(seed: u64) -> Result<ResetReport, Violation> {
 }
 
 impl ResetRun {
-    /// Requests, resets and faults, one every few milliseconds.
+    /// Runs a random request, reset or fault every few milliseconds.
     fn run_steps(&mut self) -> Result<(), Violation> {
         self.world.run_until(Duration::from_secs(1))?;
         while self.world.now() < HEALS_AT {
@@ -116,7 +116,7 @@ impl ResetRun {
         Ok(())
     }
 
-    /// Starts a node where none is left: the last ones had been leaving when others crashed.
+    /// Restarts a node if none is alive, as when the last ones were leaving while the others crashed.
     fn restart_if_empty(&mut self) -> bool {
         let is_empty = self.world.alive().is_empty();
         if is_empty {
@@ -187,13 +187,13 @@ impl ResetRun {
         self.check_client(node, client)
     }
 
-    /// The rule, and the day that all of it happens on.
+    /// Returns the rule's ID and the one-day window that contains the whole run.
     fn rule_and_window(&self) -> (RuleId, Window) {
         let window = Period::Day.window_at(self.world.true_wall());
         (self.world.rule(0).id(Period::Day), window)
     }
 
-    /// What `node` counts of `client` was admitted since the resets that it knows of.
+    /// Checks that `node` counts no more hits for `client` than were admitted since the resets that it knows of.
     fn check_client(&self, node: usize, client: KeyHash) -> Result<(), Violation> {
         let at = self.world.node(node);
         let known = known_resets(at, self.rule_and_window(), client);
@@ -208,7 +208,7 @@ impl ResetRun {
         Ok(())
     }
 
-    /// All know the same, and no less than they should.
+    /// Checks that all nodes agree on the resets, and know at least the resets and hits of live nodes.
     fn check_converged(&self) -> Result<(), Violation> {
         let alive = self.world.alive();
         let living = |replica: &ReplicaId| {
@@ -252,14 +252,14 @@ impl ResetRun {
         Ok(())
     }
 
-    /// Somebody sends to everybody that each client had used up its limit, as it may have had before its resets.
+    /// Sends all nodes stale counts from before the resets, in which each client has used up its limit.
     fn replay_old_counts(&mut self) -> Result<(), Violation> {
         let (rule, window) = self.rule_and_window();
         let old = ReplicaId {
             node: "n0000".parse().expect("a valid id"),
             generation: Generation(1),
         };
-        // A reset that died with its node is none: such a client still has its counts.
+        // If a reset was lost with its node, the client still has its counts.
         let first_node = self.world.node(self.world.alive()[0]);
         let was_reset = self
             .clients
@@ -297,12 +297,12 @@ impl ResetRun {
     }
 }
 
-/// How many resets of `client` a node knows of.
+/// Returns the number of resets of `client` that `node` knows of.
 fn known_resets(node: &Node, (rule, window): (RuleId, Window), client: KeyHash) -> u64 {
     node.limiter.counters().resets(rule, window, client)
 }
 
-/// What a node counts of `client`.
+/// Returns the hits that `node` counts for `client`.
 fn counted_hits(node: &Node, (rule, window): (RuleId, Window), client: KeyHash) -> u64 {
     let counters = node.limiter.counters();
     let key = counters.present_key(rule, window, client);

@@ -28,7 +28,7 @@ const CHARGE: Charge = Charge {
     hits: Hits::ONE,
 };
 
-/// The name, the end in seconds, and the requests per second. The burst spans the end of a window.
+/// Each phase's name, end in seconds, and requests per second. The burst spans the end of a window.
 const PHASES: [(&str, usize, f64); 6] = [
     ("quiet", 9, 5.0),
     ("burst", 11, 150.0),
@@ -39,7 +39,7 @@ const PHASES: [(&str, usize, f64); 6] = [
 ];
 const SECONDS: usize = PHASES[PHASES.len() - 1].1;
 
-/// Each allows 20 requests per second in the long run.
+/// The algorithms to compare. Each allows 20 requests per second in the long run.
 const ALGORITHMS: [(&str, Algorithm, &[&str]); 5] = [
     ("Fixed window", Algorithm::Fixed, &["100/5s"]),
     ("Sliding window", Algorithm::Sliding, &["100/5s"]),
@@ -58,9 +58,9 @@ struct Measurement {
     limits: &'static [&'static str],
     /// The node that the partition cuts off.
     isolated: usize,
-    /// Per second.
+    /// The requests offered in each second.
     offered: Vec<u32>,
-    /// Per second.
+    /// The requests admitted in each second.
     admitted: Vec<u32>,
     /// The most requests in flight, per phase. Zero without a concurrency limit.
     peaks: Vec<usize>,

@@ -1,6 +1,6 @@
-//! Random schedules of bounded mode over the real limiter, core and escrow: whatever happens, no key is admitted
-//! more than its limit in a window. `WEIR_SCHEDULES` and `WEIR_SEED` choose how many and from where; a failure
-//! prints its seed and the last lines of its trace.
+//! Random bounded mode schedules on the real limiter, core and escrow: no key ever exceeds its limit in a window.
+//!
+//! `WEIR_SCHEDULES` sets the number of seeds, and `WEIR_SEED` the first. A failure prints its seed and the end of its trace.
 
 use weir_core::WindowLimit;
 
@@ -10,7 +10,7 @@ use crate::requests::request::WaitReport;
 use crate::scenarios::bounded::{BoundedReport, BoundedSchedule, Spread, run_bounded};
 use crate::world::config::Sabotage;
 
-/// What the schedule of `seed` came to; with the end of its trace if it breaks an invariant.
+/// Runs the schedule for `seed`. If it violates an invariant, the error has the end of its trace.
 fn run_seed(seed: u64) -> Result<BoundedReport, String> {
     let mut schedule = BoundedSchedule::random(seed);
     run_bounded(&schedule, seed).map_err(|(violation, _)| {
@@ -21,7 +21,7 @@ fn run_seed(seed: u64) -> Result<BoundedReport, String> {
     })
 }
 
-/// The reports of so many seeds from `first` on, on all cores.
+/// Runs `count` seeds starting at `first`, on all cores.
 fn run_seeds(first: u64, count: u64) -> Vec<Result<BoundedReport, String>> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
@@ -109,7 +109,7 @@ fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals()
     }
 }
 
-/// The first of the schedules that admits more than a limit, or may, when `sabotage` is done, and how.
+/// Returns the first seed and violation in which `sabotage` causes or permits over-admission.
 fn find_violation(sabotage: Sabotage) -> Option<(u64, String)> {
     (0..env("WEIR_SABOTAGED", 4_000)).find_map(|seed| {
         let mut schedule = BoundedSchedule::random(seed);

@@ -88,7 +88,7 @@ impl Cluster {
         }
     }
 
-    /// Sends `requests` of one client to `nodes` in turn, evenly spread over `within`. Returns how many were admitted.
+    /// Sends `requests` of one client round robin to `nodes`, evenly spread over `within`. Returns how many were admitted.
     fn burst(&mut self, nodes: &[usize], charge: Charge, requests: u32, within: Duration) -> u64 {
         let before = self.world.oracle.total;
         for node in nodes.iter().cycle().take(requests as usize) {

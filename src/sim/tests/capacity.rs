@@ -99,7 +99,7 @@ impl Cluster {
         self.world.node(node).limiter.counters().losses().total(loss)
     }
 
-    /// Adds a node, and returns it once it has caught up. `meanwhile` runs the cluster for a while.
+    /// Adds a node, and returns it once it has caught up. Until then, it calls `meanwhile` to advance the cluster.
     fn join(&mut self, meanwhile: impl Fn(&mut Self, usize)) -> usize {
         self.world.inject(&Fault::Join);
         let (node, deadline) = (self.world.nodes.len() - 1, self.world.now() + 60 * SECOND);
@@ -111,7 +111,7 @@ impl Cluster {
         node
     }
 
-    /// Gives every node the logs of so many former `pods`, each with one hit of each of the first `clients`.
+    /// Gives every node the logs of `pods` former pods, each with one hit for each of the first `clients`.
     fn add_history(&mut self, pods: u64, clients: u64) {
         let rows: Vec<_> = (0..clients).map(|number| self.row(0, number)).collect();
         for pod in 0..pods {

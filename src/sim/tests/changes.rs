@@ -14,7 +14,7 @@ use super::seed_count;
 use crate::cluster::fault::Fault;
 use crate::requests::request::Request;
 
-/// No bucket gains a token during a test. The rates need registers of three lengths.
+/// Rates so low that no bucket gains a token during a test. They need registers of three different lengths.
 const HOURLY_RATES: [u64; 5] = [2, 5, 9, 10, 20];
 const PERIODS: [(&str, u64); 3] = [("hour", 1), ("2h", 2), ("day", 24)];
 const CLIENTS: usize = 4;

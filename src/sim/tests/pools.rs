@@ -17,7 +17,7 @@ use crate::world::state::World;
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const KEY: KeyHash = KeyHash(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
-/// Nodes, and the round-trip time in milliseconds.
+/// The cluster sizes to test, each with its round-trip time in milliseconds.
 const CLUSTERS: [(usize, u32); 6] = [(1, 0), (3, 1), (3, 40), (10, 1), (10, 40), (40, 4)];
 
 pub(super) struct Cluster {
@@ -80,7 +80,7 @@ impl Cluster {
         }
     }
 
-    /// Sends `requests` at once to all nodes in turn. Returns how many were admitted.
+    /// Sends `requests` at once, round robin to all nodes. Returns how many were admitted.
     pub(super) fn burst(&mut self, requests: usize, cost: u32, lasts: Duration) -> u64 {
         let before = self.admitted();
         for node in self.world.alive().into_iter().cycle().take(requests) {
@@ -90,7 +90,7 @@ impl Cluster {
         self.admitted() - before
     }
 
-    /// Sends Poisson traffic, `skew` of it to the last node. Returns the arrival times.
+    /// Sends Poisson traffic, of which the fraction `skew` goes to the last node. Returns the arrival times.
     pub(super) fn send_traffic(
         &mut self,
         per_second: f64,
@@ -168,7 +168,7 @@ impl Cluster {
     }
 }
 
-/// Returns the requests that one central bucket admits, if each may wait for `patience`.
+/// Returns the number of requests that one central bucket admits, if each may wait up to `wait`.
 fn exact_bucket(arrivals: &[Duration], rate: f64, burst: f64, wait: Duration) -> f64 {
     let mut full_at = 0.0_f64;
     let admits = |at: &&Duration| {

@@ -1,5 +1,5 @@
-//! What repairs come to: they end, they cost in proportion to what was missing, and a node that starts knows all that
-//! can be known before it calls itself caught up. `WEIR_REPAIR_WORLDS` and `WEIR_SEED` choose how many and from where.
+//! Repairs end, their cost is proportional to the missing data, and a new node has all available counts before it reports that
+//! it has caught up. `WEIR_REPAIR_WORLDS` sets the number of seeds, and `WEIR_SEED` the first.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::cluster::network::Link;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
-/// Versions of one log that a frame of an hourly rule tells of, about.
+/// The approximate number of log versions in one frame, for an hourly rule.
 const VERSIONS_PER_FRAME: u64 = 50;
 
 fn client(number: u64) -> KeyHash {
@@ -31,7 +31,7 @@ fn run(world: &mut World, time: Duration) {
     world.run_until(until).expect("nothing is judged");
 }
 
-/// Each client asks so many times, one node after the other.
+/// Sends `times` requests for each client, rotating through the nodes.
 fn send_requests(world: &mut World, nodes: usize, clients: u64, times: usize) {
     for round in 0..times {
         for number in 0..clients {
@@ -47,7 +47,7 @@ fn send_requests(world: &mut World, nodes: usize, clients: u64, times: usize) {
     run(world, Duration::from_secs(1));
 }
 
-/// The least that `node` knows of any client.
+/// Returns the lowest count that `node` has for any client.
 fn min_known_count(world: &World, node: usize) -> u64 {
     let counts = world.oracle.rows().map(|(row, _)| world.known(node, row));
     counts.min().unwrap_or(0)
@@ -58,7 +58,7 @@ fn repairs(world: &World) -> u64 {
     all.map(|node| world.replication(node).stats().repairs).sum()
 }
 
-/// How long it takes until each of `nodes` has met others and knows what they know.
+/// Runs until each of `nodes` has peers and has caught up with them. Returns the elapsed time.
 fn await_catch_up(world: &mut World, nodes: &[usize]) -> Duration {
     let started = world.now();
     let knows = |world: &World, node: usize| {

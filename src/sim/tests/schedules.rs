@@ -1,6 +1,6 @@
-//! Random schedules of loss, reordering, duplication, partitions, crashes, restarts, joins and leaves over
-//! the real core. `WEIR_SCHEDULES` and `WEIR_SEED` choose how many and from where; a failure prints its
-//! seed and the last lines of its trace.
+//! Random schedules of loss, reordering, duplication, partitions, crashes, restarts, joins and leaves on the real core.
+//!
+//! `WEIR_SCHEDULES` sets the number of seeds, and `WEIR_SEED` the first. A failure prints its seed and the end of its trace.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::scenarios::resets::run_resets;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
-/// What the schedule of `seed` came to; panics with the end of its trace if it breaks an invariant.
+/// Runs the schedule for `seed`. Panics with the end of its trace if it violates an invariant.
 fn run_seed(seed: u64) -> ScheduleReport {
     let mut schedule = Schedule::random(seed);
     run_schedule(&schedule, seed).unwrap_or_else(|(violation, _)| {
@@ -120,9 +120,8 @@ impl SteadyLoad {
         }
     }
 
-    /// What docs/internals/protocol.md allows above the limit: rate × (coalescing + delay) + ε·L. The delay is
-    /// exponential beyond its least: one datagram in 5·10⁸ takes longer than twenty times the mean. One hit
-    /// more for the request at the very edge of that time.
+    /// Returns the over-admission that docs/internals/protocol.md allows: rate × (coalescing + delay) + ε·L, plus one hit for a
+    /// request at the boundary. Jitter is exponential: one datagram in 5·10⁸ takes longer than twenty times the mean.
     fn excess_max(&self) -> f64 {
         let Link { delay, jitter, .. } = self.world.link;
         let propagation = self.world.replication.coalesce + delay + jitter * 20;
@@ -130,7 +129,7 @@ impl SteadyLoad {
         (self.rate * propagation.as_secs_f64()).ceil() + 1.0 + epsilon * self.limit as f64
     }
 
-    /// Offers twice the limit, and says what was admitted above it.
+    /// Offers twice the limit, and returns the hits admitted above it.
     fn excess(&self, rng: &mut SmallRng, seed: u64) -> u64 {
         let mut world = World::new(self.world.clone(), seed);
         world
@@ -193,7 +192,7 @@ fn with_many_keys(nodes: usize, keys: u64) -> World {
     world
 }
 
-/// Runs until `node` holds `keys` rows and calls itself caught up.
+/// Runs until `node` has `keys` rows and reports that it has caught up.
 fn await_rows(world: &mut World, node: usize, keys: u64) {
     let deadline = world.now() + Duration::from_secs(60);
     while !world.replication(node).is_caught_up() || world.replication(node).stats().rows < keys {
@@ -235,7 +234,7 @@ fn a_restarted_node_gets_its_previous_rows_from_a_relay() {
     await_rows(&mut world, 0, 30_000);
 }
 
-/// Clients are odd numbers, spread as hashes are.
+/// Returns the key of client `number`. Keys are odd, and distributed like hashes.
 fn client(number: u64) -> KeyHash {
     KeyHash(u128::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1)
 }
@@ -285,8 +284,8 @@ fn two_hundred_windows_of_new_keys_joins_crashes_and_leaves_leave_nothing_behind
     assert!(faults.evicted > 10 * seconds && faults.leaves > seconds / 20 && faults.crashes > seconds / 20);
 }
 
-/// What a flood left of a quiet cluster of three with `max_keys` rows each, and how many of the 120 clients
-/// were denied: 60 came before it, 60 after.
+/// Floods three nodes with `max_keys` rows each. Returns the world, and how many of 120 clients were denied: 60 send before the
+/// flood, and 60 after.
 fn run_flood(flood: Flood, max_keys: u32) -> (World, usize) {
     let mut config = WorldConfig::quiet(3, vec![rule(&["1000/hour"])], SyncMode::Gossip);
     config.max_keys = max_keys;
@@ -305,7 +304,7 @@ fn run_flood(flood: Flood, max_keys: u32) -> (World, usize) {
     (world, denied)
 }
 
-/// One request of each client, to one node after the other; returns how many were denied.
+/// Sends one request for each client, round robin to the nodes. Returns how many were denied.
 fn count_denied(world: &mut World, clients: std::ops::Range<u64>) -> usize {
     let mut denied = 0;
     for number in clients {

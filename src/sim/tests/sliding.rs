@@ -1,5 +1,6 @@
-//! Sliding windows over several nodes: what each admits is judged by all that was truly admitted in the window in
-//! progress and the one before. `WEIR_SLIDING_WORLDS` and `WEIR_SEED` choose how many and from where.
+//! Sliding windows on several nodes. Each admission is checked against the true counts of the current and the previous window.
+//!
+//! `WEIR_SLIDING_WORLDS` sets the number of seeds, and `WEIR_SEED` the first.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ fn sliding(window: &str) -> Rule {
     rule
 }
 
-/// A cluster under one sliding rule, and the truth about its one client.
+/// A cluster with one sliding rule, and the true admission times of its only client.
 struct SlidingRun {
     world: World,
     starts_at: UnixMillis,
@@ -47,7 +48,7 @@ impl SlidingRun {
         self.world.run_until(at).expect("every step holds");
     }
 
-    /// One request. Answers whether it was admitted, and by how much all that counts then is above the limit.
+    /// Sends one request. Returns whether it was admitted, and by how much the true weighted count then exceeds the limit.
     fn send(&mut self, node: usize) -> (bool, f64) {
         let decision = self
             .world
@@ -73,7 +74,7 @@ impl SlidingRun {
         (is_admitted, weighed - self.limit as f64)
     }
 
-    /// The most that was admitted within a period, wherever it begins.
+    /// Returns the most requests admitted in any interval of one period's length.
     fn max_per_period(&self) -> usize {
         let period = self.rule.windows[0].period.nominal();
         let within = |start: &Duration| {
@@ -122,7 +123,8 @@ impl Traffic {
         }
     }
 
-    /// What docs/limits.md allows above the limit: what arrives while a count is on its way, and ε·L of each window.
+    /// Returns the over-admission that docs/limits.md allows: the requests that arrive while a count propagates, plus ε·L per
+    /// window.
     fn excess_max(&self, limit: u64) -> f64 {
         let Link { delay, jitter, .. } = self.world.link;
         let propagation = self.world.replication.coalesce + delay + jitter * 20;
@@ -175,7 +177,7 @@ fn over_admission_stays_within_the_documented_bound() {
     );
 }
 
-/// Three nodes whose client has used up 60 of 60 in the first half minute, at the end of that minute.
+/// Returns three nodes near the end of a minute, in whose first half the client used up its limit of 60.
 fn exhausted_window(config: WorldConfig) -> SlidingRun {
     let mut run = SlidingRun::new(config, 3);
     run.run_until(Duration::from_secs(1));

@@ -1,4 +1,4 @@
-//! What time does to limits: nodes that start again with what they knew, nodes that stood still, and clocks that are set.
+//! Limits under restarts from snapshots, paused nodes, and clock jumps.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn rule(windows: &[&str]) -> Rule {
     Rule::new("judged", windows.collect::<Vec<_>>())
 }
 
-/// `nodes` nodes of bounded mode, of which each founds alone if it hears of nobody for half a second.
+/// Returns a bounded mode cluster in which each node founds a group alone if it finds no peer for half a second.
 fn founder_config(nodes: usize) -> WorldConfig {
     let roster = RosterConfig {
         skew: Duration::from_millis(200),
@@ -122,7 +122,7 @@ fn hits_missing_from_a_founders_snapshot_are_deducted_when_others_restore() {
     assert_eq!(known_to_one + 2 + more, LIMIT);
 }
 
-/// What all nodes admitted in each window of `length` seconds, up to `until`.
+/// Returns the hits that all nodes admitted in each window of `length` seconds, up to `until`.
 fn admitted(world: &World, length: u64, until: Duration) -> Vec<u64> {
     let period = world.rule(0).windows[0].period;
     let start = WorldConfig::quiet(1, Vec::new(), SyncMode::Gossip).starts_at;

@@ -17,7 +17,7 @@ use crate::requests::request::{Exchange, Request, WaitReport};
 use crate::requests::waiting::{RequestWaker, Waiter, lock};
 
 impl World {
-    /// A client asks `node` now; whether it waits, and what becomes of it, is in [`World::waits`].
+    /// Sends `request` to `node` now. [`World::waits`] reports its wait and outcome.
     ///
     /// # Errors
     /// The first invariant that does not hold.
@@ -25,7 +25,7 @@ impl World {
         self.arrive_for(node, request, Duration::ZERO)
     }
 
-    /// [`World::arrive`] for a request whose exchange `lasts` this long once it is admitted.
+    /// Like [`World::arrive`], for a request whose upstream exchange takes the time `lasts`.
     pub(crate) fn arrive_for(
         &mut self,
         node: usize,
@@ -39,7 +39,7 @@ impl World {
         self.start_request(node, request, exchange)
     }
 
-    /// [`World::arrive`] for a request that continues as `exchange` if it is admitted.
+    /// Like [`World::arrive`], for a request that continues as `exchange` if it is admitted.
     pub(crate) fn start_request(
         &mut self,
         node: usize,
@@ -88,19 +88,19 @@ impl World {
         self.poll_woken()
     }
 
-    /// What became of the requests so far.
+    /// Returns the outcomes and wait times of the requests so far.
     #[must_use]
     pub fn waits(&self) -> &WaitReport {
         &self.waits.report
     }
 
-    /// Requests that wait now.
+    /// Returns the number of waiting requests.
     #[must_use]
     pub fn waiting(&self) -> usize {
         self.waits.waiters.len()
     }
 
-    /// The deadline of a request has passed, or its client disconnects.
+    /// Handles the deadline of a waiting request, or the disconnect of its client.
     pub(crate) fn end_wait(&mut self, id: u64, is_given_up: bool) -> Result<(), Violation> {
         if !is_given_up {
             return self.poll_waiter(id);
@@ -208,7 +208,7 @@ impl World {
         self.flush_and_check(node, touched)
     }
 
-    /// Tells the oracle of a final decision, and checks the invariants.
+    /// Records a final decision in the oracle, and checks the invariants.
     fn record_decision(&mut self, node: usize, charges: &[Charge], decision: &Decision) -> Result<(), Violation> {
         let is_admitted = decision.outcome == Outcome::Admitted;
         #[cfg(test)]

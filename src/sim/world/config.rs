@@ -9,31 +9,31 @@ use weir_core::{Rule, SendThresholds, SyncMode, UnixMillis};
 use crate::cluster::network::Link;
 use crate::cluster::node::EPOCH;
 
-/// A rule of bounded mode that a world breaks, to show that its judge would see it.
+/// A deliberate defect in bounded mode, which shows that the simulator's checks would detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sabotage {
-    /// A giver spends what it granted.
+    /// A node does not deduct the tokens that it grants.
     Undeducted,
-    /// Members take shares of windows that began before they were counted.
+    /// Members take shares of windows that began before they joined the roster.
     Undated,
-    /// Who leaves has left before the windows in progress.
+    /// A leaving node counts as having left before the current windows began.
     Undeparted,
-    /// Heirs own before they hold the leaver's rows.
+    /// A successor takes over tokens before it has the leaving node's rows.
     Incomplete,
 }
 
-/// What bounded mode adds to a world.
+/// The additional settings for simulating bounded mode.
 #[derive(Clone, Debug)]
 pub struct BoundedWorld {
-    /// What the operator decided.
+    /// The roster settings.
     pub roster: RosterConfig,
-    /// Longest delay of what membership tells.
+    /// The maximum delay of a membership message.
     pub news_delay: Duration,
-    /// Time between two rounds of membership.
+    /// The time between two rounds of membership gossip.
     pub round: Duration,
-    /// How long the last words of the dead stay known.
+    /// The time for which the membership state of a dead node is retained.
     pub retention: Duration,
-    /// A rule of the mode that is broken on purpose.
+    /// A deliberate defect to inject, if any.
     pub sabotage: Option<Sabotage>,
 }
 
@@ -56,43 +56,44 @@ impl Default for BoundedWorld {
     }
 }
 
-/// What a world is made of.
+/// The settings of a simulated cluster.
 #[derive(Clone, Debug)]
 pub struct WorldConfig {
-    /// Nodes at the start.
+    /// The initial number of nodes.
     pub nodes: usize,
     /// The rules, the same on all nodes.
     pub rules: Vec<Rule>,
     /// The sync mode.
     pub mode: SyncMode,
-    /// α and ε.
+    /// The thresholds α and ε, which decide when a count is sent to peers.
     pub significance: SendThresholds,
-    /// Rows a node holds at most.
+    /// The maximum number of rows per node.
     pub max_keys: u32,
-    /// Replication's settings.
+    /// The replication settings.
     pub replication: ReplicationConfig,
-    /// Every link.
+    /// The behavior of every link.
     pub link: Link,
-    /// Datagrams above this many bytes vanish.
+    /// The maximum datagram size in bytes. Larger datagrams are dropped.
     pub mtu: usize,
-    /// Clocks start up to this many milliseconds off, either way.
+    /// The maximum initial clock offset in milliseconds, in either direction.
     pub skew_ms: u32,
-    /// Clocks run up to this many millionths fast or slow.
+    /// The maximum clock drift in parts per million, in either direction.
     pub drift_ppm: u32,
-    /// How long membership takes to notice a change, at least and at most.
+    /// The minimum and maximum time that membership takes to detect a change.
     pub detection: (Duration, Duration),
-    /// Keep a readable trace.
+    /// Whether to record a readable trace.
     pub trace: bool,
-    /// Judge the invariants at every event. Costs more than the events themselves.
+    /// Whether to check the invariants after every event, which costs more than the events themselves.
     pub judge: bool,
-    /// What a right wall clock shows at virtual time zero.
+    /// The true wall-clock time at virtual time zero.
     pub starts_at: UnixMillis,
-    /// Plays rosters, wills and transfers of rights, where rules may be bounded.
+    /// Enables the simulation of bounded mode: rosters, handoffs and token transfers.
     pub bounded: Option<BoundedWorld>,
 }
 
 impl WorldConfig {
-    /// `nodes` nodes with right clocks and default settings on a quiet network, judged at every event.
+    /// Returns a cluster of `nodes` nodes with exact clocks, default settings and a lossless network, checked after every
+    /// event.
     #[must_use]
     pub fn quiet(nodes: usize, rules: Vec<Rule>, mode: SyncMode) -> Self {
         Self {

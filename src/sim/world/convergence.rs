@@ -13,13 +13,12 @@ use crate::checks::eviction::{PublishedRow, check_memory};
 use crate::checks::oracle::Violation;
 use crate::cluster::flood;
 
-/// A replica that is gone is remembered for so long even if nothing is left of it: 60 s, and the time that
-/// its death takes to be noticed.
+/// The time for which a stopped replica is remembered even if it has no rows left: 60 s, plus the time to detect its failure.
 const DEAD_RETENTION: Duration = Duration::from_secs(65);
 
 impl World {
-    /// After the network has healed and everything has settled: every live node holds, of every replica,
-    /// the same count, and of every live replica the true one.
+    /// Checks that all live nodes have the same count for every replica, and the true count for every live one. Call it after
+    /// the network has healed and the nodes have had time to converge.
     ///
     /// # Errors
     /// The first row on which two nodes differ.
@@ -54,13 +53,14 @@ impl World {
         Ok(())
     }
 
-    /// A node relays a log only up to its first hole, and a hole that a flood caused stays while the flood's rows do.
+    /// Returns whether `node` relays the whole log of `replica`. Relaying stops at the first hole, and a hole that a flood
+    /// caused lasts as long as the flood's rows.
     fn relays_all(&self, node: usize, replica: &ReplicaId) -> bool {
         let has_hole = |claim: &LogClaim| claim.log == *replica && claim.hole.is_some();
         self.faults().floods == 0 || !self.nodes[node].replication.claims().iter().any(has_hole)
     }
 
-    /// What a live node must have told the others by now: all it counted, unless it may hold it back.
+    /// Returns the count that a live node must have sent to its peers by now: its whole count, unless it may hold some back.
     fn published_count(&self, node: usize, row: &RowKey) -> u64 {
         let at = &self.nodes[node];
         let counters = at.limiter.counters();
@@ -84,8 +84,8 @@ impl World {
             .unwrap_or_default()
     }
 
-    /// Where tables overflow, nodes hold different rows, and agreement is this: every node claims the whole
-    /// log of every live node and whatever of a dead one's another live node can give, or has recorded a hole.
+    /// Checks convergence when tables overflow and nodes store different rows. Each node must confirm the whole log of every
+    /// live node, and the part of a dead node's log that another node can relay, or have recorded a hole.
     ///
     /// # Errors
     /// The first log that a node lags behind on.
@@ -99,13 +99,12 @@ impl World {
             for (target, taken) in alive.iter().zip(&claims).filter(|(target, _)| *target != source) {
                 for claim in given.iter().filter(|claim| self.can_relay(*source, claim)) {
                     let held = taken.iter().find(|held| held.log == claim.log);
-                    // What a node evicted of its own log is an empty place soon, and holds nobody up.
+                    // An entry that a node evicted from its own log soon becomes empty, and blocks no peer.
                     let is_own = self.nodes[*source].replica == claim.log;
                     let up_to = if is_own { claim.confirmed } else { claim.given };
                     let lags = held.is_none_or(|held| held.confirmed < up_to);
-                    // Of a log without a row left there is nothing to tell: those behind a hole were adopted.
-                    // A digest does not name the log of a dead replica in which no live row stands. Counts of that
-                    // replica may still be here, adopted into other logs.
+                    // A log without rows has nothing to send: the rows behind a hole were adopted. A digest omits the log of a
+                    // dead replica that has no live row. Counts of that replica may still exist here, adopted into other logs.
                     let holds_nothing = held.is_none_or(|held| {
                         held.confirmed == 0 || held.rows == 0 || lags && !self.has_live_row(*target, held)
                     });
@@ -122,13 +121,13 @@ impl World {
         Ok(())
     }
 
-    /// Whether `giver` would relay a log: its own, or one of which something is left.
+    /// Returns whether `source` would relay a log: its own, or one that still has rows.
     fn can_relay(&self, source: usize, claim: &LogClaim) -> bool {
         let is_own = self.nodes[source].replica == claim.log;
         claim.given > 0 && (is_own || claim.rows > 0) && !self.is_hostile(&claim.log)
     }
 
-    /// Whether a live row of `node` stands in a log up to where it can give that.
+    /// Returns whether `node` stores a row from the part of the claimed log that it can relay.
     fn has_live_row(&self, node: usize, claim: &LogClaim) -> bool {
         let counters = self.nodes[node].limiter.counters();
         let log = self.table_checker.history(&claim.log).map(|history| &history.log);
@@ -142,12 +141,11 @@ impl World {
             .any(|node| node.is_hostile && node.replica == *replica)
     }
 
-    /// No claim is false: each row that a log's owner released up to the claim is held with at least the
-    /// count released there, or stands behind a hole, or its window has ended, or a node evicted it
-    /// (which leaves an empty place).
+    /// Checks that each node has the log entries that it has confirmed, with at least their published counts. A row is exempt
+    /// if it is behind a hole, its window has ended, or a node evicted it (which leaves an empty entry).
     ///
     /// # Errors
-    /// The first row that a node claims and lacks.
+    /// The first row that a node has confirmed but lacks.
     pub fn check_claims(&self) -> Result<(), Violation> {
         for node in self.alive() {
             for claim in self.nodes[node].replication.claims().iter().skip(1) {
@@ -162,11 +160,11 @@ impl World {
             return Ok(());
         };
         let at = &self.nodes[node];
-        // Whose clock is ahead lets go of ended rows first, and has nothing of them to pass on.
+        // The node whose clock is furthest ahead drops ended rows first, and then cannot relay them.
         let wall = self.nodes.iter().map(|node| node.now(self.now).wall).max();
-        // The last place of a row has the highest count; those before it are judged with it. Where no node ever
-        // lost or refused a row, also of a row that has left for a place beyond the claim: a claim that was
-        // taken back to a hole may lack such a row, and the count comes with its newest place.
+        // A row's last entry has the highest count, so checking it covers the earlier ones. If no node ever evicted or
+        // rejected a row, also check rows that have moved beyond the claim. Otherwise, a claim that was reset to a hole may
+        // lack such a row, whose count arrives with its newest entry.
         let faults = self.faults();
         let is_lossless = faults.evicted + faults.refused == 0;
         let mut promised: BTreeMap<(&RowKey, &ReplicaId), (u64, &PublishedRow)> = BTreeMap::new();
@@ -195,10 +193,10 @@ impl World {
         Ok(())
     }
 
-    /// Nothing that a node keeps is out of proportion to its table and the nodes around it.
+    /// Checks that each node's state is proportional to its table capacity and the cluster size.
     ///
     /// # Errors
-    /// The first thing that is.
+    /// The first data structure that is too large.
     pub fn check_kept(&self) -> Result<(), Violation> {
         let recent = self.recently_alive(DEAD_RETENTION);
         let forged = usize::try_from(self.faults().flooded / flood::ROWS_PER_FRAME).unwrap_or(0);
@@ -211,11 +209,11 @@ impl World {
         Ok(())
     }
 
-    /// A flood has made no table grow beyond its capacity, and each node that saw all of it has counted rows as refused
-    /// or evicted.
+    /// Checks that a flood made no table exceed its capacity, and that each node that received all of it counted rejected or
+    /// evicted rows.
     ///
     /// # Errors
-    /// The first node on which it has, or that does not.
+    /// The first node that fails either check.
     pub fn check_flood(&self) -> Result<(), Violation> {
         let faults = self.faults();
         let moved = faults.partitions + faults.crashes + faults.joins + faults.leaves;

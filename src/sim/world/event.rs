@@ -19,11 +19,11 @@ pub(crate) enum Event {
     Wake {
         node: usize,
     },
-    /// A turn of the gossip thread of a node with a CPU model.
+    /// An iteration of the gossip thread of a node with a CPU model.
     GossipPoll {
         node: usize,
     },
-    /// A request that is decided as soon as its node does that.
+    /// A request that is decided as soon as its node is running and has caught up.
     Request {
         node: usize,
         rule: usize,
@@ -39,7 +39,7 @@ pub(crate) enum Event {
     Left {
         node: usize,
     },
-    /// A round of membership.
+    /// A round of membership gossip.
     MembershipRound {
         node: usize,
         generation: u64,
@@ -48,7 +48,7 @@ pub(crate) enum Event {
         to: usize,
         message_id: u64,
     },
-    /// What membership has heard reaches the rest of the node.
+    /// The node applies its current membership state.
     UpdateView {
         node: usize,
     },
@@ -77,7 +77,7 @@ pub(crate) enum Event {
 }
 
 impl Event {
-    /// The node that has to run for it to happen.
+    /// Returns the node that must be running to handle this event.
     pub(super) fn required_node(&self) -> Option<usize> {
         match self {
             Self::Deliver { to: node, .. }
@@ -92,7 +92,7 @@ impl Event {
     }
 }
 
-/// Letters on their way, and what sabotage has to know.
+/// The membership messages in transit, and the grants that [`Sabotage::Undeducted`](super::config::Sabotage) has undone.
 #[derive(Debug, Default)]
 pub(crate) struct Mailbox {
     pub(super) messages: BTreeMap<u64, Arc<MemberUpdates>>,

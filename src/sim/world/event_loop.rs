@@ -11,7 +11,7 @@ use crate::checks::trace::describe;
 use crate::cluster::node::index_of;
 use crate::world::state::World;
 
-/// Datagrams that a socket holds for a node that stands still. The rest is lost.
+/// The number of datagrams that the socket of a paused node buffers. Further ones are dropped.
 const UNREAD_MAX: usize = 64;
 
 impl World {
@@ -35,7 +35,7 @@ impl World {
         Ok(())
     }
 
-    /// Leaves `event` to a node that stands still; gives it back where it may happen now.
+    /// Defers `event` if its node is paused. Returns the event if it can be handled now.
     fn defer_if_paused(&mut self, event: Event) -> Option<Event> {
         let Some(node) = event
             .required_node()
@@ -86,7 +86,7 @@ impl World {
                 }
             }
             Event::Wake { node } => {
-                // A superseded wake-up keeps the planned one. Otherwise it would plan a duplicate, and so would that.
+                // A superseded wake-up must not clear the scheduled one, or each would keep scheduling a duplicate.
                 self.nodes[node].wake_at.take_if(|planned| *planned <= self.now);
                 if self.is_alive(node) && !self.schedule_poll(node) {
                     let now = self.nodes[node].now(self.now);
@@ -148,7 +148,7 @@ impl World {
     pub(super) fn transmit(&mut self, from: usize, to: usize, frame: &[u8]) {
         #[cfg(test)]
         crate::digest::record((self.now, from, to, frame));
-        // Sealing adds 45 bytes.
+        // Encryption adds 45 bytes.
         let bytes = frame.len() + 45;
         for at in self.network.send(from, to, bytes, self.now, &mut self.rng) {
             let frame = frame.to_vec();
@@ -156,7 +156,7 @@ impl World {
         }
     }
 
-    /// Sends what a node has to send, and plans its next wake-up.
+    /// Runs one iteration of a node's gossip thread: sends its pending frames, and schedules its next wake-up.
     pub(crate) fn flush(&mut self, node: usize) {
         if self.schedule_poll(node) {
             return;
@@ -171,7 +171,7 @@ impl World {
         self.transmit_all(node);
     }
 
-    /// Empties the outbox of a node, and plans its next wake-up.
+    /// Empties the outbox of a node, and schedules its next wake-up.
     pub(crate) fn transmit_all(&mut self, node: usize) {
         while let Some(transmit) = self.nodes[node].replication.poll_transmit() {
             if self.config.judge && self.config.bounded.is_none() {

@@ -13,7 +13,7 @@ use crate::cluster::node::Node;
 use crate::world::state::World;
 
 impl World {
-    /// Makes a fault happen now; one that cannot (a dead node cannot crash) does not count as happened.
+    /// Injects a fault now. An impossible one, such as the crash of a dead node, is ignored and not counted.
     pub fn inject(&mut self, fault: &Fault) {
         self.add_trace(|| format!("fault {fault:?}"));
         match fault {
@@ -79,7 +79,8 @@ impl World {
                     serial: 0,
                     frames_left: *frames,
                 };
-                // Everybody has heard of it by then: the frames of strangers are adopted as those of the dead.
+                // Wait until all nodes know the sender, because rows from unknown replicas are adopted like those of dead
+                // ones.
                 self.schedule_in(self.config.detection.1, first);
             }
             Fault::Partition { side, one_way, lasts } => {
@@ -98,18 +99,18 @@ impl World {
         }
     }
 
-    /// From now on every link behaves like `link`.
+    /// Makes every link behave like `link` from now on.
     pub fn set_link(&mut self, link: Link) {
         self.network.set_link(link);
     }
 
-    /// Mends the network for good.
+    /// Ends all partitions, loss and duplication.
     pub fn heal(&mut self) {
         self.network.heal();
         self.membership_changed();
     }
 
-    /// One frame of a flood to everybody, and the next after it.
+    /// Sends one frame of a flood to all nodes, and schedules the next.
     pub(super) fn send_flood_frame(&mut self, node: usize, flood: Flood, serial: u64, left: u32) {
         let at = &self.nodes[node];
         let wall = at.now(self.now).wall;
@@ -144,7 +145,8 @@ impl World {
     }
 
     pub(super) fn set_partition(&mut self, side: &[usize], one_way: bool, is_cut: bool) {
-        // Nodes that join later are outside; indices are planned ahead so that mending matches cutting.
+        // Nodes that join later are outside `side`. Their indexes are covered in advance, so that healing undoes exactly the
+        // same cuts.
         const NODES_MAX: usize = 64;
         for inside in side {
             for outside in (0..NODES_MAX).filter(|node| !side.contains(node)) {

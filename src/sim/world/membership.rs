@@ -1,7 +1,7 @@
-//! How nodes of bounded mode hear of each other: each change is told to everybody at once, and rounds repair what
-//! was lost, as chitchat does. Every telling has a delay of its own, so news overtakes older news.
+//! Simulates membership gossip for bounded mode. Each change is broadcast at once, and periodic rounds repair losses, as in
+//! chitchat. Each message has its own delay, so messages can be reordered.
 //!
-//! Unlike chitchat, a telling needs no answer, so that it also passes a one-way partition.
+//! Unlike in chitchat, a message needs no reply, so it also crosses a one-way partition.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +13,14 @@ use super::sabotage::corrupt_state;
 use super::state::World;
 use crate::cluster::bounded_node::{MemberUpdates, LeaveStage};
 
-/// Nodes told in one round.
+/// The number of nodes that one round sends to.
 const ROUND_FANOUT: usize = 2;
-/// A node goes so long after its last word.
+/// The time from a node's announcement that it has left until it stops.
 const LINGER: Duration = Duration::from_millis(100);
 
-/// Membership.
+/// Membership gossip.
 impl World {
-    /// Nodes that take requests.
+    /// Returns the indexes of the nodes that accept requests.
     #[must_use]
     pub fn serving(&self) -> Vec<usize> {
         (0..self.nodes.len())
@@ -34,7 +34,7 @@ impl World {
         at.alive && !at.is_hostile && stays
     }
 
-    /// The first round of a node that has just started.
+    /// Schedules the first membership round of a node that has just started.
     pub(crate) fn start_rounds(&mut self, node: usize) {
         if let Some(round) = self.config.bounded.as_ref().map(|bounded| bounded.round) {
             let generation = self.nodes[node].replica.generation.0;
@@ -43,7 +43,7 @@ impl World {
         }
     }
 
-    /// One round: tells a few nodes all that this one knows, whether they listen or not.
+    /// Sends all known member states to a few random nodes, alive or not, and schedules the next round.
     pub(crate) fn run_round(&mut self, node: usize, generation: u64) {
         let at = &self.nodes[node];
         let (Some(state), Some(bounded)) = (&at.bounded, &self.config.bounded) else {
@@ -63,7 +63,7 @@ impl World {
         self.schedule_in(round, Event::MembershipRound { node, generation });
     }
 
-    /// Tells everybody what `node` says of itself.
+    /// Sends the membership state of `node` to all other live nodes.
     pub(crate) fn broadcast_state(&mut self, node: usize) {
         let Some(state) = &self.nodes[node].bounded else {
             return;
@@ -104,13 +104,13 @@ impl World {
             updates.iter_mut().for_each(|(_, member)| corrupt_state(member, sabotage));
         }
         if state.merge_updates(updates) && !std::mem::replace(&mut state.is_view_scheduled, true) {
-            // What comes close together is looked at together.
+            // Updates that arrive close together are applied together.
             let soon = Duration::from_millis(self.rng.random_range(0..5));
             self.schedule_in(soon, Event::UpdateView { node: to });
         }
     }
 
-    /// Whom the failure detector of `node` takes for alive, and what these say of themselves.
+    /// Sets the peers that the failure detector of `node` considers alive, and merges their current states.
     pub(crate) fn set_live_peers(&mut self, node: usize, live: &[usize]) {
         let Some(retention) = self.config.bounded.as_ref().map(|bounded| bounded.retention) else {
             return;
@@ -131,7 +131,7 @@ impl World {
         }
     }
 
-    /// What membership knows by now reaches the rest of the node.
+    /// Applies the current membership state to the limiter, replication and escrow of `node`.
     pub(crate) fn update_view(&mut self, node: usize) {
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
@@ -143,12 +143,12 @@ impl World {
         if has_update {
             at.replication.handle_local_change(now);
             self.broadcast_state(node);
-            // What it says of itself now is in the next view.
+            // The node's own changed state appears in the next view.
             self.schedule_in(Duration::from_millis(1), Event::UpdateView { node });
         }
     }
 
-    /// The escrow's part of a turn.
+    /// Runs the escrow's part of one iteration of the gossip thread.
     pub(crate) fn poll_escrow(&mut self, node: usize) {
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
@@ -171,7 +171,7 @@ impl World {
         }
     }
 
-    /// A leaver's patience is over: it goes without an answer.
+    /// Makes a leaving node depart without acknowledgements, because its timeout has expired.
     pub(crate) fn time_out_leave(&mut self, node: usize, generation: u64) {
         let at = &mut self.nodes[node];
         let is_same = at.replica.generation.0 == generation && at.alive;

@@ -11,11 +11,12 @@ use super::state::World;
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::Fault;
 
-/// A leaver waits so long for acknowledgements and its heir.
+/// The longest time that a leaving node waits for acknowledgements and for its successor.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl World {
-    /// The operator gives `node` up at another that lives. Only what has stopped may be forgotten.
+    /// Removes `node` from the roster through another serving node. Returns whether that succeeded, which requires `node` to
+    /// have stopped.
     pub(crate) fn forget(&mut self, node: usize) -> bool {
         let Some(other) = self.serving().into_iter().find(|other| *other != node) else {
             return false;
@@ -33,7 +34,7 @@ impl World {
         is_forgotten
     }
 
-    /// The operator gives up every life that has stopped, and of which another one follows or none.
+    /// Removes every stopped incarnation from the roster, whether or not its node has restarted.
     pub fn forget_stopped(&mut self) -> Result<(), Violation> {
         let Some(at) = self.serving().first().copied() else {
             return Ok(());
@@ -42,15 +43,15 @@ impl World {
         let nodes: BTreeSet<_> = self.nodes.iter().map(|node| node.replica.node.clone()).collect();
         if let Some(state) = &mut self.nodes[at].bounded {
             for node in nodes {
-                // Those that live in their only life are refused, which is right.
+                // This correctly fails for a node whose only incarnation is alive.
                 let _ = state.escrow.forget(&node, now);
             }
         }
         self.flush_and_check(at, &[])
     }
 
-    /// The operator switches the mode of the cluster at `node`, which changes nothing where it was set to that. What is
-    /// only configured at `node` may differ elsewhere.
+    /// Switches the cluster's mode through `node`. Returns false if an earlier switch already set that mode. A mode that is
+    /// only configured on `node` may differ elsewhere, so it is still switched.
     pub(crate) fn switch_mode(&mut self, node: usize, mode: SyncMode) -> bool {
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
@@ -64,7 +65,7 @@ impl World {
         state.set_mode(mode, &at.limiter, now);
         at.replication.handle_local_change(now);
         if mode == SyncMode::Bounded {
-            // Newcomers are those that start after the operator has said so.
+            // Nodes that start after this command count as new.
             self.switched_at = self.now;
             self.limit_checker.switched_to_bounded(state.mode().from);
         } else {
@@ -92,10 +93,10 @@ impl World {
         self.flush(node);
     }
 
-    /// Whether another life of `node`, or a new node, would make too many that know of no active group: those
-    /// could found a second one (docs/internals/bounded.md, §3.1).
+    /// Returns whether another node may start. Too many nodes that know of no active group could found a second one
+    /// (docs/internals/bounded.md, §3.1).
     pub(crate) fn may_start(&self) -> bool {
-        // Where one is enough, each listens for others before it founds.
+        // If one node can found a group alone, it first listens for others.
         let Some(bounded) = self.config.bounded.as_ref().filter(|b| b.roster.min_roster > 1) else {
             return true;
         };

@@ -5,17 +5,17 @@ use std::time::Duration;
 use super::state::World;
 use crate::checks::oracle::Violation;
 
-/// Repairs are over when none was sent for so long: five rounds of digests.
+/// The time without repairs after which they count as finished: five rounds of digests.
 const QUIET_PERIOD: Duration = Duration::from_millis(500);
 
-/// They must be over within this. Where clocks differ, some nodes forget the rows of ended windows before others do.
+/// The time within which repairs must finish. With clock skew, some nodes drop the rows of ended windows before others do.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(6);
 
 impl World {
-    /// Runs until no node repairs another any more, and every one of them has caught up.
+    /// Runs until no node sends repairs any more, and all have caught up.
     ///
     /// # Errors
-    /// Repairs go on, or somebody still waits for counts.
+    /// Repairs continue, or a node still waits for counts.
     pub(crate) fn check_repairs_end(&mut self) -> Result<(), Violation> {
         let deadline = self.now + REPAIR_TIMEOUT;
         let (mut sent, mut quiet_from) = (self.repairs_sent(), self.now);
@@ -35,7 +35,7 @@ impl World {
         Ok(())
     }
 
-    /// A node that has not caught up.
+    /// Returns a node that has not caught up, if any.
     fn lagging_node(&self) -> Option<usize> {
         let is_behind = |node: &usize| !self.replication(*node).is_caught_up();
         self.alive().into_iter().find(is_behind)

@@ -1,4 +1,4 @@
-//! Rules of bounded mode that are broken on purpose, from outside of the code under test.
+//! Injects deliberate defects into bounded mode, from outside the code under test.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ impl World {
         self.config.bounded.as_ref().and_then(|bounded| bounded.sabotage)
     }
 
-    /// A giver that takes back what it grants.
+    /// Gives `node` back the tokens that it grants in `frame`, so that they can be spent twice.
     pub(crate) fn refund_grants(&mut self, node: usize, frame: &[u8], to: usize) {
         let Ok(Body::Transfers(transfers)) = decode(frame).map(|frame| frame.body) else {
             return;
@@ -38,7 +38,7 @@ impl World {
     }
 }
 
-/// What a saboteur makes of a record.
+/// Alters a member's records according to `sabotage`.
 pub(crate) fn corrupt_state(member: &mut MemberState, sabotage: Sabotage) {
     let forged_roster = |change: fn(&mut RosterRecord), record: &RosterRecord| {
         let mut record = record.clone();

@@ -21,10 +21,10 @@ use crate::cluster::network::Network;
 use crate::cluster::node::{ClockError, Node, NodeConfig, address};
 use crate::requests::waiting::RequestTracker;
 
-/// Lines of trace kept for a failure.
+/// The number of trace lines retained for a failure report.
 const TRACE_MAX: usize = 4_000;
 
-/// A cluster in virtual time.
+/// A simulated cluster that runs in virtual time.
 pub struct World {
     pub(crate) config: WorldConfig,
     pub(crate) rng: SmallRng,
@@ -34,10 +34,10 @@ pub struct World {
     pub(crate) nodes: Vec<Node>,
     pub(crate) network: Network,
     pub(crate) faults: FaultReport,
-    /// When nodes stopped.
+    /// The times at which nodes stopped.
     pub(super) stop_times: Vec<Duration>,
     trace: VecDeque<String>,
-    /// What was truly admitted.
+    /// The true admitted counts.
     pub oracle: Oracle,
     pub(crate) table_checker: TableChecker,
     pub(super) propagation: PropagationTracker,
@@ -46,14 +46,14 @@ pub struct World {
     pub(crate) mailbox: Mailbox,
     /// When the operator last switched to bounded mode.
     pub(crate) switched_at: Duration,
-    /// The mode that configurations have by now.
+    /// The mode in the configuration of nodes that start from now on.
     pub(crate) configured_mode: SyncMode,
     /// The longest that requests wait for a lease.
     pub(crate) lease_wait: Duration,
 }
 
 impl World {
-    /// A world that `seed` decides.
+    /// Creates a cluster whose random choices are all determined by `seed`.
     #[must_use]
     pub fn new(config: WorldConfig, seed: u64) -> Self {
         let mut world = Self {
@@ -86,7 +86,7 @@ impl World {
         world
     }
 
-    /// Enables burst protection: requests of [`World::arrive`] wait up to `patience` for a lease.
+    /// Enables burst protection: requests of [`World::arrive`] wait up to `wait` for a lease.
     pub fn set_confirmation_patience(&mut self, wait: Duration) {
         self.lease_wait = wait;
         for node in &mut self.nodes {
@@ -94,13 +94,13 @@ impl World {
         }
     }
 
-    /// Virtual time.
+    /// Returns the current virtual time.
     #[must_use]
     pub fn now(&self) -> Duration {
         self.now
     }
 
-    /// Indices of the nodes that are up and do what they should.
+    /// Returns the indexes of the nodes that are running and not hostile.
     #[must_use]
     pub fn alive(&self) -> Vec<usize> {
         (0..self.nodes.len())
@@ -108,7 +108,7 @@ impl World {
             .collect()
     }
 
-    /// Nodes that are up, or were within `since`.
+    /// Returns the number of nodes that are running, or stopped within the last `since`.
     pub(crate) fn recently_alive(&self, since: Duration) -> usize {
         let up = self.nodes.iter().filter(|node| node.alive).count();
         let just_gone = self.stop_times.iter().filter(|at| **at + since > self.now).count();
@@ -121,7 +121,7 @@ impl World {
         &self.nodes[node].replication
     }
 
-    /// One of the rules.
+    /// Returns the rule at `index`.
     #[must_use]
     pub fn rule(&self, index: usize) -> &Rule {
         &self.config.rules[index]
@@ -167,19 +167,19 @@ impl World {
         view.map_or(0, |view| view.own + view.peers)
     }
 
-    /// Follows what `node` has counted of `row` so far until every live node has heard of it. A sample:
-    /// while enough others are followed, nothing happens.
+    /// Tracks the current count of `row` on `node` until every live node knows of it. Does nothing if enough samples are
+    /// already tracked.
     pub fn follow(&mut self, node: usize, row: RowKey) {
         self.propagation.track(&self.nodes, node, row, self.now);
     }
 
-    /// Whether something that [`World::follow`] follows has not reached everybody.
+    /// Returns whether a count tracked by [`World::follow`] has yet to reach a node.
     #[must_use]
     pub fn is_following(&self) -> bool {
         self.propagation.has_pending()
     }
 
-    /// How long what was followed took to reach everybody; what has not counts with its age.
+    /// Returns the time that each tracked count took to reach all nodes, or its age if it is still pending.
     #[must_use]
     pub fn convergence_times(&self) -> Vec<Duration> {
         self.propagation.all_latencies(self.now)
@@ -190,10 +190,10 @@ impl World {
         self.trace.iter().map(String::as_str)
     }
 
-    /// A client asks `node` now.
+    /// Decides a request on `node` immediately, without waiting.
     ///
     /// # Errors
-    /// As [`World::run_until`].
+    /// The first invariant that does not hold.
     pub fn request(
         &mut self,
         node: usize,
@@ -238,8 +238,7 @@ impl World {
         Ok(decision)
     }
 
-    /// A client asks `node` now, and is answered as soon as that node decides: not while it stands still, nor before it has
-    /// heard of its peers again.
+    /// Sends a request to `node`, which decides it as soon as it is not paused and has caught up with its peers.
     pub fn knock(&mut self, node: usize, rule: usize, key: KeyHash) {
         self.schedule(self.now, Event::Request { node, rule, key });
     }
@@ -258,10 +257,10 @@ impl World {
         Ok(())
     }
 
-    /// An operator lets the client of `key` start anew, on `node`.
+    /// Resets the usage of the client `key` through `node`, as an operator would.
     ///
     /// # Errors
-    /// As [`World::run_until`].
+    /// The first invariant that does not hold.
     pub fn reset(&mut self, node: usize, rule: usize, key: KeyHash) -> Result<(), Violation> {
         let at = &self.nodes[node];
         let now = at.now(self.now);
@@ -280,7 +279,7 @@ impl World {
         self.flush_and_check(node, &touched)
     }
 
-    /// Every node receives `frame` now, of which the judge is not told: it is no lie to be caught.
+    /// Delivers `frame` to every live node now. Disables the per-event checks, which would report its counts as false.
     pub(crate) fn replay(&mut self, frame: &[u8]) {
         self.config.judge = false;
         for node in self.alive() {
@@ -331,7 +330,7 @@ impl World {
         self.flush(index);
     }
 
-    /// Everybody hears of a change, each after its own delay.
+    /// Schedules a membership update on every live node, each after its own detection delay.
     pub(crate) fn membership_changed(&mut self) {
         let (least, most) = self.config.detection;
         for node in self.alive() {
@@ -340,7 +339,7 @@ impl World {
         }
     }
 
-    /// A node takes for alive whom it can hear.
+    /// Updates the membership of `node`: a peer is live if the node can receive from it.
     pub(super) fn update_membership(&mut self, node: usize) {
         if !self.is_alive(node) {
             return;

@@ -7,9 +7,9 @@ use super::state::World;
 use crate::checks::oracle::Violation;
 
 impl World {
-    /// A bounded row consumed what it admitted and granted, no more and no less: nothing leaks, whatever was
-    /// reserved and given back. Once its window has ended here, it may have been evicted: if it comes back, then at
-    /// what the highest row evicted of its window had consumed, and without rights.
+    /// Checks that a bounded row has consumed exactly the tokens that it admitted and granted, so that reservations and refunds
+    /// leak none. A row of an ended window may have been evicted. If it is created again, it has no tokens, and starts at the
+    /// highest consumption evicted from its window.
     pub(crate) fn check_consumed(&self, node: usize, row: &RowKey) -> Result<(), Violation> {
         let at = &self.nodes[node];
         let counters = at.limiter.counters();
@@ -34,7 +34,7 @@ impl World {
         Ok(())
     }
 
-    /// All that may yet be admitted of a row, with what was, is within the limit.
+    /// Checks that the hits admitted for `row`, plus the tokens left on all nodes, are within the limit.
     pub(crate) fn check_tokens(&self, row: &RowKey, limit: u64) -> Result<(), Violation> {
         let Some(spent) = self.limit_checker.spent(row) else {
             return Ok(());
@@ -53,7 +53,7 @@ impl World {
         Ok(())
     }
 
-    /// The rows of which a frame that `node` took in spoke of rights.
+    /// Checks the rows of the token transfers in a frame that `node` received.
     pub(crate) fn check_transferred(&self, node: usize, frame: &[u8]) -> Result<(), Violation> {
         let Ok(Body::Transfers(transfers)) = decode(frame).map(|frame| frame.body) else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Runs the turns of a gossip thread under the CPU model, in the same order as `Driver::poll` in `src/cluster`.
+//! Runs the iterations of a gossip thread under the CPU model, in the same order as `Driver::poll` in `src/cluster`.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::checks::trace::describe;
 use crate::cluster::cpu::DATAGRAM_OVERHEAD;
 
 const DATAGRAMS_PER_POLL_MAX: usize = 64;
-/// The CPU time of a full turn on a real node.
+/// The CPU time of a full iteration on a real node.
 const POLL_TIME_MAX: Duration = Duration::from_millis(2);
 
 impl World {
@@ -18,7 +18,7 @@ impl World {
         (at > self.now).then_some(at)
     }
 
-    /// Schedules a turn of the gossip thread. Returns false if `node` has no CPU model.
+    /// Schedules an iteration of the gossip thread. Returns false if `node` has no CPU model.
     pub(crate) fn schedule_poll(&mut self, node: usize) -> bool {
         let Some(cpu) = &mut self.nodes[node].cpu else {
             return false;

@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 
 use tracing::level_filters::LevelFilter;
 
-/// Target of the debug events that follow a request: `--log info,weir::request=debug` enables only these.
+/// The target of the debug events that trace a request: `--log info,weir::request=debug` enables only these.
 pub const REQUEST_TARGET: &str = "weir::request";
 
 /// Longest client-supplied value in an event: enough to recognize a path, and too short to flood the log.
@@ -19,7 +19,7 @@ const FIELD_BYTES_MAX: usize = 256;
 
 type FilterSetter = Box<dyn Fn(&str) + Send + Sync>;
 
-/// Global, like the subscriber that it changes.
+/// The function that replaces the log filter. It is global, like the subscriber that it changes.
 static FILTER_SETTER: OnceLock<FilterSetter> = OnceLock::new();
 
 /// Registers the function that replaces the filter of the process's subscriber. Only the first call has an effect.
@@ -60,7 +60,7 @@ pub fn truncated(text: &str) -> &str {
     &text[..text.floor_char_boundary(FIELD_BYTES_MAX)]
 }
 
-/// One event of `tracing` at a level, whose target is the module that says it.
+/// Emits a `tracing` event at a level. The target defaults to that of the calling module.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __log {
@@ -84,28 +84,28 @@ macro_rules! __log {
     };
 }
 
-/// What needs an operator.
+/// Logs an error that requires an operator's action.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __error {
     ($($event:tt)+) => { $crate::__log!(ERROR, $($event)+) };
 }
 
-/// What an operator should know before it does.
+/// Logs a warning about a condition that may come to require an operator's action.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __warn {
     ($($event:tt)+) => { $crate::__log!(WARN, $($event)+) };
 }
 
-/// What happens rarely, and as it should.
+/// Logs a rare but expected event.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __info {
     ($($event:tt)+) => { $crate::__log!(INFO, $($event)+) };
 }
 
-/// What helps to find out why something does not work.
+/// Logs details for troubleshooting.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __debug {

@@ -21,10 +21,10 @@ use writer::Writer;
 
 /// The longest wait for the last lines at shutdown.
 pub const FINAL_FLUSH: Duration = Duration::from_secs(2);
-/// The longest wait of a thread that serves others, for the listening line and for a panic message.
+/// The longest wait for a flush on a thread that must stay responsive, as for the "listening" line or a panic message.
 pub const BRIEF_FLUSH: Duration = Duration::from_millis(250);
 
-/// Global, like the subscriber that writes to it.
+/// The output of the log. It is global, like the subscriber that writes to it.
 static LOG: OnceLock<Output> = OnceLock::new();
 
 /// A bounded queue of lines, with the thread that writes them. Dropping it does not block, and queued lines are still written.
@@ -37,7 +37,7 @@ pub struct Output {
 /// The settings of an [`Output`].
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Its name in warnings, such as `the access log`.
+    /// The output's name in warnings, such as `the access log`.
     pub name: &'static str,
     /// The capacity of the queue.
     pub lines_max: usize,
@@ -47,11 +47,11 @@ pub struct Options {
 
 #[derive(Default)]
 struct SharedState {
-    /// Includes the lines that are being written.
+    /// The number of queued lines, including those being written.
     queued: AtomicUsize,
     dropped: Arc<AtomicU64>,
     must_reopen: AtomicBool,
-    /// A flush has timed out, and no write has ended since.
+    /// Whether a flush has timed out, and no write has finished since.
     is_stalled: AtomicBool,
 }
 

@@ -8,7 +8,7 @@ use super::*;
 const OPTIONS: Options = Options::new("the test");
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The contents and the capacity.
+/// A fake disk: its contents, and its capacity in bytes.
 #[derive(Clone)]
 struct Disk(Arc<Mutex<(Vec<u8>, usize)>>);
 

@@ -23,10 +23,10 @@ pub(super) struct Writer<W> {
     destination: W,
     open: Reopen<W>,
     state: Arc<SharedState>,
-    /// The dropped lines that a warning has counted.
+    /// The number of dropped lines that warnings have already reported.
     reported_drops: u64,
     is_failing: bool,
-    /// The last successful write ended within a line.
+    /// Whether the last successful write ended in the middle of a line.
     is_mid_line: bool,
 }
 

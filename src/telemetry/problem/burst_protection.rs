@@ -7,7 +7,7 @@ use weir_rules::{LinkHealth, LinkState};
 
 use super::finding::{Finding, Urgency};
 
-/// A lease takes up to two round trips, and the wait must leave a margin.
+/// The minimum lease wait, in round trips. A lease takes up to two, and the rest is a margin.
 const ROUND_TRIPS_PER_WAIT: f64 = 2.5;
 
 /// Why a burst can exceed a limit in gossip mode.
@@ -28,7 +28,7 @@ pub enum Degradation {
     OldFrameVersion,
     /// Requests were recently decided without a lease.
     Timeouts,
-    /// As [`Degradation::OldFrameVersion`], on a node with buckets or concurrency limits, which then apply per node.
+    /// Like [`Degradation::OldFrameVersion`], but the node has buckets or concurrency limits, which then apply per node.
     LimitsNotShared,
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The most nodes or rules that one sentence names.
+/// The maximum number of node or rule names in one message.
 const NAMES_MAX: usize = 5;
 
 /// How soon an operator should act.

@@ -36,19 +36,19 @@ struct CodeEntry {
 }
 
 impl Problems {
-    /// Raises or clears a lasting condition. It replaces any problem with the same code.
+    /// Raises or clears a persistent problem. It replaces any problem with the same code.
     pub fn set(&self, problem: Problem, is_active: bool) {
         let code = problem.code();
         let problems = is_active.then_some(problem).into_iter().collect();
         self.lock().update(code, problems, None, wall_clock());
     }
 
-    /// Raises an event for [`EVENT_TTL`]. It replaces any problem with the same code.
+    /// Raises a problem that expires after [`EVENT_TTL`]. It replaces any problem with the same code.
     pub fn raise_event(&self, problem: Problem) {
         self.lock().raise_event(problem, wall_clock());
     }
 
-    /// Raises `problem` as an event if `total` has risen since the last call.
+    /// Raises `problem` for [`EVENT_TTL`] if the counter `total` has increased since the last call.
     pub fn track(&self, problem: Problem, total: u64) {
         self.lock().track(problem, total, wall_clock());
     }

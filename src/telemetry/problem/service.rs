@@ -13,13 +13,13 @@ pub enum ServiceProblem {
     GossipKeyDiffers,
     /// Another replica answers discovery, but not gossip.
     PeerUnreachable,
-    /// Replicas share no secret.
+    /// Gossip is unencrypted, because the replicas share no secret.
     GossipUnencrypted,
     /// The xDS stream is down.
     XdsDisconnected,
     /// Files changed, but only a swap of the root directory reloads them.
     ChangeIgnored,
-    /// Configuration files have keys at a level where they do nothing.
+    /// Configuration files have keys at a nesting level where they have no effect.
     IneffectiveKeys,
     /// Changed certificate files cannot be used.
     CertificateRefused,
@@ -41,7 +41,7 @@ impl ServiceProblem {
         }
     }
 
-    /// Returns whether limits are not enforced as written right now.
+    /// Returns whether this problem currently prevents limits from being enforced as configured.
     #[must_use]
     pub fn is_urgent(self) -> bool {
         matches!(

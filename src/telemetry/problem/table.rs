@@ -21,7 +21,7 @@ use super::service::ServiceProblem;
     reason = "the row of each variant shows the meaning of its fields"
 )]
 pub enum Problem {
-    // The view that a node has of its cluster.
+    // A node's view of its cluster.
     /// A peer stopped answering without leaving. `has_share` is set if it takes part in bounded mode.
     NodeSilent {
         node: String,
@@ -37,19 +37,19 @@ pub enum Problem {
     GossipRejected,
     /// A newer process has this node's ID.
     DuplicateNodeId,
-    /// Peers have other rules or identity settings.
+    /// Peers have different rules or identity settings.
     ConfigurationDiffers { peers: Vec<String> },
-    /// Peers have other consumers or credentials.
+    /// Peers have different consumers or credentials.
     CredentialsDiffer { peers: String },
     /// The clock of a peer is ahead, or behind if the offset is negative.
     ClocksDiffer { peer: String, offset_ms: i64 },
-    /// Peers use another sync mode than this node's `mode`.
+    /// Peers use a different sync mode than this node's `mode`.
     ModesDiffer { peers: String, mode: SyncMode },
     /// A discovery name does not resolve.
     NameNotFound { name: String, why: String },
     /// Members of the roster are unreachable.
     MemberMissing { missing: u64, members: u64 },
-    /// The audit found an excess in the last completed window.
+    /// The audit found that a rule exceeded its limit in the last completed window.
     LimitExceeded {
         rule: String,
         period: String,
@@ -65,35 +65,35 @@ pub enum Problem {
     Lagging,
     /// This node has recently continued without a `peer` that did not answer.
     Takeover { peer: String },
-    /// These peers run version 0.3.0, whose leases do not keep the limit through a fault or a change of the number of arbiters.
+    /// These peers run version 0.3.0, whose leases can exceed the limit during a fault or a change in the number of arbiters.
     PeersHaveOldLeases { peers: String },
     /// An embedded node or the rate limit service uses rules with a concurrency limit.
     ConcurrencyNotEnforced { rules: String },
     /// A route of a forward auth listener has a limit that needs the request's body, response or connection.
     ForwardAuthIncomplete { why: String },
-    /// Calls of the rate limit service recently lacked a fact that a rule or a list depends on.
+    /// Recent calls of the rate limit service lacked request data that a rule or a list needs.
     CheckIncomplete { why: String },
     /// Calls of `/v1/check` for `rule` recently had neither a key nor an address.
     CheckWithoutKey { rule: String },
     /// Successful responses recently had no readable usage or cost header.
     CostUnreadable { rules: String },
-    /// These models recently paid the price of a prefix, or the highest price.
+    /// These models have no price of their own, and were recently charged the price of a prefix, or the highest price.
     PriceMissing { models: String },
-    /// Runtime limits of single clients have no effect under these rules.
+    /// Per-client limits that were set at runtime have no effect under these rules.
     ClientLimitsNotEnforced { rules: String },
     /// These peers run a version without per-client limits, operator bans and usage reports.
     PeersIgnoreClients { peers: String },
 
     // Capacity.
-    /// Counters were recently evicted or not created. `largest_rule` has the most.
+    /// Counters were recently evicted or not created. `largest_rule` is the rule with the most counters.
     TableFull { largest_rule: Option<String> },
     /// Evicted counts were recently merged, so new clients can inherit them.
     CountsMerged { largest_rule: Option<String> },
-    /// A full table of `max_keys` does not fit the memory budget, but one of `fitting` does.
+    /// A full table of `max_keys` counters exceeds the memory budget. A table of `fitting` counters would fit.
     TableExceedsMemory { max_keys: u32, fitting: u32 },
     /// Counters were recently not created because too many windows are in use.
     TooManyWindows,
-    /// Hits and refunds of a key have reached the largest count.
+    /// The hits and refunds of a key have reached the maximum count.
     CountSaturated,
     /// Counts were recently ignored because too many replicas are known.
     TooManyReplicas,
@@ -101,30 +101,30 @@ pub enum Problem {
     TooManyMembers,
     /// Replication frames were recently dropped.
     SendQueueFull,
-    /// Bans recently found no room in the counter table.
+    /// Bans were recently dropped because the counter table had no room.
     BansDropped,
     /// Requests were recently denied because there was no room for their bucket, slots or queue.
     KeysOverflow { rules: String },
-    /// Levels of token buckets recently found no room.
+    /// Levels of token buckets were recently dropped because there was no room for them.
     BucketsDropped,
 
     // Snapshots.
-    /// The last write failed, or has not finished.
+    /// The last snapshot write failed, or has not finished.
     SnapshotWriteFailed { why: String },
-    /// A file could not be loaded at startup, and is kept as `file`.
+    /// A snapshot could not be loaded at startup, and is kept as `file`.
     SnapshotUnreadable { file: String, why: String },
 
     // Configuration.
-    /// The last reload failed.
+    /// The last configuration reload failed.
     ReloadRefused { why: String },
     /// Clients can evade a limit or an access rule of the active configuration.
     RuleEvadable { why: String },
-    /// A condition of `weir ratelimit`.
+    /// A problem that is specific to `weir ratelimit`.
     Service {
         condition: ServiceProblem,
         detail: String,
     },
-    /// A replica of `weir ratelimit` has no peers, and no Service leads to it.
+    /// A replica of `weir ratelimit` has no peers, and cannot find a Kubernetes Service that points to it.
     PeerServiceNotFound { why: String },
 
     // Kubernetes.
@@ -140,7 +140,7 @@ pub enum Problem {
     UpstreamFails { name: String, why: String },
     /// No fetch of a token issuer's keys has succeeded.
     SigningKeysMissing { url: String, why: String },
-    /// The last fetch failed, so earlier keys are in use.
+    /// The last fetch of a token issuer's keys failed, so earlier keys are in use.
     SigningKeysStale { url: String, why: String },
     /// Requests or connections were recently shed to stay within the memory budget.
     MemoryPressure,
@@ -148,7 +148,7 @@ pub enum Problem {
     ProxyNotTrusted { address: String },
 }
 
-/// A row of the table: a [`Finding`] whose description is a format string.
+/// Builds a [`Finding`] whose description is a format string.
 macro_rules! finding {
     ($urgency:expr, $code:literal, $problem:literal, $remedy:expr $(,)?) => {
         Finding::new($urgency, $code, format!($problem), $remedy)
@@ -162,7 +162,7 @@ impl Problem {
         self.finding("").code
     }
 
-    /// Describes this problem of `nodes`.
+    /// Returns the finding for this problem. `nodes` names the affected nodes.
     #[must_use]
     pub fn finding(&self, nodes: &str) -> Finding {
         match self {

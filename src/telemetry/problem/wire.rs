@@ -4,11 +4,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// Bounds on a list and on each text in it, because all nodes gossip it.
+/// The maximum number of problems in a list. The list and each text in it are bounded, because all nodes gossip them.
 const PROBLEMS_MAX: usize = 8;
 const TEXT_BYTES_MAX: usize = 240;
 
-/// Encodes the first of `problems`, with long texts truncated.
+/// Encodes up to `PROBLEMS_MAX` of `problems` as JSON, with long texts truncated.
 #[must_use]
 pub fn encode<P: Serialize>(problems: &[P]) -> String {
     let encoded = problems.iter().take(PROBLEMS_MAX).filter_map(|problem| {

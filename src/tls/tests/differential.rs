@@ -23,7 +23,7 @@ use x509_cert::der::{Decode as _, Encode as _, Length};
 use crate::*;
 
 const CHAINS: u64 = 1500;
-/// 2030-01-01.
+/// The time of verification: 2030-01-01.
 const NOW: Duration = Duration::from_secs(1_893_456_000);
 const HOST: &str = "app.a.test";
 
@@ -80,7 +80,7 @@ fn pick<T: Copy>(rng: &mut StdRng, choices: &[T]) -> T {
     *choices.choose(rng).unwrap()
 }
 
-/// The organization is unique, so that one CA file can hold all chains.
+/// Generates a subject. Its organization is unique, so that one CA file can hold all chains.
 fn subject(rng: &mut StdRng, organization: &str) -> Vec<u8> {
     let attribute = |id, tag, text: &[u8]| der_value(0x31, &[&sequence(&[&oid(id), &der_value(tag, &[text])])]);
     let common = pick(

@@ -60,7 +60,8 @@ fn openssl_req(name: &str, options: &str, issuer: Option<&CertAndKey>) -> CertAn
     }
 }
 
-/// Removes version and extensions from a certificate, and signs it again. OpenSSL 3.2 and later cannot be relied on for that.
+/// Removes the version and extensions from a certificate, and signs it again. OpenSSL 3.2 and later do not reliably create
+/// version 1.
 fn version_1(name: &str, issuer: Option<&CertAndKey>) -> CertAndKey {
     let mut issued = openssl_req(name, "", issuer);
     let parts = Vec::<AnyRef<'_>>::from_der(&issued.cert).unwrap();

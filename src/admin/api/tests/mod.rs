@@ -36,9 +36,9 @@ struct FakeNode {
     missing: Vec<String>,
     limiter: Limiter,
     modes: Mutex<Vec<SyncMode>>,
-    /// How often the time was asked for.
+    /// The number of calls of `now`.
     clock_reads: AtomicUsize,
-    /// Holds up whoever asks for it while this is locked.
+    /// Blocks `now` while it is locked.
     clock_lock: Mutex<()>,
 }
 
@@ -229,7 +229,7 @@ impl Node for FakeNode {
     }
 }
 
-/// Status, headers and body of one request to a node with the token `secret` (or none).
+/// Sends one request to a node with the given admin `token`, and returns the status, the response and its body.
 fn send(
     node: &Arc<FakeNode>,
     token: Option<&str>,

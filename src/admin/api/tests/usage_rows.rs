@@ -1,4 +1,4 @@
-//! Usage reports against a count of the served requests.
+//! Compares usage reports with a count of the served requests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -12,13 +12,13 @@ use crate::args::CheckArgs;
 use crate::config::text_file::read_file_or_stdin;
 use crate::output::{print_err, print, print_json};
 
-/// Far above a repository for one cluster.
+/// The maximum number of manifest files, far above a repository for one cluster.
 const FILES_MAX: usize = 100_000;
 
-/// The most unchecked objects that the text output names.
+/// The maximum number of unchecked objects that the text output names.
 const UNCHECKED_MAX: usize = 5;
 
-/// The results, in the order of the output.
+/// The possible results with their labels, in output order.
 const RESULT_LABELS: [(CheckResult, &str); 4] = [
     (CheckResult::Working, "working"),
     (CheckResult::Different, "different"),
@@ -149,7 +149,7 @@ fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
     Ok(text)
 }
 
-/// Messages quote manifests, whose control characters must not reach the terminal.
+/// Replaces control characters with spaces. Messages quote manifests, whose control characters must not reach the terminal.
 fn printable(text: &str) -> String {
     text.replace(char::is_control, " ")
 }

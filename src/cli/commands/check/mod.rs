@@ -17,8 +17,8 @@ use crate::config::UnknownVariables;
 use crate::config::host_checks::HostCheck;
 use crate::output::{print_err, print, print_json};
 
-/// Prints `FILE: ok` with a summary, or every error, and returns the exit code: 0 or 1. Warnings go to standard error, and so
-/// does what became of Kong's routes; only with `--strict` that changes something about it.
+/// Prints `FILE: ok` with a summary, or every error, and returns the exit code: 0 or 1. Warnings and the summary of Kong routes
+/// go to standard error. Closed routes affect the exit code only with `--strict`.
 ///
 /// # Errors
 /// Standard output cannot be written.
@@ -76,15 +76,15 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// What came of a check.
+/// The result of checking a configuration.
 struct CheckResult {
-    /// What was read, if it could be.
+    /// The configuration, if it could be loaded.
     config: Option<Config>,
     errors: Vec<ConfigError>,
-    /// Errors beyond those.
+    /// The number of further errors that are not in `errors`.
     omitted: usize,
     warnings: Vec<ConfigError>,
-    /// What became of Kong's routes.
+    /// The conversion summary of the Kong routes.
     summary: Option<Summary>,
 }
 

@@ -47,7 +47,7 @@ async fn fetch(node: &mut AdminClient, count: u16) -> anyhow::Result<BansView> {
     view.ok_or_else(|| unsupported("bans"))
 }
 
-/// A node knows the names of the clients that it has seen.
+/// Fills in missing client names from the responses of peers. Each node knows only the names of the clients that it has seen.
 fn add_names(view: &mut BansView, others: Vec<BansView>) {
     let bans = others.into_iter().flat_map(|other| other.bans);
     let names: HashMap<_, _> = bans.filter_map(|ban| Some((ban.key, ban.name?))).collect();

@@ -18,8 +18,8 @@ use crate::terminal;
 /// Shows or changes limits through the node at `--admin`.
 ///
 /// # Errors
-/// The node refuses or does not answer, or some live node has not heard of a change after 5 seconds; the change
-/// itself stands, and goes on spreading.
+/// The request fails, or a live node has not acknowledged a change after 5 seconds. In that case the change is stored and keeps
+/// propagating.
 pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
     let mut node = args.node.client()?;
     let units = &Units::fetch(&mut node).await?;
@@ -67,7 +67,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                 let preview: PreviewView = node.call(method, &path, Some(request)).await?;
                 return show(args, &preview, || format_preview(&preview, units));
             }
-            // A rule that is not there is refused by the change, which knows more to say.
+            // Ignore errors here: the change request reports an unknown rule in more detail.
             let previous: Option<RuleView> = match duration {
                 Some(_) => node.call(Method::GET, &rule_path(&rule), None::<()>).await.ok(),
                 None => None,
@@ -85,7 +85,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             client_overrides::unset(args, &mut node, &rule, only).await
         }
         LimitsCommand::Unset { rule, .. } => {
-            // The change explains an unknown rule better.
+            // Ignore errors here: the change request reports an unknown rule in more detail.
             let current: Option<RuleView> = node.call(Method::GET, &rule_path(&rule), None::<()>).await.ok();
             if let Some(current) = current.filter(|it| it.change.is_none() && it.unaware.is_empty()) {
                 let windows = units.format_limits(&rule, &current.windows);

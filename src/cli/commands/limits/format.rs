@@ -33,14 +33,14 @@ pub(super) fn show_change(
         .map_err(|(rule, reason)| anyhow::anyhow!("{rule}: {reason}"))
 }
 
-/// The path of a rule, whose name may hold anything.
+/// Returns the admin API path of a rule, with its name percent-encoded.
 pub(super) fn rule_path(rule: &str) -> String {
     let encoded: String = form_urlencoded::byte_serialize(rule.as_bytes()).collect();
-    // Forms write a space as `+`, which a path does not know.
+    // Form encoding writes a space as `+`, which is not decoded in a path.
     format!("/v1/limits/{}", encoded.replace('+', "%20"))
 }
 
-/// Such as `4 of 5/minute`.
+/// Formats the usage of a limit, such as `4 of 5/minute`.
 pub(super) fn format_usage(limit: &LimitView, units: &Units) -> String {
     let period = limit.period.as_deref().unwrap_or("?");
     let rule = limit.rule.as_deref().unwrap_or_default();

@@ -11,7 +11,7 @@ use crate::commands::limits::format::{reset_cell, format_usage};
 use crate::commands::limits::units::Units;
 use crate::terminal::{table, table_text};
 
-/// Describes what the next request of a client would meet.
+/// Describes whether the client's next request would be admitted, and if not, why.
 fn next_outcome(view: &ClientReport) -> String {
     let name = sanitize(&view.client);
     if let Some(list) = &view.rejected_by {

@@ -1,4 +1,4 @@
-//! Asks the other nodes of a cluster, which know the names and denials of their own clients.
+//! Queries the other nodes of a cluster, which know the names and denials of their own clients.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,19 +10,19 @@ use weir_client::admin::AdminClient;
 
 use crate::args::AdminNode;
 
-/// How many other nodes are asked, and how long they may take: it is a help, and nobody waits for it.
+/// The maximum number of peers to query, and the timeout for each. Both are small, because the responses are optional.
 const PEERS_MAX: usize = 16;
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The result of [`query`].
 pub(super) struct PeerResponses<T> {
-    /// Of the peers that answered in time.
+    /// The responses of the peers that replied in time.
     pub(super) responses: Vec<T>,
     /// The number of live peers.
     pub(super) live_peers: usize,
 }
 
-/// Puts `question` to the live peers of `node` whose IDs pass `is_needed`.
+/// Sends a request to each live peer of `node` whose ID passes `is_needed`.
 pub(super) async fn query<T, F>(
     target: &AdminNode,
     node: &mut AdminClient,
@@ -37,7 +37,7 @@ where
     let live = peers.peers.iter().filter(|peer| peer.state == NodeState::Live);
     let mut responses = JoinSet::new();
     let token = target.bearer_token()?;
-    // Whoever can write gossip could have the token sent to himself.
+    // With unencrypted gossip, an attacker could advertise an admin address to obtain the token.
     if token.is_none() || peers.this.gossip_key.is_some() {
         for address in live
             .clone()
@@ -55,7 +55,7 @@ where
     })
 }
 
-/// The admin address of `peer`. One that listens on all addresses is reached where it gossips.
+/// Returns the admin address of `peer`. A wildcard IP is replaced by the peer's gossip IP.
 fn reachable_admin(peer: &NodeView) -> Option<String> {
     let mut admin: SocketAddr = peer.admin_address.as_ref()?.parse().ok()?;
     if admin.ip().is_unspecified() {

@@ -13,13 +13,13 @@ use crate::commands::limits::format::{format_amount, rule_path, show};
 use crate::commands::limits::units::Units;
 use crate::terminal::{table, table_text};
 
-/// How long a change may take to reach every live node: fifty rounds of gossip at its default pace.
+/// The time that a change may take to reach every live node: fifty gossip rounds at the default interval.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Pause between two looks at who knows.
+/// The interval for polling which nodes have acknowledged a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Changes a rule, and waits until all live nodes know.
+/// Changes a rule, and waits until all live nodes have acknowledged the change.
 pub(super) async fn change(
     node: &mut AdminClient,
     args: &LimitsArgs,
@@ -164,7 +164,7 @@ pub(super) fn format_preview(preview: &PreviewView, units: &Units) -> String {
     out
 }
 
-/// Returns whether `changed` takes over the usage of `known`. A bucket with another period starts full.
+/// Returns whether the changed limit keeps the usage counted under the current one. A bucket with another period starts full.
 fn keeps_usage(current: WindowLimit, changed: WindowLimit) -> bool {
     current.replaces(changed) && (current.period == changed.period || changed.kind() == LimitKind::Queue)
 }

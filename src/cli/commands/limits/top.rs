@@ -18,22 +18,22 @@ use super::units::Units;
 use crate::args::AdminNode;
 use crate::terminal::{Rendered, table, table_text};
 
-/// The ranking of one node, with what others add to it.
+/// The ranking from one node, merged with the data of its peers.
 struct Ranking {
     rows: Vec<Row>,
-    /// The nodes whose denials are in it.
+    /// The nodes whose denials are included.
     reporters: BTreeSet<String>,
     units: Units,
 }
 
-/// The `count` fullest limits that `node` knows.
+/// Fetches and formats the `count` most used limits that `node` knows.
 pub(super) async fn fetch(target: &AdminNode, node: &mut AdminClient, count: u16) -> anyhow::Result<Rendered> {
     let mut ranking = Ranking::new(fetch_ranking(node, count).await?);
     let query = move |mut peer: AdminClient| async move { fetch_ranking(&mut peer, count).await };
     let has_names = ranking.rows.iter().all(|row| row.ranked.counted.name.is_some());
     let is_needed = |peer: &str| !has_names || !ranking.reporters.contains(peer);
     let peers = peers::query(target, node, is_needed, query).await?;
-    // Who does not answer is left out, and the screen says so.
+    // Peers that do not respond are omitted, and the output notes that.
     for remote in peers.responses {
         ranking.merge(remote);
     }
@@ -44,7 +44,7 @@ pub(super) async fn fetch(target: &AdminNode, node: &mut AdminClient, count: u16
     })
 }
 
-/// The `count` fullest counters. A node of the first release ranks them by their hits alone.
+/// Fetches the `count` counters that are closest to their limits. A node of the first release ranks them by hits alone.
 async fn fetch_ranking(node: &mut AdminClient, count: u16) -> anyhow::Result<ClusterRanking> {
     let path = format!("/v1/limits?limit={count}");
     let response = node
@@ -56,7 +56,7 @@ async fn fetch_ranking(node: &mut AdminClient, count: u16) -> anyhow::Result<Clu
     require_ok(&response)?.json()
 }
 
-/// Older versions report only their own denials.
+/// Raises the row's denials to at least the local count, because older versions report only that.
 fn with_denials(row: Row) -> Row {
     Row {
         denied: row.denied.max(row.ranked.denied_here),
@@ -74,7 +74,7 @@ impl Ranking {
     }
 
     fn merge(&mut self, remote: ClusterRanking) {
-        // Where nodes have their admin API on loopback, the address of each leads to the one on this machine.
+        // If the admin APIs listen on loopback, every peer's address leads to the node on this machine.
         let is_new = remote.node_id.is_none_or(|node| self.reporters.insert(node));
         let counter = |limit: &LimitView| {
             (
@@ -116,7 +116,7 @@ impl Ranking {
         });
     }
 
-    /// For a cluster of so many `nodes`.
+    /// Renders the ranking as a table. `nodes` is the size of the cluster.
     fn render(&self, nodes: usize) -> String {
         if self.rows.is_empty() {
             return "no active counters\n".to_owned();
@@ -149,7 +149,7 @@ impl Ranking {
     }
 }
 
-/// How much of the limit is used, and whether the client is denied.
+/// Formats the used percentage of the limit, or a marker if the client is denied.
 fn usage_cell(ranked: &RankedView) -> String {
     let limit = &ranked.counted;
     match limit.remaining {
@@ -163,7 +163,7 @@ fn percent(limit: &LimitView) -> Option<u128> {
     (u128::from(limit.total) * 100).checked_div(limit.limit?.into())
 }
 
-/// Its key, where the node has not seen it lately.
+/// Returns the client's name, or its key if the node has not seen the client recently.
 fn client_label(limit: &LimitView) -> String {
     limit.name.clone().unwrap_or_else(|| format!("key {}", limit.key))
 }
@@ -174,7 +174,7 @@ mod tests {
 
     use super::*;
 
-    /// What `node` says of clients at their limit, and how often it denied each.
+    /// Returns a ranking from `node` in which `clients` are at their limit, each with its number of denials.
     fn peer_row(node: &str, clients: [(&str, u64); 2]) -> ClusterRanking {
         let limits = clients.map(|(name, denied)| {
             json!({

@@ -9,7 +9,7 @@ use weir_core::Money;
 pub(crate) struct Units(pub(super) Vec<String>);
 
 impl Units {
-    /// Asks `node`. Older versions report no units.
+    /// Fetches the units from `node`. Older versions report none.
     pub(crate) async fn fetch(node: &mut AdminClient) -> anyhow::Result<Self> {
         let view: Option<UnitsView> = node.get_if_supported("/v1/units").await?;
         Ok(Self(view.map(|view| view.money_rules).unwrap_or_default()))

@@ -94,8 +94,8 @@ fn every_flipped_bit_and_every_truncation_is_refused() {
     }
 }
 
-/// Adds a key, promotes it and removes the old one, one node after the other: at every moment each
-/// node opens what every other node seals.
+/// Adds a key, promotes it and removes the old one, node by node. At every step, each node can decrypt the datagrams of every
+/// other node.
 #[test]
 fn a_key_rotates_without_a_lost_datagram() {
     let stages: [&[u64]; 4] = [&[1], &[1, 2], &[2, 1], &[2]];

@@ -19,7 +19,7 @@ fn calls(search: &mut Scheduler) -> Vec<SocketAddr> {
     std::iter::from_fn(|| search.poll_contact()).collect()
 }
 
-/// Lets the one question that is due be answered by `answer`, and gives whom to call then.
+/// Answers the one due query with `answer`, and returns the addresses to contact afterward.
 fn answer_query(
     search: &mut Scheduler,
     answer: Result<Vec<SocketAddr>, ResolveError>,
@@ -195,7 +195,7 @@ fn the_pause_grows_while_alone_and_follows_the_size_of_the_cluster_afterwards() 
     assert!(pause(&mut search) <= Duration::from_millis(250));
 }
 
-/// Pods of one Deployment start together, and a name server is not to be asked by all of them at one moment.
+/// Pods of one Deployment start together, and must not all query the name server at the same moment.
 #[test]
 fn nodes_that_start_together_do_not_ask_together() {
     for peers in [0, 3] {
@@ -214,22 +214,21 @@ fn nodes_that_start_together_do_not_ask_together() {
 
 type DnsAnswer = Result<Vec<SocketAddr>, ResolveError>;
 
-/// Nodes that find each other by one name, over a network and a name server that do as they please for a while.
+/// Simulated nodes that discover each other by one DNS name, with temporary network and name server faults.
 struct Simulation {
     seed: u64,
     rng: StdRng,
     now: Duration,
     nodes: Vec<SimNode>,
-    /// What the name server lists.
+    /// The addresses that the name server lists.
     listed: Vec<SocketAddr>,
-    /// Answers on their way: when they arrive, at whom, about what.
+    /// The answers in flight: arrival time, node, source index and result.
     answers: Vec<(Duration, usize, usize, DnsAnswer)>,
-    /// Who belongs to which cluster: members know all other members, as gossip has it.
+    /// The cluster of each node. Members of a cluster all know each other, as with gossip.
     clusters: BTreeMap<usize, usize>,
-    /// Whether a cache stands before the name server.
+    /// Whether there is a cache in front of the name server.
     has_cache: bool,
-    /// What that said, and until when it says so again: by how it was asked, and whether for SRV
-    /// records.
+    /// The cached answers with their expiry, by DNS flags and by whether the query is for SRV records.
     cache: HashMap<(CacheBypassFlags, bool), (Duration, DnsAnswer)>,
     contacts: u64,
     lookups: u64,
@@ -266,7 +265,7 @@ impl Simulation {
         }
     }
 
-    /// What a name server says now, which may be of a moment ago, or nothing.
+    /// Returns the name server's answer. With faults, it may be stale, empty or an error.
     fn answer(&mut self, has_faults: bool) -> Result<Vec<SocketAddr>, ResolveError> {
         match self.rng.random_range(0..10) {
             0 if has_faults => Err(ResolveError::Failed("no answer".to_owned())),
@@ -281,7 +280,7 @@ impl Simulation {
         }
     }
 
-    /// What a cache says that keeps every answer for half a minute, as CoreDNS does with `cache 30`.
+    /// Returns the answer of a cache that stores every answer for half a minute, like CoreDNS with `cache 30`.
     fn cached_answer(&mut self, question: &DnsQuery) -> DnsAnswer {
         let mut ask = |is_srv| {
             let variant = (question.cache_flags, is_srv);
@@ -374,12 +373,13 @@ impl Simulation {
         }
     }
 
-    /// Has the name server list everybody from now on.
+    /// Makes the name server list all nodes from now on.
     fn list_all(&mut self) {
         self.listed = self.nodes.iter().map(|node| node.address).collect();
     }
 
-    /// How long after `since` all are one cluster, if there is no trouble from now on: less than `most`.
+    /// Runs without faults until all nodes form one cluster, and returns the time after `since`. Panics if that exceeds the
+    /// maximum.
     fn time_to_merge(&mut self, since: Duration, max: Duration) -> Duration {
         while self.clusters() > 1 {
             self.step(false);
@@ -389,7 +389,7 @@ impl Simulation {
     }
 }
 
-/// The longest that `meet` takes, over a thousand towns.
+/// Returns the longest time that `meet` takes across a thousand simulations.
 fn longest(meet: impl Fn(&mut Simulation) -> Duration) -> Duration {
     let took = (0..1_000).map(|seed| meet(&mut Simulation::new(seed)));
     took.max().unwrap_or_default()
@@ -416,7 +416,7 @@ fn nodes_whose_records_come_two_seconds_late_meet_within_three_seconds() {
     println!("the last met {longest:?} after their records appeared");
 }
 
-/// Whatever a cache has kept of the time before.
+/// This holds regardless of the answers that were cached earlier.
 #[test]
 fn nodes_that_are_listed_up_to_fifteen_seconds_late_meet_within_ten_seconds() {
     let longest = longest(|sim| {
@@ -430,7 +430,7 @@ fn nodes_that_are_listed_up_to_fifteen_seconds_late_meet_within_ten_seconds() {
     println!("the last met {longest:?} after their records appeared");
 }
 
-/// Else a cache would say twice that a pod is alone, which was so when the first one asked.
+/// Otherwise a cache would repeat the first answer, in which the pod was alone.
 #[test]
 fn the_second_question_is_another_one_to_a_cache() {
     let mut rng = StdRng::seed_from_u64(1);
@@ -481,7 +481,7 @@ fn clusters_that_began_apart_are_one_within_ten_seconds() {
     println!("the last were one {longest:?} after their records appeared");
 }
 
-/// Whatever went on before, all are one cluster soon after the name server shows them all.
+/// After any faults, all nodes form one cluster soon after the name server lists them all.
 #[test]
 fn in_thousands_of_schedules_all_nodes_meet_soon_after_dns_shows_them() {
     let (mut apart, mut longest) = (0, Duration::ZERO);

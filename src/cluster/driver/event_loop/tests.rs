@@ -38,7 +38,7 @@ struct Harness {
     driver: Driver,
     limiter: Arc<Limiter>,
     flusher: Flusher,
-    // The ends that keep the driver's channels open.
+    // The channel ends that keep the driver's channels open.
     _inbox: mpsc::Receiver<InboxMessage>,
     _view: watch::Sender<Arc<ClusterView>>,
     _commands: mpsc::Sender<DriverCommand>,
@@ -126,7 +126,7 @@ impl Harness {
         }
     }
 
-    /// Counts one hit of each of `keys` clients, all of which peers have to hear of at once.
+    /// Counts one hit for each of `keys` clients. All of these counts are urgent.
     fn count(&self, keys: u32) {
         let wall = self.driver.clock.now().wall;
         for key in 1..=keys {

@@ -1,8 +1,8 @@
-//! chitchat's own code and the replication core together, over a network in memory that loses, delays and
-//! cuts, in virtual time.
+//! Tests chitchat together with the replication core, in virtual time, on an in-memory network with loss, delays and
+//! partitions.
 //!
-//! The network's choices follow from the seed; chitchat picks its partners by a generator of its own, so
-//! that a seed repeats the faults and not the run.
+//! The seed determines the network faults. chitchat picks its peers with its own random generator, so a seed reproduces the
+//! faults but not the exact run.
 
 #![expect(
     clippy::disallowed_methods,
@@ -38,13 +38,13 @@ const NO_SUPPRESSION: SendThresholds = SendThresholds {
 
 type Packet = (SocketAddr, Vec<u8>);
 
-/// The two queues at one address, as one socket has them in a process.
+/// The two receive queues of one address, which share one socket in a real process.
 struct Mailbox {
     messages: UnboundedSender<Packet>,
     frames: UnboundedSender<Packet>,
 }
 
-/// What the network did.
+/// The numbers of packets that the network dropped, by cause.
 #[derive(Clone, Copy, Debug, Default)]
 struct Faults {
     lost: u64,
@@ -54,7 +54,7 @@ struct Faults {
 struct Network {
     rng: SmallRng,
     mailboxes: BTreeMap<SocketAddr, Mailbox>,
-    /// Those on the far side of a partition.
+    /// The addresses on the far side of a partition.
     partitioned: BTreeSet<SocketAddr>,
     faults: Faults,
 }
@@ -74,7 +74,7 @@ fn network(seed: u64) -> SharedNetwork {
     }))
 }
 
-/// Sends a chitchat message or a frame on its way.
+/// Sends a chitchat message or a replication frame through the network.
 fn post(network: &SharedNetwork, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>, is_frame: bool) {
     let delay = with(network, |net| {
         if net.partitioned.contains(&from) != net.partitioned.contains(&to) {
@@ -139,7 +139,7 @@ impl Socket for InMemorySocket {
     async fn recv(&mut self) -> anyhow::Result<(SocketAddr, ChitchatMessage)> {
         match self.inbox.recv().await {
             Some((from, bytes)) => Ok((from, ChitchatMessage::deserialize(&mut bytes.as_slice())?)),
-            // The node was killed: its chitchat hears nothing more.
+            // The node was killed, so its chitchat receives nothing more.
             None => std::future::pending().await,
         }
     }
@@ -152,7 +152,7 @@ fn replica(index: u16, generation: u64) -> ReplicaId {
     }
 }
 
-/// Starts chitchat as a node does. Its frames arrive at the queue.
+/// Starts chitchat as a node does. Returns its handle and the queue of received replication frames.
 async fn join(
     network: &SharedNetwork,
     me: &ReplicaId,
@@ -187,7 +187,7 @@ async fn join(
     (chitchat, arriving)
 }
 
-/// One life of a node: chitchat, and a task that runs the core as the driver does.
+/// One incarnation of a node: chitchat, and a task that runs the core as the driver does.
 struct Incarnation {
     limiter: Arc<Limiter>,
     hits: UnboundedSender<KeyHash>,
@@ -229,7 +229,7 @@ impl Incarnation {
         }
     }
 
-    /// The process is gone, with all that it had not said.
+    /// Simulates a crash, which loses all unsent counts.
     fn kill(&self) {
         self.task.abort();
         self.chitchat.abort();
@@ -317,7 +317,7 @@ fn address(index: u16) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, 1], 7000 + index))
 }
 
-/// Nodes, and what they were asked.
+/// A cluster of simulated nodes, and the hits that they admitted.
 struct TestCluster {
     network: SharedNetwork,
     started_at: Instant,
@@ -355,7 +355,7 @@ impl TestCluster {
         }
     }
 
-    /// `count` hits at random live nodes, over one second.
+    /// Sends `count` hits to random live nodes, over one second.
     async fn count(&mut self, count: usize, nodes: std::ops::Range<usize>) {
         for _ in 0..count {
             let node = self.rng.random_range(nodes.clone());
@@ -381,7 +381,7 @@ impl TestCluster {
         .await;
     }
 
-    /// Half a minute of virtual time is far more than anything here takes.
+    /// Waits for `condition` for up to 30 seconds of virtual time, which is far more than any step needs.
     async fn until(&mut self, what: &str, condition: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + Duration::from_secs(30);
         while !condition(self) {
@@ -403,8 +403,8 @@ impl TestCluster {
     }
 }
 
-/// Five nodes form, count, are cut apart and count on, lose one that returns as a new life, and heal: at
-/// each stage that has an end, everybody holds exactly what was admitted.
+/// Runs five nodes through cluster formation, a partition, a restart and healing, while they count hits. Asserts after each
+/// completed stage that every node has exactly the admitted counts.
 async fn run_fault_scenario(seed: u64) -> Faults {
     let mut together = TestCluster::start(5, seed).await;
     together.count(200, 0..5).await;

@@ -1,4 +1,4 @@
-//! Cutting and putting together, under every order, loss and repetition.
+//! Tests fragmentation and reassembly under reordering, loss and duplication.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Nodes that send, restart, fall silent and change their keys, and somebody who recorded all of it and sends it again.
+//! Tests nodes that send, restart, go silent and rotate keys, against an attacker who records and replays all datagrams.
 
 use std::collections::HashSet;
 use std::net::Ipv4Addr;
@@ -16,9 +16,9 @@ const NODES: usize = 4;
 const STEP: Duration = Duration::from_millis(20);
 const DELAY_STEPS: std::ops::Range<u32> = 0..5;
 const ATTACKER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(10, 9, 9, 9)), 9);
-/// Each ring opens what the one before sealed, and every key comes back.
+/// A cycle of keyrings. Each decrypts the datagrams of the previous one, and every key is reused.
 const KEYRINGS: [&[u64]; 6] = [&[1], &[1, 2], &[2, 1], &[2], &[2, 1], &[1, 2]];
-/// An answer is good for a while, and calls recent what was sent in twice the age before it.
+/// The maximum age of an accepted datagram: the validity of a response, plus twice the age of recent numbers, plus a margin.
 const ACCEPTED_AGE_MAX: Duration = Duration::from_secs(20 + 2 + 1);
 
 fn address(node: usize) -> SocketAddr {
@@ -31,7 +31,7 @@ fn envelope(ring: &[u64]) -> Envelope {
     Envelope::sealed(&Keyring::parse(&lines).unwrap(), "weir")
 }
 
-/// One life of a node.
+/// One incarnation of a node.
 struct Node {
     numbers: Sequencer,
     guard: ReplayGuard,
@@ -64,7 +64,7 @@ struct World {
     envelope: Envelope,
     nodes: Vec<Node>,
     in_flight: Vec<Packet>,
-    /// Everything that was ever sent.
+    /// All datagrams that were ever sent.
     recording: Vec<Vec<u8>>,
     /// When each message was sent, by its number.
     sent: Vec<Duration>,
@@ -116,7 +116,7 @@ impl World {
         }
     }
 
-    /// Sends something of the tape to anybody, from anywhere.
+    /// Replays a recorded datagram between random addresses.
     fn replay(&mut self) {
         let Some(datagram) = self.recording.choose(&mut self.rng).cloned() else {
             return;
@@ -235,7 +235,7 @@ fn life(seed: u64) -> IncarnationId {
     IncarnationId::random(&mut StdRng::seed_from_u64(seed))
 }
 
-/// A guard that was asked about a datagram of a life that it does not know, and what it asked that life.
+/// Returns a guard that has checked a datagram from an unknown incarnation, and the challenge that it sent.
 fn challenged(now: Duration) -> (ReplayGuard, ReplayHandshake) {
     let mut guard = ReplayGuard::new(life(1));
     let stamp = DatagramId {

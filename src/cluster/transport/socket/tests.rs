@@ -13,7 +13,7 @@ const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(std::net::Ipv4Addr::LOCA
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The far end of a wire: a plain socket that sees datagrams as they are.
+/// A plain socket that receives datagrams without decrypting them.
 struct RawSocket(StdUdpSocket);
 
 impl RawSocket {
@@ -68,7 +68,7 @@ fn sent(transport: &Transport) -> u64 {
     transport.counters().datagrams_sent.get()
 }
 
-/// Hands `datagrams` of `from` to `to` by hand, and gives the messages that come of them once `from` has answered for them.
+/// Delivers the `datagrams` of `from` to `to`, and returns the messages received once `from` has responded to the challenge.
 async fn deliver(datagrams: &[Vec<u8>], from: &Arc<Transport>, to: &Arc<Transport>) -> Vec<Vec<u8>> {
     let (mut sender, mut receiver) = (receiver(from), receiver(to));
     for datagram in datagrams {
@@ -148,7 +148,7 @@ fn the_socket_has_the_buffers_that_it_asked_for_or_the_most_that_the_kernel_gran
     assert_eq!(socket.send_buffer_size().unwrap(), send);
 }
 
-/// What `receiver` makes of `plaintext`, sealed as the first release seals.
+/// Encrypts `plaintext` as the first release does, and describes how `receiver` handles it.
 async fn receive_legacy(receiver: &mut Receiver, plaintext: &[u8], at: Duration) -> String {
     let socket = StdUdpSocket::bind(LOOPBACK).unwrap();
     let mut datagram = Vec::new();

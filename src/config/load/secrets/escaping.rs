@@ -27,7 +27,7 @@ impl Secret {
         decode("", value.as_bytes()).ok()
     }
 
-    /// Returns whether expansion finds each reference. A literal `$` before one would escape it.
+    /// Returns whether expansion would find every reference of this secret. A literal `$` before one would escape it.
     pub fn is_writable(&self) -> bool {
         let written = self.unexpanded(0);
         let found = references_in(&written).filter(|found| found.name("escape").is_none());

@@ -106,7 +106,7 @@ impl Layer {
     /// [`Config::resolve`](crate::Config::resolve), together with all other errors.
     ///
     /// `is_unused` selects, by key, the settings that the caller only validates. If such a secret is unavailable, it gets a
-    /// predictable stand-in and a warning, so the caller must never serve requests with it.
+    /// predictable placeholder and a warning, so the caller must never serve requests with it.
     #[doc(hidden)]
     pub fn expand_secrets(
         &mut self,
@@ -177,7 +177,7 @@ fn references_in(text: &str) -> impl Iterator<Item = Captures<'_>> {
     })
 }
 
-/// The setting that a node belongs to.
+/// The schema of the setting that a tree node belongs to.
 #[derive(Clone, Copy)]
 struct SettingContext {
     values: ValueType,
@@ -304,8 +304,8 @@ impl Expander<'_> {
         }
     }
 
-    /// Whether a forwarded value stays as it is written: it is no credential, has only references of the form `${NAME}`, and one of
-    /// them is unset. Such text is valid in 0.3.0.
+    /// Returns whether a forwarded value is used literally: it is not a credential, has only references of the form `${NAME}`,
+    /// and one of them is unset. Such text is valid in 0.3.0.
     fn is_literal_text(&self, text: &str) -> bool {
         let name = self
             .path

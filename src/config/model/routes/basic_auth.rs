@@ -12,7 +12,7 @@ use weir_auth::HtpasswdUser;
 pub struct BasicAuth {
     /// The realm of the challenge.
     pub realm: String,
-    /// Sorted by name, without duplicates.
+    /// The users, sorted by name and without duplicates.
     pub(crate) users: Arc<[HtpasswdUser]>,
 }
 
@@ -22,10 +22,10 @@ impl BasicAuth {
         &self.users
     }
 
-    /// The user called `name`, or as `Err` another one, whose hash takes about as long to verify.
+    /// Returns the user called `name`.
     ///
     /// # Errors
-    /// There is no such user.
+    /// There is no such user. The error holds another user, whose hash takes about as long to verify.
     pub fn user(&self, name: &[u8]) -> Result<&HtpasswdUser, Option<&HtpasswdUser>> {
         let found = self
             .users

@@ -4,33 +4,33 @@ use std::fmt;
 
 use http::{HeaderName, HeaderValue};
 
-/// Changes to values that have names, made in the order of the fields here. No name is in two of them, but for
-/// `replace` and `default`, which together give a value whatever there was.
+/// Modifications of headers or query parameters, applied in the order of these fields. A name appears in at most one field,
+/// except that `replace` and `default` can share a name, which then always gets a value.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Changes<N, V> {
     /// Names that are removed with all their values.
     pub remove: Vec<N>,
-    /// Names that get another, which replaces what had it; their values stay.
+    /// Pairs of an old and a new name. The values move to the new name, and replace any that it had.
     pub rename: Vec<(N, N)>,
-    /// Names that get this value if they have one.
+    /// Values that are set only if their name is already present.
     pub replace: Vec<(N, V)>,
-    /// Names that get this value if they have none.
+    /// Values that are set only if their name is absent.
     pub default: Vec<(N, V)>,
-    /// Names that get this value, whatever they had.
+    /// Values that are always set, replacing any existing ones.
     pub set: Vec<(N, V)>,
-    /// Values that are added to those there are.
+    /// Values that are appended to the existing ones.
     pub add: Vec<(N, V)>,
-    /// Names that get a value, as the configuration spells them, each as often as it gets one.
+    /// The configured spelling of each name that gets a value, once per value.
     pub spellings: Vec<String>,
 }
 
 /// Changes to header fields.
 pub type HeaderChanges = Changes<HeaderName, HeaderValue>;
 
-/// Changes to the parameters of a query, as they read decoded.
+/// Changes to query parameters, with decoded names and values.
 pub type QueryChanges = Changes<String, String>;
 
-/// Without the values: they may be credentials.
+/// Omits the values, which may be credentials.
 impl<N: fmt::Debug, V> fmt::Debug for Changes<N, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names =
@@ -61,19 +61,19 @@ impl<N, V> Default for Changes<N, V> {
 }
 
 impl<N: AsRef<str>, V> Changes<N, V> {
-    /// `name`, which gets a value, as the configuration spells it.
+    /// Returns the configured spelling of `name`, which is a name that gets a value.
     pub(crate) fn spelling<'c>(&'c self, name: &'c N) -> &'c str {
         let name = name.as_ref();
         let spellings = || self.spellings.iter().map(String::as_str);
         let other = || spellings().find(|spelling| spelling.eq_ignore_ascii_case(name));
-        // Names of parameters differ by their case.
+        // Prefer an exact match, because query parameter names are case-sensitive.
         let found = spellings().find(|spelling| *spelling == name).or_else(other);
         found.unwrap_or(name)
     }
 }
 
 impl<N, V> Changes<N, V> {
-    /// Nothing changes.
+    /// Returns whether there are no changes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.remove.is_empty()
@@ -84,11 +84,11 @@ impl<N, V> Changes<N, V> {
     }
 }
 
-/// What a route changes of responses.
+/// The changes that a route makes to responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResponseChanges {
-    /// What it changes.
+    /// The changes to the response headers.
     pub headers: HeaderChanges,
-    /// Whether it changes errors of Weir's own, too.
+    /// Whether the changes also apply to error responses that Weir generates.
     pub always: bool,
 }

@@ -9,9 +9,9 @@ use crate::text::scalars::{BadValue, invalid};
 /// The `llm` settings of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LlmConfig {
-    /// Whether Weir asks for the usage of chat streams.
+    /// Whether Weir requests token usage in streamed chat responses.
     pub include_usage: bool,
-    /// The upstream of each allowed name or pattern. Empty if all models are allowed.
+    /// The upstream of each allowed model name or pattern. Empty if all models are allowed.
     pub models: BTreeMap<String, String>,
 }
 

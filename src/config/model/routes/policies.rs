@@ -13,83 +13,83 @@ use super::pattern::Pattern;
 use super::user_agents::UserAgents;
 use crate::text::format::text;
 
-/// What a route demands of requests and says of itself beside where they go.
+/// The access controls and other policies of a route, as opposed to its matches and action.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoutePolicies {
-    /// Which pages of other sites may call it from a browser.
+    /// The CORS policy for cross-origin requests from browsers.
     pub cors: Option<CorsConfig>,
-    /// Which addresses may call it.
+    /// The client addresses that may call the route.
     pub ip_restriction: Option<IpRestriction>,
-    /// Which clients may, by what they call themselves.
+    /// The `User-Agent` values that may call the route.
     pub user_agents: Option<UserAgents>,
-    /// The largest request body, in bytes, where it is less than that of the proxy.
+    /// The maximum size of a request body in bytes, if it is lower than the proxy-wide limit.
     pub body_bytes_max: Option<u64>,
-    /// A name of each request that upstreams and clients see.
+    /// A request ID header that upstreams and clients see.
     pub correlation_id: Option<CorrelationId>,
     /// A service that must approve each request.
     pub external_auth: Option<ExternalAuth>,
-    /// The users that may call it, with their password hashes.
+    /// The users that may call the route, with their password hashes.
     pub basic_auth: Option<BasicAuth>,
     /// A cookie that keeps each client on one endpoint.
     pub session_cookie: Option<SessionCookie>,
-    /// Whether TLS connections for its hosts go to the upstream without being decrypted.
+    /// Whether TLS connections for the route's hosts go to the upstream without being decrypted.
     pub tls_passthrough: bool,
 }
 
-/// How browsers are told which pages may call a route (the CORS protocol of the Fetch standard).
+/// The CORS policy of a route, as defined by the Fetch standard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CorsConfig {
-    /// The sites whose pages may.
+    /// The allowed origins.
     pub origins: Origins,
-    /// The methods that they may use.
+    /// The allowed methods.
     pub methods: Vec<Method>,
-    /// The header fields that they may send; `None`: those that they ask for.
+    /// The allowed request headers. `None` allows those that the preflight asks for.
     pub headers: Option<Vec<HeaderName>>,
-    /// The header fields of responses that they may read beside the usual ones.
+    /// The response headers that scripts may read, in addition to the safelisted ones.
     pub exposed_headers: Vec<HeaderName>,
-    /// Whether they may call as the browser's user: with cookies and the like. Never with [`Origins::Any`].
+    /// Whether requests may carry credentials such as cookies. Never true with [`Origins::Any`].
     pub credentials: bool,
-    /// How long a browser may remember the answer to a preflight; `None` leaves it to the browser.
+    /// How long a browser may cache a preflight response; `None` leaves it to the browser.
     pub max_age: Option<Duration>,
     /// Whether public sites may call a private network.
     pub private_network: bool,
-    /// Whether the upstream answers preflights.
+    /// Whether preflight requests are forwarded to the upstream.
     pub preflight_continue: bool,
 }
 
-/// Sites, by their origin: `scheme://host[:port]`.
+/// The origins that CORS allows, each of the form `scheme://host[:port]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origins {
-    /// Every site.
+    /// All origins.
     Any,
-    /// Those that one of these matches.
+    /// The origins that meet any of these conditions.
     These(Vec<OriginMatch>),
 }
 
 /// A condition on an origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OriginMatch {
-    /// It is this, in lower case and without the port that belongs to the scheme, as browsers write it.
+    /// The origin equals this string, which is in lower case and omits the default port, as browsers send it.
     Exact(String),
-    /// The pattern matches it.
+    /// The origin matches this pattern.
     Regex(Pattern),
 }
 
-/// Which addresses may call a route.
+/// The client addresses that may call a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IpRestriction {
-    /// Who may; empty: everybody.
+    /// The allowed networks; empty allows all.
     pub allow: Vec<IpNet>,
-    /// Who may not, even if `allow` has them.
+    /// The denied networks, which take precedence over `allow`.
     pub deny: Vec<IpNet>,
-    /// What others are told: 400 to 599.
+    /// The response status for rejected clients, from 400 to 599.
     pub status: StatusCode,
-    /// In these words; one line.
+    /// The one-line message for rejected clients.
     pub message: String,
 }
 
 impl IpRestriction {
-    /// Whether `client` may call.
+    /// Returns whether `client` may call the route.
     #[must_use]
     pub fn admits(&self, client: IpAddr) -> bool {
         let client = client.to_canonical();
@@ -98,29 +98,29 @@ impl IpRestriction {
     }
 }
 
-/// A name that each request has in a header field: its client's, or one of Weir's making.
+/// A request ID in a header, which the client supplies or Weir generates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CorrelationId {
-    /// The field.
+    /// The header that carries the ID.
     pub header: HeaderName,
-    /// What Weir makes where the client gives none.
+    /// The generator for requests that have no ID.
     pub generator: IdGenerator,
-    /// Whether the response has it, too.
+    /// Whether the response also carries the ID.
     pub echo: bool,
 }
 
-/// How names of requests are made.
+/// The format of generated request IDs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum IdGenerator {
     /// A random UUID (RFC 9562, version 4).
     #[default]
     Uuid,
-    /// `UUID#N`: the UUID of a worker, and the number of the request there.
+    /// `UUID#N`: the UUID of a worker, and its request counter.
     Counter,
 }
 
 impl IdGenerator {
-    /// As the file has it.
+    /// Returns the name that the configuration file uses.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -131,7 +131,7 @@ impl IdGenerator {
 }
 
 impl RoutePolicies {
-    /// Adds what is said to the route `json`, in the shape of the file.
+    /// Adds these policies to the `json` of a route, in the structure of the configuration file.
     pub(crate) fn add_to_json(&self, json: &mut Value) {
         json["cors"] = self.cors.as_ref().map(CorsConfig::to_json).into();
         json["ip_restriction"] = self.ip_restriction.as_ref().map(IpRestriction::to_json).into();

@@ -12,36 +12,36 @@ use super::policies::RoutePolicies;
 use super::template::Template;
 use crate::request::path::EscapedSlashes;
 
-/// How requests are compared with routes.
+/// Options for route matching.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RoutingConfig {
-    /// What becomes of `%2F` and `%5C` in a path.
+    /// The handling of `%2F` and `%5C` in a path.
     pub escaped_slashes: EscapedSlashes,
 }
 
-/// Which requests a route takes, and what becomes of them.
+/// A route: the requests that it matches, and how they are handled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RouteConfig {
     /// Unique name.
     pub name: String,
-    /// Hosts it answers to; empty: any.
+    /// The hosts that the route matches; empty matches any host.
     pub hosts: Vec<HostMatch>,
-    /// Names of the listeners whose requests it takes; empty: every listener's.
+    /// The names of the listeners that the route applies to; empty means all.
     pub listeners: Vec<String>,
-    /// It takes what any of these matches; at least one.
+    /// The match conditions, of which a request must meet any one. Never empty.
     pub matches: Vec<RouteMatch>,
-    /// What becomes of a request that it takes.
+    /// The action for matching requests.
     pub action: RouteAction,
-    /// How its requests prove whom they are from; `None`: nobody asks.
+    /// The authentication of requests; `None` requires none.
     pub auth: Option<AuthConfig>,
-    /// What it changes of responses.
+    /// The changes to response headers.
     pub response_headers: ResponseChanges,
-    /// What it demands of requests and says to browsers.
+    /// The policies of the route, such as CORS and IP restrictions.
     pub terms: RoutePolicies,
 }
 
 impl RouteConfig {
-    /// The upstream that its requests go to, if all go to one.
+    /// Returns the upstream, if the route forwards all requests to a single one.
     #[must_use]
     pub fn upstream(&self) -> Option<&str> {
         match &self.action {
@@ -50,22 +50,22 @@ impl RouteConfig {
         }
     }
 
-    /// Every upstream that its requests may go to.
+    /// Returns every upstream that the route can forward to.
     pub fn upstreams(&self) -> impl Iterator<Item = &str> {
         self.action.forwards().map(|forward| forward.upstream.as_str())
     }
 }
 
-/// A host that a route answers to, in lower case.
+/// A condition on the request's host, in lower case.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum HostMatch {
-    /// This name or address.
+    /// Matches exactly this name or address.
     Exact(String),
-    /// Every name below this one, by one label or more; as Gateway API has it, not the name itself.
+    /// `*.NAME`: matches subdomains at any depth, but not the name itself, as in Gateway API.
     Below(String),
-    /// Every name that begins with these labels and goes on.
+    /// `NAME.*`: matches names that start with these labels and have further ones.
     Above(String),
-    /// Every name exactly one label below this one, like the wildcard of an Ingress.
+    /// `?.NAME`: matches subdomains with exactly one more label, like the wildcard of an Ingress.
     Child(String),
 }
 
@@ -80,73 +80,73 @@ impl fmt::Display for HostMatch {
     }
 }
 
-/// Conditions that a request has to meet all of.
+/// A set of conditions that a request must all meet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RouteMatch {
-    /// Its path.
+    /// The condition on the path.
     pub path: PathMatch,
-    /// Its method is one of these; empty: any.
+    /// The allowed methods; empty matches any method.
     pub methods: Vec<Method>,
-    /// Its header fields, by name.
+    /// The conditions on headers.
     pub headers: Vec<HeaderMatch>,
-    /// The parameters of its query, by name.
+    /// The conditions on query parameters.
     pub query: Vec<QueryMatch>,
-    /// The scheme that the client used, if it matters.
+    /// The scheme that the client must have used; `None` matches any scheme.
     pub scheme: Option<UrlScheme>,
-    /// Goes before whatever has a lower one, however well that matches.
+    /// The priority. A higher one wins, even over a more specific match.
     pub priority: u16,
 }
 
 /// A condition on the normalised path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PathMatch {
-    /// It is this.
+    /// The path equals this string.
     Exact(String),
-    /// It begins with these segments; no trailing slash unless it is `/`, which all paths begin with.
+    /// The path starts with these whole segments. The prefix has no trailing slash, except for `/`, which matches all paths.
     Prefix(String),
-    /// It begins with these characters, which may end within a segment.
+    /// The path starts with this string, which may end within a segment.
     Start(String),
-    /// The pattern matches it.
+    /// The path matches this pattern.
     Regex(Pattern),
 }
 
 impl Default for PathMatch {
-    /// Every path.
+    /// Matches every path.
     fn default() -> Self {
         Self::Prefix("/".to_owned())
     }
 }
 
-/// A condition on one header field. Of several lines any may meet it.
+/// A condition on one header. If the header is repeated, any of its lines can match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeaderMatch {
-    /// The field.
+    /// The name of the header.
     pub name: HeaderName,
-    /// What it has to be.
+    /// The condition on the value of the header.
     pub value: ValueMatch,
 }
 
-/// A condition on one parameter of the query. Of several with the same name the first counts.
+/// A condition on one query parameter. If the parameter is repeated, only the first value counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueryMatch {
-    /// Its name, decoded.
+    /// The decoded name of the parameter.
     pub name: String,
-    /// What its decoded value has to be.
+    /// The condition on the decoded value.
     pub value: ValueMatch,
 }
 
 /// A condition on a value.
 #[derive(Clone, PartialEq, Eq)]
 pub enum ValueMatch {
-    /// It is there.
+    /// The value is present.
     Present,
-    /// It is this.
+    /// The value equals this string.
     Exact(String),
-    /// The pattern matches it.
+    /// The value matches this pattern.
     Regex(Pattern),
 }
 
-/// Without what it is compared with: that may be a credential.
+/// Omits the expected value, which may be a credential.
 impl fmt::Debug for ValueMatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -169,22 +169,22 @@ impl ValueMatch {
     }
 }
 
-/// What becomes of a request.
+/// The action that a route takes for a matching request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "nearly every route forwards")]
 pub enum RouteAction {
-    /// An upstream answers it.
+    /// Forwards the request to an upstream.
     Forward(Forward),
-    /// One of these takes it, by weight. Without any that has one, the answer is 500.
+    /// Picks one of these actions by weight. Responds with 500 if none has a positive weight.
     Split(Vec<WeightedAction>),
-    /// The client is sent elsewhere.
+    /// Responds with a redirect.
     Redirect(Redirect),
-    /// It gets this answer.
+    /// Sends a fixed response.
     Respond(FixedResponse),
 }
 
 impl RouteAction {
-    /// The ways to upstreams that a request may take.
+    /// Returns all forwarding actions that a request can take.
     #[doc(hidden)]
     pub fn forwards(&self) -> impl Iterator<Item = &Forward> {
         let (only, parts): (_, &[WeightedAction]) = match self {
@@ -197,12 +197,12 @@ impl RouteAction {
     }
 }
 
-/// One of several that share the requests of a route.
+/// One weighted branch of a traffic split.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WeightedAction {
-    /// Its share beside the weights of the others, at most 1,000,000; 0 gets nothing.
+    /// The weight relative to the other branches, at most 1,000,000. A branch with weight 0 gets no requests.
     pub weight: u32,
-    /// What becomes of a request that it takes.
+    /// The action for the requests of this branch.
     pub action: SplitAction,
 }
 
@@ -215,17 +215,17 @@ impl WeightedAction {
     }
 }
 
-/// What becomes of a request that one of several takes.
+/// The action of one branch of a traffic split.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "nearly every part forwards")]
 pub enum SplitAction {
-    /// An upstream answers it.
+    /// Forwards the request to an upstream.
     Forward(Forward),
-    /// There is no upstream: it is refused with this status, 400 to 599.
+    /// Rejects the request with this status, from 400 to 599, because the branch has no upstream.
     Refuse(StatusCode),
 }
 
-/// Copies of requests for an upstream whose answers nobody waits for.
+/// An upstream that receives copies of requests. Its responses are not awaited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mirror {
     /// Name of the upstream.
@@ -234,51 +234,51 @@ pub struct Mirror {
     pub share_permille: u32,
 }
 
-/// How a request goes upstream.
+/// The settings for forwarding a request to an upstream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Forward {
     /// Name of the upstream.
     pub upstream: String,
-    /// What becomes of its path.
+    /// The path rewrite, if any.
     pub path: Option<PathChange>,
     /// Whether `X-Forwarded-Prefix` carries the prefix that `path` removes.
     pub forwarded_prefix: bool,
-    /// The Host that the upstream sees.
+    /// The `Host` header that is sent to the upstream.
     pub host: UpstreamHost,
-    /// What becomes of its header fields.
+    /// The changes to the request headers.
     pub headers: HeaderChanges,
-    /// What becomes of them after that, where other upstreams of the route see something else.
+    /// Further header changes for this branch of a traffic split only, applied after `headers`.
     pub own_headers: HeaderChanges,
-    /// What becomes of its query.
+    /// The changes to the query parameters.
     pub query: QueryChanges,
-    /// Longest wait for the head of the response, for each try. Zero: no bound; `None`: that of the upstream.
+    /// The timeout for the response headers, per attempt. Zero disables it; `None` uses the upstream's setting.
     pub response_timeout: Option<Duration>,
-    /// Longest time from the request to the end of its response, tries included. Zero: no bound; `None`: that of the
-    /// upstream.
+    /// The timeout from the request to the end of its response, including retries. Zero disables it; `None` uses the upstream's
+    /// setting.
     pub total_timeout: Option<Duration>,
-    /// Who gets copies of it.
+    /// The upstreams that receive copies of the request.
     pub mirrors: Vec<Mirror>,
 }
 
-/// The Host that an upstream sees.
+/// The `Host` header that is sent to an upstream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpstreamHost {
-    /// The one that the client asked for.
+    /// The host of the client's request.
     Preserved,
     /// The name and port of the target.
     Target,
-    /// This.
+    /// A fixed value.
     Fixed(HeaderValue),
 }
 
-/// Another path in the place of a request's.
+/// A rewrite of the request path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PathChange {
-    /// The prefix that matched becomes this: empty, or without a trailing slash.
+    /// Replaces the matched prefix with this string, which is empty or has no trailing slash.
     Prefix(String),
-    /// All of it becomes this.
+    /// Replaces the whole path with this string.
     Full(String),
-    /// What the pattern matches becomes the replacement; other paths stay as they are.
+    /// Replaces a path that matches the pattern. Other paths are unchanged.
     Regex(Pattern, Replacement),
 }
 
@@ -310,18 +310,18 @@ impl PathChange {
     }
 }
 
-/// Another place for the client to go to. What is not given stays as the client asked for; so does the query.
+/// A redirect response. Its location keeps the query, and every part of the request URL that is not set here.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redirect {
-    /// 301, 302, 303, 307 or 308.
+    /// The status: 301, 302, 303, 307 or 308.
     pub status: StatusCode,
-    /// Its scheme.
+    /// The new scheme.
     pub scheme: Option<UrlScheme>,
-    /// Its host, an IPv6 address in brackets.
+    /// The new host. An IPv6 address is in brackets.
     pub host: Option<String>,
-    /// Its port. Where there is a scheme and no port, it is that of the scheme.
+    /// The new port. If only `scheme` is set, its default port is used.
     pub port: Option<u16>,
-    /// Its path.
+    /// The path rewrite.
     pub path: Option<PathChange>,
 }
 
@@ -335,7 +335,7 @@ pub enum UrlScheme {
 }
 
 impl UrlScheme {
-    /// As a URL has it.
+    /// Returns the scheme as it appears in a URL.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -344,7 +344,7 @@ impl UrlScheme {
         }
     }
 
-    /// The port that a URL leaves out.
+    /// Returns the default port of the scheme.
     #[must_use]
     pub const fn port(self) -> u16 {
         match self {
@@ -354,18 +354,18 @@ impl UrlScheme {
     }
 }
 
-/// An answer that needs no upstream.
+/// A response that is sent without contacting an upstream.
 #[derive(Clone, PartialEq, Eq)]
 pub struct FixedResponse {
-    /// 200 to 599.
+    /// The status, from 200 to 599.
     pub status: StatusCode,
-    /// May be empty.
+    /// The body, which may be empty.
     pub body: String,
-    /// What the body is.
+    /// The `Content-Type` of the body.
     pub content_type: HeaderValue,
 }
 
-/// Without the body: it may be meant for few.
+/// Omits the body, which may be confidential.
 impl fmt::Debug for FixedResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("FixedResponse")

@@ -1,22 +1,22 @@
 //! Values that are computed for each request, such as `Bearer $(headers.apikey)`.
 //!
-//! The language between the parentheses is what Kong's `request-transformer` takes from Lua, as far as a value can be said by
-//! it without a program: values of the request, texts, comparisons, `and`, `or`, `not`, `..`, and a few functions of texts.
-//! Nothing in it loops, so working it out takes no longer than reading it. Pure.
+//! The language between the parentheses is the expression subset of the Lua in Kong's `request-transformer`: request values,
+//! strings, comparisons, `and`, `or`, `not`, `..`, and a few string methods. It has no loops, so evaluation takes no longer
+//! than parsing. Pure.
 
 use std::borrow::Cow;
 
-/// Most parentheses and the like within one another.
+/// The maximum nesting depth of an expression.
 const DEPTH_MAX: usize = 32;
 
-/// What begins a part that is worked out.
+/// The delimiter that starts an expression.
 const EXPRESSION_START: &str = "$(";
 
-/// A text with parts that are worked out for each request.
+/// A string with embedded expressions that are evaluated for each request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template {
     parts: Vec<TemplatePart>,
-    /// Whether it asks for what a token says.
+    /// Whether an expression reads a JWT claim.
     pub(crate) has_claims: bool,
 }
 
@@ -26,19 +26,19 @@ enum TemplatePart {
     Expression(Expression),
 }
 
-/// What a request has that a template can ask for. `None` where it has no such thing.
+/// The request values that a template can read. Each method returns `None` if the value is absent.
 pub trait TemplateContext {
-    /// The first line of a header field, whose name is in lower case.
+    /// Returns the first value of the header `name`, which is in lower case.
     fn header(&self, name: &str) -> Option<Cow<'_, [u8]>>;
-    /// The first value of a parameter of the query, decoded.
+    /// Returns the first value of the query parameter `name`, decoded.
     fn parameter(&self, name: &str) -> Option<Cow<'_, [u8]>>;
-    /// What a group of the route's regular expression took of the path in its normal form.
+    /// Returns the part of the normalized path that the group `name` of the route's regular expression captured.
     fn capture(&self, name: &str) -> Option<Cow<'_, [u8]>>;
-    /// What the token says that it came with.
+    /// Returns the claim `name` of the request's JWT.
     fn claim(&self, name: &str) -> Option<Cow<'_, [u8]>>;
 }
 
-/// Where a value of the request stands.
+/// The part of a request that a template variable reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Namespace {
     Headers,
@@ -65,13 +65,13 @@ enum Expression {
     Or(Box<Expression>, Box<Expression>),
     Equal(Box<Expression>, Box<Expression>),
     Concat(Box<Expression>, Box<Expression>),
-    /// From one place to another, counted from 1, or from the end where negative.
+    /// A substring between two inclusive positions, counted from 1, or from the end if negative.
     Slice(Box<Expression>, i32, i32),
     Lower(Box<Expression>),
     Upper(Box<Expression>),
 }
 
-/// What an expression comes to.
+/// The result of evaluating an expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Value<'v> {
     Nil,
@@ -80,10 +80,10 @@ enum Value<'v> {
 }
 
 impl Template {
-    /// Reads `parse_string`; `None` if nothing in it is worked out.
+    /// Parses `parse_string`. Returns `None` if it has no expressions.
     ///
     /// # Errors
-    /// It asks for something of the request in words that are not known; the error is the part in question.
+    /// An expression refers to a request value with unsupported syntax. The error holds that expression.
     pub fn parse(text: &str) -> Result<Option<Self>, String> {
         let (mut parts, mut plain, mut has_claims) = (Vec::new(), String::new(), false);
         let mut rest = text;
@@ -106,7 +106,7 @@ impl Template {
                 None if NAMESPACES.iter().any(|(name, _)| enclosed(after).contains(name)) => {
                     return Err(format!("{EXPRESSION_START}{}", enclosed(after)));
                 }
-                // A text may have these signs and mean nothing by them.
+                // Literal text may contain the delimiter without being an expression.
                 None => {
                     plain.push_str(EXPRESSION_START);
                     rest = after;
@@ -130,14 +130,14 @@ impl Template {
         text.replace(EXPRESSION_START, "$('$(')")
     }
 
-    /// Whether some of it looks like a part that is worked out, and is none.
+    /// Returns whether a literal part looks like an expression, but did not parse as one.
     #[doc(hidden)]
     pub fn has_unparsed_parts(&self) -> bool {
         let is_other = |part: &TemplatePart| matches!(part, TemplatePart::Text(text) if text.contains(EXPRESSION_START));
         self.parts.iter().any(is_other)
     }
 
-    /// What it comes to; nothing of a request that is not there adds nothing.
+    /// Evaluates the template for `request`. An absent request value yields an empty string.
     #[must_use]
     pub fn work_out(&self, request: &impl TemplateContext) -> Vec<u8> {
         let mut whole = Vec::new();
@@ -156,7 +156,7 @@ impl Template {
 }
 
 impl Value<'_> {
-    /// As Lua has it: all but `nil` and `false`.
+    /// Returns whether the value is true in Lua: anything but `nil` and `false`.
     fn is_truthy(&self) -> bool {
         !matches!(self, Self::Nil | Self::Bool(false))
     }
@@ -205,7 +205,7 @@ impl Expression {
     }
 }
 
-/// `parse_string` up to the parenthesis that closes the one before it.
+/// Returns `parse_string`, which follows an opening parenthesis, up to and including the matching closing one.
 fn enclosed(text: &str) -> &str {
     let mut open = 1_usize;
     let end = text.find(|c| {
@@ -219,7 +219,7 @@ fn enclosed(text: &str) -> &str {
     end.and_then(|end| text.get(..=end)).unwrap_or(text)
 }
 
-/// `string.sub` of Lua.
+/// Returns a substring, like Lua's `string.sub`.
 fn slice(text: &[u8], first: i32, last: i32) -> &[u8] {
     let length = i64::try_from(text.len()).unwrap_or(i64::MAX);
     let from_start = |index: i32| {
@@ -231,7 +231,7 @@ fn slice(text: &[u8], first: i32, last: i32) -> &[u8] {
     text.get(index(first - 1)..index(last)).unwrap_or_default()
 }
 
-/// Reads an expression from the front of a text.
+/// A recursive descent parser for the expression at the start of a string.
 struct Parser<'t> {
     rest: &'t str,
     depth: usize,
@@ -310,7 +310,7 @@ impl<'t> Parser<'t> {
         Some(one)
     }
 
-    /// `NAME.x`, `NAME['x']` or `NAME[1]`.
+    /// Parses the rest of a variable: `NAME.x`, `NAME['x']` or `NAME[1]`.
     fn parse_variable(&mut self, name: &str) -> Option<Expression> {
         let (_, namespace) = NAMESPACES.iter().find(|(known, _)| *known == name)?;
         let key = if self.take(".") {
@@ -325,7 +325,7 @@ impl<'t> Parser<'t> {
             };
             self.take("]").then_some(key)?
         };
-        // Lua has no names with dashes, so Kong takes underscores for them.
+        // Lua names cannot contain dashes, so Kong accepts underscores instead.
         let key = match namespace {
             Namespace::Headers => key.to_ascii_lowercase().replace('_', "-"),
             Namespace::Parameters | Namespace::Captures | Namespace::Claims => key,
@@ -334,7 +334,7 @@ impl<'t> Parser<'t> {
         (!key.is_empty()).then_some(Expression::Variable(*namespace, key))
     }
 
-    /// A function of the text `of`, after its colon.
+    /// Parses a string method call on `operand`, after its colon.
     fn parse_method(&mut self, operand: Expression) -> Option<Expression> {
         let name = self.next_word();
         self.take("(").then_some(())?;
@@ -380,7 +380,7 @@ impl<'t> Parser<'t> {
         word
     }
 
-    /// A text in quotes of either kind. A backslash stands before a quote or another, and before nothing else.
+    /// Parses a string in single or double quotes. A backslash can only escape a quote or a backslash.
     fn parse_string(&mut self) -> Option<String> {
         let text = self.rest.trim_start();
         let quote = text.chars().next().filter(|c| matches!(c, '\'' | '"'))?;

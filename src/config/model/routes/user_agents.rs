@@ -7,17 +7,17 @@ use serde_json::{Value, json};
 
 use super::pattern::{Pattern, PatternError};
 
-/// Longest part of a `User-Agent` that is looked at: browsers send a fifth of it.
+/// The maximum number of bytes of a `User-Agent` that are matched. Browsers send about a fifth of that.
 const AGENT_BYTES_MAX: usize = 1024;
 
-/// Which clients may call a route, by their `User-Agent`. That is for well-behaved ones: anybody can call himself anything.
+/// Restricts a route by `User-Agent`. It only stops well-behaved clients, because the header is easy to forge.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserAgents {
-    /// Who matches one of these may, whatever else is said.
+    /// Patterns of allowed clients, which take precedence over `deny` and `deny_robots`.
     pub allow: Vec<AgentPattern>,
-    /// Who matches one of these may not.
+    /// Patterns of denied clients.
     pub deny: Vec<AgentPattern>,
-    /// Nor may known robots: crawlers, previews of links, HTTP libraries.
+    /// Whether to deny known robots: crawlers, link previews and HTTP libraries.
     pub deny_robots: bool,
 }
 
@@ -29,12 +29,12 @@ pub struct AgentPattern {
 }
 
 impl AgentPattern {
-    /// Reads the syntax of [`Pattern`].
+    /// Compiles `text`, in the syntax of [`Pattern`].
     ///
     /// # Errors
-    /// As [`Pattern::try_new`].
+    /// Those of [`Pattern::try_new`].
     pub fn try_new(text: &str) -> Result<Self, PatternError> {
-        // Alone first: what is put around it must not make it valid.
+        // Validate it alone first, because the surrounding group could make an invalid pattern valid.
         Pattern::try_new(text)?;
         Ok(Self {
             text: text.to_owned(),
@@ -44,7 +44,7 @@ impl AgentPattern {
 }
 
 impl UserAgents {
-    /// Whether a client may that calls itself `agent`; one that says nothing may.
+    /// Returns whether a client with the `User-Agent` value `agent` is allowed. An empty value is allowed.
     #[must_use]
     pub fn admits(&self, agent: &[u8]) -> bool {
         let agent = agent.trim_ascii();
@@ -65,10 +65,10 @@ impl UserAgents {
     }
 }
 
-/// Words in the names of robots that say what they are, before a version or in the name itself.
+/// A pattern of the words that identify a robot, either before a version or anywhere in its name.
 const ROBOT_KEYWORDS: &str = r"(?:bot|crawler|indexer|archiver|scraper)[/ ]v?[0-9]|spider|scrape|crawl";
 
-/// Robots whose names do not say so.
+/// Patterns of the robots whose names contain none of those keywords.
 const ROBOT_NAMES: [&str; 64] = [
     "AdsBot-Google",
     "AppEngine-Google",

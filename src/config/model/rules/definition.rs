@@ -1,7 +1,8 @@
 //! The internal form of a rule, with all its settings.
 //!
-//! To add a setting, add a field to [`RuleDefinition`], read it in `sections::rules::rule`, and write it in `sections::rules::json`. Tiers
-//! inherit it, and the digest, `/v1/config` and the validation of runtime changes follow.
+//! To add a setting, add a field to [`RuleDefinition`], read it in `sections::rules::rule`, and write it in
+//! `sections::rules::json`. Tiers inherit it, and the digest, `/v1/config` and the validation of runtime changes pick it up
+//! automatically.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -11,36 +12,38 @@ use weir_rules::{Hits, KeyPart, Period, Rule, TokenCost, Selector};
 
 use super::selector::RuleSelector;
 
-/// A rule or a tier. It dereferences to the released [`Rule`], which cannot gain fields, and which the limiter enforces.
+/// A rule or a tier. It dereferences to the public [`Rule`], which the limiter enforces, and which cannot gain fields because
+/// it is released API.
 ///
-/// The four lists hide the fields of [`Rule`] with the same names, which have only the entries that [`Selector`] can express.
+/// The four selector lists shadow the fields of [`Rule`] with the same names, which contain only the entries that [`Selector`]
+/// can express.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleDefinition {
-    /// The settings that the released type has.
+    /// The settings that are part of the public [`Rule`] type.
     pub rule: Rule,
-    /// `for`. An empty list selects all requests.
+    /// The selectors of the requests that the rule applies to (`for`). An empty list selects all requests.
     pub only: Vec<RuleSelector>,
-    /// The `for` of a tier's rule.
+    /// For a tier, the `for` selectors of its parent rule.
     pub within: Vec<RuleSelector>,
-    /// `exempt`.
+    /// The selectors of the requests that are exempt from the rule.
     pub exempt: Vec<RuleSelector>,
-    /// `deny`.
+    /// The selectors of the requests that the rule always rejects.
     pub deny: Vec<RuleSelector>,
-    /// `hits.by_route`.
+    /// The cost of a request by route name (`hits.by_route`).
     pub hits_by_route: BTreeMap<String, Hits>,
-    /// `hits.usage` and `hits.prices`.
+    /// The cost of LLM token usage (`hits.usage` and `hits.prices`).
     pub usage: Option<Arc<TokenCost>>,
-    /// `hits.hold`.
+    /// Whether hits are counted provisionally until the response arrives (`hits.hold`).
     pub holds_hits: bool,
-    /// `report`.
+    /// Whether usage reports are kept for the rule (`report`).
     pub reports_usage: bool,
-    /// `report: PERIOD`.
+    /// The period of usage reports, if set with `report: PERIOD`.
     pub report_period: Option<Period>,
-    /// `counters: shared`.
+    /// Whether a tier uses the counters of its parent rule (`counters: shared`).
     pub shares_counters: bool,
 }
 
-/// Newer settings get their defaults.
+/// Uses the defaults for the settings that [`Rule`] lacks.
 impl From<Rule> for RuleDefinition {
     fn from(rule: Rule) -> Self {
         let list = |selectors: &[Selector]| selectors.iter().cloned().map(RuleSelector::Basic).collect();
@@ -75,27 +78,28 @@ impl DerefMut for RuleDefinition {
 }
 
 impl RuleDefinition {
-    /// Returns the entries of all its lists.
+    /// Returns the selectors of all four lists.
     pub fn selectors(&self) -> impl Iterator<Item = &RuleSelector> {
         [&self.only, &self.within, &self.exempt, &self.deny]
             .into_iter()
             .flatten()
     }
 
-    /// Returns whether its key or a selector is the model of an LLM request.
+    /// Returns whether the rate limit key or a selector depends on the model of an LLM request.
     #[must_use]
     pub fn reads_model(&self) -> bool {
         self.count_by.key_parts().contains(&KeyPart::Model)
             || self.selectors().any(|it| matches!(it, RuleSelector::Model(_)))
     }
 
-    /// Returns whether its hits are millionths of a dollar.
+    /// Returns whether the rule's hits are millionths of a dollar.
     #[must_use]
     pub fn counts_money(&self) -> bool {
         self.usage.as_deref().is_some_and(TokenCost::is_money)
     }
 
-    /// Returns the lists that it has in a file, with their keys. A tier inherits all but `for`.
+    /// Returns the selector lists that the rule declares in the file, with their keys. A tier declares only `for` and inherits
+    /// the rest.
     pub(crate) fn declared_lists(&self) -> impl Iterator<Item = (&'static str, &Vec<RuleSelector>)> {
         let lists = [
             ("for", &self.only),

@@ -3,7 +3,7 @@
 use http::HeaderName;
 use weir_rules::{CountBy, Rule, Selector};
 
-/// Returns the headers by which `rule` selects, counts or charges requests, each with the key that names it.
+/// Returns the headers that `rule` uses to select, count or charge requests, each with the setting that names it.
 #[doc(hidden)]
 pub fn rule_headers(rule: &Rule) -> impl Iterator<Item = (&'static str, &HeaderName)> {
     let counted = rule.count_by.parts().iter().filter_map(|part| match part {
@@ -28,7 +28,7 @@ pub fn rule_headers(rule: &Rule) -> impl Iterator<Item = (&'static str, &HeaderN
     counted.chain(selecting).chain(cost.map(|name| ("hits", name)))
 }
 
-/// Returns the headers by which `clients` are recognized.
+/// Returns the names of the headers that `selectors` match on.
 #[doc(hidden)]
 pub fn selector_headers(selectors: &[Selector]) -> impl Iterator<Item = &HeaderName> {
     selectors.iter().filter_map(|selector| match selector {

@@ -1,7 +1,7 @@
-//! Selects the rules that count a request. Pure.
+//! Selects the rules that count a request. Does no I/O.
 //!
-//! [`select`] has the precedence of denylists, exemptions, tiers and `one_of`. The proxy calls it with compiled lists and a whole
-//! request. [`Config::select`] calls it for those who know only some facts.
+//! [`select`] implements the precedence of denylists, exemptions, tiers and `one_of`. The proxy calls it with compiled lists
+//! and a complete request. [`Config::select`] calls it when only some attributes of the client are known.
 
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -13,24 +13,24 @@ use super::definition::RuleDefinition;
 use super::selector::RuleSelector;
 use crate::Config;
 
-/// The result of the lists of one rule for a request.
+/// The result of matching a request against the `for`, `exempt` and `deny` lists of one rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RuleMatch {
     /// The rule applies.
     Applies,
-    /// Its `for` depends on an unknown fact.
+    /// The rule may apply: its `for` list depends on an unknown attribute.
     Possible,
-    /// Its `for` does not select the request.
+    /// The rule's `for` list does not match the request.
     Unselected,
-    /// Its `exempt` selects the request.
+    /// The rule's `exempt` list matches the request.
     Exempt,
-    /// Its `deny` selects the request.
+    /// The rule's `deny` list matches the request.
     Denied,
 }
 
 impl RuleMatch {
-    /// Evaluates the lists with `has`, which returns `None` if that depends on an unknown fact. An unknown fact neither denies nor
-    /// exempts.
+    /// Evaluates each list with `has`, which returns `None` if the result depends on an unknown attribute. Such a list neither
+    /// denies nor exempts.
     #[inline]
     pub fn evaluate<L>(only: impl Iterator<Item = L>, exempt: L, deny: L, has: impl Fn(L) -> Option<bool>) -> Self {
         let mut is_certain = true;
@@ -52,37 +52,37 @@ impl RuleMatch {
     }
 }
 
-/// A rule in the form that a caller of [`select`] has it in.
+/// The properties of a rule that [`select`] needs, independent of how the caller represents rules.
 pub trait SelectableRule {
-    /// Returns whether it rejects no request.
+    /// Returns whether the rule is in shadow mode, in which it rejects no request.
     fn is_shadow(&self) -> bool;
-    /// Returns whether at most one of this rule and the `next` one counts a request.
+    /// Returns whether this rule and `next` are mutually exclusive: at most one of them counts a request.
     fn excludes(&self, next: &Self) -> bool;
 }
 
-/// The handling of a request that lacks the key of a rule.
+/// The action for a request that lacks the rate limit key of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnMissingKey {
-    /// `missing: skip`.
+    /// Skips the rule (`missing: skip`).
     Skip,
-    /// `missing: deny`.
+    /// Rejects the request (`missing: deny`).
     Deny,
 }
 
 /// The reason why a request is rejected regardless of its usage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DenyReason {
-    /// A denylist selects it.
+    /// A denylist matches the request.
     Denylist,
-    /// It lacks the key of a rule.
+    /// The request lacks the rate limit key of a rule.
     MissingKey,
 }
 
-/// Calls `count` for each of `rules` that counts the request, or may, with its `key`. A shadow rule that would reject it gets no key.
-/// `everywhere` is the result of the lists in `limits`.
+/// Calls `count` for each rule that applies or may apply to the request, with the rate limit key from `key`. A shadow rule that
+/// would reject the request gets no key. `everywhere` is the result of `limits.exempt` and `limits.deny`.
 ///
 /// # Errors
-/// The reason for a rejection, with the rule unless it is `limits.deny`.
+/// Returns the reason for a rejection and the rejecting rule, which is `None` for `limits.deny`.
 #[inline]
 pub fn select<'r, R: SelectableRule, K>(
     everywhere: RuleMatch,
@@ -140,17 +140,17 @@ impl SelectableRule for &RuleDefinition {
     }
 }
 
-/// The known facts about a client.
+/// The known attributes of a client.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KnownClient<'f> {
-    /// Its address.
+    /// The client's IP address, if known.
     pub address: Option<IpAddr>,
-    /// Its consumer.
+    /// The client's consumer, if known.
     pub consumer: Option<&'f Consumer>,
 }
 
 impl KnownClient<'_> {
-    /// Returns whether `selector` selects the client; `None` if that depends on an unknown fact.
+    /// Returns whether `selector` matches the client, or `None` if that depends on an unknown attribute.
     #[must_use]
     pub fn matches(&self, selector: &RuleSelector) -> Option<bool> {
         match selector.as_basic()? {
@@ -168,15 +168,16 @@ impl KnownClient<'_> {
 /// The result of [`Config::select`].
 #[derive(Debug, Default)]
 pub struct RuleSelection<'c> {
-    /// The tiers, or the rule, that can count the client, by precedence and regardless of denylists. The last one applies if the
-    /// unknown facts select no other. Empty if the client is exempt or not selected.
+    /// The tiers, or the rule itself, that can count the client, in order of precedence and ignoring denylists. The last one
+    /// applies unless an unknown attribute selects an earlier one. Empty if the client is exempt or not selected.
     pub tiers: Vec<&'c RuleDefinition>,
     /// The name of the rule whose denylist rejects the client, or `limits.deny`.
     pub rejected_by: Option<&'c str>,
 }
 
 impl Config {
-    /// Returns how the rule called `family`, with its tiers, treats a client. `has` evaluates one selector, like [`KnownClient::matches`].
+    /// Returns which tiers of the rule `family` can count a client, and whether it is denied. `has` evaluates one selector,
+    /// like [`KnownClient::matches`].
     #[must_use]
     pub fn select(&self, family: &str, has: impl Fn(&RuleSelector) -> Option<bool>) -> RuleSelection<'_> {
         let any = |list: &[RuleSelector]| {
@@ -230,7 +231,7 @@ impl Config {
     }
 }
 
-/// Returns whether only its selectors can keep `earlier` from a request of `later`.
+/// Returns whether `earlier` applies to every request in the scope of `later`, ignoring selectors.
 pub(crate) fn covers_scope_of(earlier: &RuleDefinition, later: &RuleDefinition) -> bool {
     let in_scope = match (&earlier.scope, &later.scope) {
         (RuleScope::Everything, _) => true,
@@ -254,7 +255,7 @@ mod tests {
 
     const SELECTORS: [&str; 4] = ["10.0.0.1", "10.0.0.2", "header:a=1", "path:/a"];
 
-    /// `for`, `exempt` and `deny` of three rules with the same `one_of`.
+    /// Generates the `for`, `exempt` and `deny` lists of three rules with the same `one_of`.
     fn lists() -> impl Strategy<Value = Vec<Vec<&'static str>>> {
         prop::collection::vec(subsequence(SELECTORS.to_vec(), 0..=2), 9)
     }

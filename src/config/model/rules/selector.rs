@@ -7,26 +7,26 @@ use weir_rules::{RuleError, Selector, is_model_match};
 
 use crate::model::routes::llm::check_model_pattern;
 
-/// Selects requests by one fact.
+/// A selector that matches requests by one attribute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RuleSelector {
     /// An address, consumer, group, header or path.
     Basic(Selector),
-    /// The JWT has this value in the claim `name`, or in the list that the claim holds.
+    /// Matches if the JWT claim `name` equals `value`, or is a list that contains it.
     Claim {
-        /// Dots select nested claims.
+        /// The claim name. Dots select nested claims.
         name: String,
-        /// `*` accepts any value.
+        /// The required value. `*` accepts any value.
         value: String,
     },
-    /// The client certificate has this name.
+    /// Matches a client certificate with this name.
     ClientCert(String),
-    /// The LLM request is for a model with this name or pattern, in lowercase.
+    /// Matches LLM requests for a model with this lowercase name or pattern.
     Model(String),
 }
 
 impl RuleSelector {
-    /// Returns its released form, if it has one.
+    /// Returns the selector as the public [`Selector`] type, if that can express it.
     #[must_use]
     pub fn as_basic(&self) -> Option<&Selector> {
         match self {
@@ -35,13 +35,13 @@ impl RuleSelector {
         }
     }
 
-    /// Returns whether it has no released form.
+    /// Returns whether the public [`Selector`] type cannot express this selector.
     #[must_use]
     pub fn is_extended(&self) -> bool {
         self.as_basic().is_none()
     }
 
-    /// Returns whether it selects every request that `other` selects.
+    /// Returns whether this selector matches every request that `other` matches.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         if let (Self::Model(own), Self::Model(other)) = (self, other) {

@@ -5,21 +5,21 @@ use std::str::FromStr;
 
 use http::HeaderName;
 
-/// How one endpoint of an upstream is chosen for a request.
+/// The load balancing policy, which selects an endpoint for each request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Balance {
-    /// In turn, by weight.
+    /// Weighted round robin.
     #[default]
     RoundRobin,
-    /// Of two drawn at random, the one with fewer requests in flight on this node for its weight (Mitzenmacher,
-    /// "The power of two choices in randomized load balancing", 2001).
+    /// Picks two endpoints at random, and uses the one with fewer requests in flight from this node relative to its weight
+    /// (Mitzenmacher, "The power of two choices in randomized load balancing", 2001).
     LeastRequest,
-    /// The same key goes to the same endpoint (consistent hashing, Karger et al. 1997). Requests without the key
-    /// take turns.
+    /// Consistent hashing (Karger et al. 1997): the same key goes to the same endpoint. Requests without the key use round
+    /// robin.
     Hash(HashBy),
 }
 
-/// What [`Balance::Hash`] goes by.
+/// The request attribute that [`Balance::Hash`] hashes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HashBy {
     /// The client's address.
@@ -30,18 +30,18 @@ pub enum HashBy {
     Cookie(String),
     /// The path.
     Path,
-    /// All values of a parameter of the query.
+    /// All values of a query parameter.
     Query(String),
-    /// Whom the request is from, where its route asks.
+    /// The authenticated consumer, if the route has authentication.
     Consumer,
-    /// The first of these that a request has.
+    /// The first of these attributes that the request has.
     FirstOf(Vec<HashBy>),
 }
 
-/// Most that [`HashBy::FirstOf`] tries.
+/// The maximum number of keys in [`HashBy::FirstOf`].
 const HASH_KEYS_MAX: usize = 4;
 
-/// The text names no way to choose an endpoint.
+/// The error for a string that is not a valid load balancing policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid load balancing algorithm")]
 pub struct InvalidBalance;
@@ -68,7 +68,7 @@ impl FromStr for Balance {
 impl FromStr for HashBy {
     type Err = InvalidBalance;
 
-    /// Reads one key, as it stands behind `hash:`.
+    /// Parses one hash key, without the `hash:` prefix.
     fn from_str(text: &str) -> Result<Self, InvalidBalance> {
         let is_token = |name: &&str| {
             let allowed = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);

@@ -9,63 +9,62 @@ use weir_auth::pem::PemSource;
 
 use super::load_balancing::Balance;
 
-/// One upstream: a named set of servers that do the same.
+/// An upstream: a named group of interchangeable servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpstreamConfig {
     /// Unique name.
     pub name: String,
     /// The servers; at least one.
     pub targets: Vec<Target>,
-    /// Which HTTP they speak.
+    /// The HTTP version used to connect to the targets.
     pub protocol: UpstreamProtocol,
-    /// How one of them is chosen.
+    /// The load balancing policy.
     pub balance: Balance,
-    /// Longest wait for a connection, TLS included.
+    /// The timeout for connecting, including the TLS handshake.
     pub connect_timeout: Duration,
-    /// Longest wait for the head of the response.
+    /// The timeout for the response headers.
     pub response_timeout: Duration,
-    /// Longest pause within the body of a response.
+    /// The maximum pause within a response body.
     pub idle_timeout: Duration,
-    /// Longest time from the request to the end of its response, tries included; `None`: no bound.
+    /// The timeout from the request to the end of its response, including retries. `None` is unlimited.
     pub total_timeout: Option<Duration>,
-    /// Most idle connections kept, per endpoint and worker.
+    /// The maximum number of idle connections per endpoint and worker.
     pub idle_connections: usize,
-    /// How long one of them is kept; `None`: as long as any.
+    /// How long an idle connection stays in the pool. `None` uses the pool's default.
     pub idle_connection_timeout: Option<Duration>,
-    /// Most connections to one endpoint, divided among the workers, of which each has at least one.
+    /// The maximum number of connections to one endpoint. It is divided among the workers, and each gets at least one.
     pub connections_max: u32,
-    /// Most requests that wait for a connection, per worker.
+    /// The maximum number of requests per worker that wait for a connection.
     pub pending_max: u32,
-    /// Longest that one of them waits.
+    /// The maximum time that a request waits for a connection.
     pub pending_timeout: Duration,
-    /// How long an endpoint that comes, or comes back, takes to get its full share; zero: at once.
+    /// The time over which a new or recovered endpoint ramps up to its full weight. Zero disables the ramp.
     pub slow_start: Duration,
-    /// When a request is tried again.
+    /// The retry policy.
     pub retries: RetryConfig,
-    /// When an endpoint that fails requests is left out for a while.
+    /// The outlier ejection policy, which temporarily excludes failing endpoints.
     pub ejection: EjectionConfig,
-    /// How endpoints are asked whether they are healthy; `None`: they are not.
+    /// The active health check, if enabled.
     pub health: Option<HealthConfig>,
-    /// How TLS to `https` targets is made.
+    /// The TLS settings for `https` targets.
     pub tls: UpstreamTls,
 }
 
 /// One server of an upstream.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Target {
-    /// Whether it speaks TLS: `https`.
+    /// Whether the target uses TLS (`https`).
     pub tls: bool,
-    /// Host name or address; an IPv6 address stands without its brackets. That of a service is the one by which a cluster
-    /// knows it.
+    /// The host name or IP address, without brackets for IPv6. For a service, its name within the Kubernetes cluster.
     pub host: String,
     /// Port.
     pub port: u16,
-    /// Path put before the request's path: empty or `/…`. With a trailing slash, what is asked for the root has one, too.
+    /// The prefix for request paths: empty or `/…`. If it ends in a slash, so does the upstream path of a request for the root.
     pub base_path: String,
-    /// Its share of the requests beside the other targets' weights, 1 to 100.
+    /// The load balancing weight relative to the other targets, from 1 to 100.
     pub weight: u32,
-    /// The text under which others say its addresses, in place of DNS: `service:NAMESPACE/NAME:PORT`. Or the
-    /// socket that replaces the address: `unix:PATH`.
+    /// An alternative to DNS: `service:NAMESPACE/NAME:PORT` for endpoints from service discovery, or `unix:PATH` for a Unix
+    /// socket.
     pub service: Option<String>,
 }
 
@@ -100,72 +99,72 @@ impl fmt::Display for Target {
     }
 }
 
-/// Which HTTP the servers of an upstream speak.
+/// The HTTP version used to connect to an upstream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum UpstreamProtocol {
     /// HTTP/1.1.
     #[default]
     Http1,
-    /// HTTP/2: by prior knowledge, or as the only offer of TLS (RFC 9113 §3.2, §3.3).
+    /// HTTP/2, with prior knowledge or as the only protocol offered in ALPN (RFC 9113 §3.2, §3.3).
     Http2,
-    /// What they choose by ALPN (RFC 7301), HTTP/2 or HTTP/1.1. `https` only.
+    /// HTTP/2 or HTTP/1.1, as negotiated by ALPN (RFC 7301). Requires `https`.
     Auto,
 }
 
-/// When a request is tried again. A connection that cannot be made is always tried elsewhere; what follows is
-/// for idempotent requests whose body, if any, can be sent again.
+/// The retry policy. A failure to connect is always retried on another endpoint. The other conditions apply only to idempotent
+/// requests whose body, if any, can be replayed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetryConfig {
-    /// Most tries of one request, the first one included.
+    /// The maximum number of attempts per request, including the first.
     pub tries: u32,
-    /// Again when the connection breaks before the head of a response.
+    /// Whether to retry if the connection breaks before the response headers arrive.
     pub on_reset: bool,
-    /// Again when the response has one of these statuses.
+    /// The response statuses that cause a retry.
     pub on_statuses: Vec<StatusCode>,
-    /// Largest body in bytes that is kept for another try.
+    /// The maximum size of a request body that is buffered for retries, in bytes.
     pub body_bytes_max: usize,
-    /// Retries under way, in thousandths of the requests in flight to the upstream, that are always allowed
-    /// beside `budget_min`.
+    /// The retry budget: the maximum concurrent retries, in thousandths of the requests in flight to the upstream. At least
+    /// `budget_min` are allowed.
     pub budget_permille: u32,
-    /// Retries under way that are allowed however few requests are in flight.
+    /// The number of concurrent retries that are allowed regardless of the number of requests in flight.
     pub budget_min: u32,
 }
 
-/// When an endpoint that fails requests is left out.
+/// The outlier ejection policy, which temporarily excludes endpoints that fail requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EjectionConfig {
-    /// Failed requests in a row after which it is; 0: never.
+    /// The number of consecutive failed requests that eject an endpoint. 0 disables ejection.
     pub failures: u32,
-    /// Statuses that count as failed, beside the lack of a response.
+    /// The statuses that count as failures. A missing response always counts.
     pub statuses: Vec<StatusCode>,
-    /// For how long, times how often in a row it has been.
+    /// The base ejection time, which is multiplied by the number of consecutive ejections.
     pub base_time: Duration,
-    /// For how long at most.
+    /// The maximum ejection time.
     pub max_time: Duration,
-    /// Most endpoints that are left out at once, in thousandths.
+    /// The maximum fraction of endpoints that are ejected at once, in thousandths.
     pub share_max_permille: u32,
 }
 
-/// How endpoints are asked whether they are healthy.
+/// The settings of active health checks.
 #[derive(Clone, PartialEq, Eq)]
 pub struct HealthConfig {
-    /// What is asked for with GET, below the base path of the target.
+    /// The path of the GET request, relative to the target's base path.
     pub path: String,
-    /// The Host that is asked; `None`: the target's.
+    /// The `Host` header of the request. `None` uses the target's host.
     pub host: Option<String>,
-    /// Statuses that say that it is.
+    /// The statuses that count as healthy.
     pub statuses: Vec<StatusRange>,
-    /// Time between two checks of an endpoint, give or take a tenth.
+    /// The time between two checks of an endpoint, with a jitter of ±10%.
     pub interval: Duration,
-    /// Longest that a check takes.
+    /// The timeout of one check.
     pub timeout: Duration,
-    /// Passed checks in a row after which an unhealthy endpoint is healthy.
+    /// The number of consecutive successful checks that make an unhealthy endpoint healthy.
     pub healthy_after: u32,
-    /// Failed checks in a row after which a healthy endpoint is not.
+    /// The number of consecutive failed checks that make a healthy endpoint unhealthy.
     pub unhealthy_after: u32,
 }
 
-/// Without the query of the path: it may have a credential.
+/// Omits the query of the path, which may contain a credential.
 impl fmt::Debug for HealthConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HealthConfig")
@@ -180,35 +179,36 @@ impl fmt::Debug for HealthConfig {
     }
 }
 
-/// Statuses from the first to the last, both included.
+/// An inclusive range of HTTP status codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StatusRange {
-    /// The first.
+    /// The lowest status code.
     pub first: u16,
-    /// The last; not below the first.
+    /// The highest status code; at least `first`.
     pub last: u16,
 }
 
 impl StatusRange {
-    /// Whether `status` is among them.
+    /// Returns whether `status` is in the range.
     #[must_use]
     pub fn contains(self, status: StatusCode) -> bool {
         (self.first..=self.last).contains(&status.as_u16())
     }
 }
 
-/// How TLS to `https` targets is made.
+/// The TLS settings for `https` targets.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct UpstreamTls {
-    /// PEM file of the authorities that vouch for the servers, or their PEM, as [`PemSource`] tells; `None`: those of the web.
+    /// The CA certificates that verify the servers, as a file path or inline PEM (see [`PemSource`]). `None` uses the public
+    /// web CAs.
     pub ca_file: Option<PathBuf>,
-    /// The name that certificates are checked for and that SNI says; `None`: the target's host.
+    /// The server name for SNI and certificate verification. `None` uses the target's host.
     pub server_name: Option<String>,
-    /// The same of the certificate that this gateway shows, and the chain above it.
+    /// The gateway's client certificate and its chain, as a file path or inline PEM.
     pub certificate: Option<PathBuf>,
-    /// The same of its key.
+    /// The private key of the client certificate, as a file path or inline PEM.
     pub key: Option<PathBuf>,
-    /// Whoever answers is believed. For tests: it gives up all that TLS protects from.
+    /// Whether to skip certificate verification. Only for tests, because it gives up the protection of TLS.
     pub insecure_accept_any_certificate: bool,
 }
 

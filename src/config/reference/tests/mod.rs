@@ -1,4 +1,4 @@
-//! The reference against the readers: the same keys, values and defaults.
+//! Checks that the setting declarations and the readers agree on keys, values and defaults.
 
 mod empty_values;
 mod secrets;
@@ -21,15 +21,15 @@ use crate::schema::values::{ValueType, fraction};
 use crate::sections::root::ROOT;
 use crate::tests::examples;
 
-/// No key is like it, so that the readers answer with all that they know.
+/// A key that resembles no real key, so that the error lists all valid keys.
 const UNKNOWN_KEY: &str = "a-key-that-no-section-will-ever-have";
 
-/// A document as YAML 1.2 has it, where `off` is a text.
+/// Parses `text` as YAML 1.2, in which `off` is a string.
 fn yaml(text: &str) -> Value {
     serde_saphyr::from_str_with_options(text, serde_saphyr::options! { strict_booleans: true }).unwrap()
 }
 
-/// A configuration in which every section exists.
+/// Returns a configuration that contains every section.
 pub(super) fn every_section() -> Value {
     yaml(include_str!("every-section.yaml"))
 }
@@ -38,7 +38,7 @@ pub(super) fn read(document: &Value) -> Result<Config, ConfigErrors> {
     Config::from_yaml("test", &document.to_string())
 }
 
-/// Every section with its path, such as `rules[]`; each once.
+/// Returns every section once, with its path, such as `rules[]`.
 fn sections() -> Vec<(String, &'static Settings)> {
     fn add(path: &str, section: &'static Settings, all: &mut Vec<(String, &'static Settings)>) {
         if all.iter().any(|(_, known)| known.name == section.name) {
@@ -64,8 +64,8 @@ pub(super) fn join(path: &str, key: &str) -> String {
     }
 }
 
-/// Writes `value` at `path`, making what is missing on the way. Of a list it takes the element that has most of the path.
-/// Returns where it was written, as errors say it.
+/// Writes `value` at `path`, and creates missing parents. In a list, it uses the element that already has most of the path.
+/// Returns the resulting key path as errors print it.
 pub(super) fn put(document: &mut Value, path: &str, value: Value) -> String {
     let steps: Vec<_> = path.split('.').collect();
     let mut location = String::new();
@@ -97,7 +97,7 @@ pub(super) fn put(document: &mut Value, path: &str, value: Value) -> String {
     location
 }
 
-/// How many of these steps exist below `node`; a text has fewer than none.
+/// Scores how many of `steps` exist below `node`. A scalar scores lower than an empty mapping.
 fn depth(node: &Value, steps: &[&str]) -> usize {
     let Some((step, rest)) = steps.split_first() else {
         return 1;
@@ -110,7 +110,7 @@ fn depth(node: &Value, steps: &[&str]) -> usize {
         })
 }
 
-/// What the readers say of the key at `place`, or of what is in it.
+/// Returns the errors for the key at `location` and for its list items.
 pub(super) fn errors_at(document: &Value, location: &str) -> Vec<String> {
     let errors = read(document).err();
     let errors = errors.iter().flat_map(|errors| errors.as_slice());
@@ -123,7 +123,7 @@ pub(super) fn errors_at(document: &Value, location: &str) -> Vec<String> {
         .collect()
 }
 
-/// The keys that the readers know in the section at `path`: they name them beside one that they do not know.
+/// Returns the keys that the reader of the section at `path` accepts, taken from its error for an unknown key.
 fn reader_keys(path: &str) -> BTreeSet<String> {
     let mut document = every_section();
     let location = put(&mut document, &join(path, UNKNOWN_KEY), json!("x"));
@@ -159,7 +159,7 @@ fn the_reference_has_the_keys_that_the_readers_ask_for() {
     assert!(differences.is_empty(), "\n{}", differences.join("\n"));
 }
 
-/// Every key of every section, with its path.
+/// Returns every key of every section, with its path.
 pub(super) fn keys() -> impl Iterator<Item = (String, &'static Key)> {
     let sections = sections().into_iter();
     let keys = sections.flat_map(|(path, section)| {
@@ -228,7 +228,7 @@ fn remove_nulls(value: &mut Value) {
     }
 }
 
-/// Values to try: those that are right, those that are not, and those that only the readers know to be wrong.
+/// Sample values of a setting: valid ones, invalid ones, and out-of-range ones that only the readers reject.
 #[derive(Default)]
 struct Samples {
     valid: Vec<Value>,
@@ -300,7 +300,7 @@ impl Samples {
     }
 }
 
-/// Durations just outside of a range.
+/// Returns durations just outside the range from `low` to `high`.
 fn durations_outside(low: &str, high: &str) -> Vec<Value> {
     let parse = |text: &str| humantime::parse_duration(text).unwrap();
     let step = std::time::Duration::from_micros(1);
@@ -369,7 +369,7 @@ fn schema_and_readers_take_and_refuse_the_same_values() {
     assert!(differences.is_empty(), "\n{}", differences.join("\n"));
 }
 
-/// The schema in another's validator.
+/// The JSON Schema, compiled by a third-party validator.
 struct Schema {
     schemas: boon::Schemas,
     index: boon::SchemaIndex,
@@ -385,7 +385,7 @@ impl Schema {
         Self { schemas, index }
     }
 
-    /// Why it refuses `document`, if it does.
+    /// Returns the validation error for `document`, if any.
     fn validation_error(&self, document: &Value) -> Option<String> {
         let result = self.schemas.validate(document, self.index);
         result.err().map(|error| format!("{error:#}"))

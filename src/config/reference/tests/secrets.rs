@@ -1,4 +1,4 @@
-//! No secret leaves a configuration: one is planted wherever a text may be a credential, and looked for in all that is shown.
+//! Checks that secrets never leak: sets one in every setting that may hold a credential, and searches all output for it.
 
 use serde_json::{Value, json};
 
@@ -14,19 +14,19 @@ use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 use crate::tests::load_with_secret;
 
-/// Long enough that nothing has it by chance, and with a character that a URL encodes.
+/// A secret that is too long to occur by chance, with a character that URLs encode.
 const SECRET: &str = "hush!7Gv0-qL9z";
 
-/// A place for a text, and texts to write there.
+/// A setting that can hold a secret, with the format of its value.
 struct SecretSetting {
     path: String,
     form: &'static TextFormat,
-    /// What has to stand at the path for a text to be in its place.
+    /// Wraps a string in the structure that the setting expects at `path`.
     wrap: fn(Value) -> Value,
     in_file: bool,
 }
 
-/// Every place for a text that hides something, in every section, however often it is used.
+/// Returns every setting that is wholly or partly redacted, at each path where its section is used.
 fn secret_settings() -> Vec<SecretSetting> {
     fn add(path: &str, section: &'static Settings, above: &[&str], all: &mut Vec<SecretSetting>) {
         if above.contains(&section.name) {
@@ -78,7 +78,7 @@ impl SecretSetting {
         Ok((config, layer))
     }
 
-    /// What stands before a secret, as it should and with slips.
+    /// Returns the unredacted prefixes of the example values, both correct and with typos.
     fn misspelled_prefixes(&self) -> Vec<String> {
         let shown = self.form.examples.iter().map(|text| self.form.redact(text));
         let beginnings = shown.filter_map(|text| Some(text.strip_suffix("(redacted)")?.to_owned()));
@@ -86,7 +86,7 @@ impl SecretSetting {
         beginnings.flat_map(typos).collect()
     }
 
-    /// Texts that are right here, each with what of it is secret.
+    /// Returns valid values for this setting, each with its secret part.
     fn secrets(&self) -> Vec<(String, String)> {
         let fits = self
             .form
@@ -111,7 +111,7 @@ impl SecretSetting {
     }
 }
 
-/// `secret` as it is, and as encodings have it.
+/// Returns `secret` both verbatim and encoded.
 fn encodings(secret: &str) -> Vec<String> {
     use base64::Engine as _;
     let hex: String = secret.bytes().map(|byte| format!("{byte:02x}")).collect();
@@ -156,7 +156,7 @@ fn a_secret_is_hidden_wherever_it_may_stand_and_is_said_to_be_there() {
 }
 
 impl SecretSetting {
-    /// Loads a configuration with `text` in this place, where the variable `S` and the file `s` hold `secret`.
+    /// Loads a configuration with `text` in this setting, while the variable `S` and the file `s` contain `secret`.
     fn load_with_reference(&self, text: &str, secret: Option<&[u8]>) -> Result<(Config, Layer), ConfigErrors> {
         let mut document = every_section();
         put(&mut document, &self.path, (self.wrap)(text.into()));

@@ -1,4 +1,4 @@
-//! The tables of `docs/configuration.md`, between `<!-- keys: … -->` and `<!-- end -->`.
+//! Generates the tables of `docs/configuration.md`, between `<!-- keys: … -->` and `<!-- end -->`.
 
 use std::collections::HashSet;
 use std::fmt::Write as _;
@@ -13,17 +13,17 @@ const FILE: &str = "docs/configuration.md";
 const BEGIN_MARKER: &str = "<!-- keys: ";
 const END_MARKER: &str = "<!-- end -->";
 
-/// Set by `scripts/reference`.
+/// The environment variable that `scripts/reference` sets to rewrite the file.
 const WRITE_VARIABLE: &str = "WEIR_WRITE_REFERENCE";
 
-/// Makes the tables of one document. A section that stands in several places is shown at the first.
+/// Generates the tables of one document. A section that is used in several places is listed only at the first.
 #[derive(Default)]
 struct TableGenerator {
     seen_sections: HashSet<&'static str>,
 }
 
 impl TableGenerator {
-    /// `text` with its tables made anew.
+    /// Returns `text` with its tables regenerated.
     fn regenerate(&mut self, text: &str) -> String {
         let mut renewed = String::new();
         let mut rest = text;
@@ -37,7 +37,7 @@ impl TableGenerator {
         renewed + rest
     }
 
-    /// The table of these keys of the root and all below them.
+    /// Returns the table of the top-level keys `names` and their descendants.
     fn table(&mut self, names: &str) -> String {
         let mut table =
             "| Key, flag, variable | Values | Default | Description |\n|---|---|---|---|\n".to_owned();

@@ -1,29 +1,29 @@
-//! Elements of the `Forwarded` header (RFC 7239): reading one, writing one. Pure.
+//! Parses and writes elements of the `Forwarded` header (RFC 7239). Does no I/O.
 //!
-//! A line is read from its right end, where the nearest hop wrote, and each element by itself: what a client put
-//! before it, such as a quote that it never closes, must not change how the element of a trusted proxy reads. So a
-//! comma always ends an element, even in a quoted string, where RFC 7239 allows one but no node, protocol or host has
-//! one; an element that is cut short that way has an odd number of quotes, and reads as nothing.
+//! A line is parsed from the right, where the nearest hop wrote, and each element is parsed independently. Text that a client
+//! put before an element, such as an unclosed quote, must not affect the element of a trusted proxy. A comma therefore always
+//! ends an element, even in a quoted string: RFC 7239 allows one there, but no node, protocol or host contains one. An element
+//! that is truncated this way has an odd number of quotes, and is invalid.
 
 use std::net::{IpAddr, SocketAddr};
 
-/// What one hop said of the one before it.
+/// One element of the `Forwarded` header, in which a proxy describes the previous hop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForwardedHop<'h> {
-    /// The address that it came from: `for`.
+    /// The address that the request came from (`for`).
     pub client: IpAddr,
-    /// The protocol that it came by: `proto`.
+    /// The protocol that the request arrived with (`proto`).
     pub proto: Option<&'h [u8]>,
 }
 
-/// The elements of one line, the nearest hop's first; `None` for one that names no address: hidden (`unknown`, `_id`),
-/// malformed or without `for`.
+/// Parses the elements of one line, nearest hop first. Yields `None` for an element that is obfuscated (`unknown`, `_id`), is
+/// malformed or lacks `for`.
 pub fn parse_hops(line: &[u8]) -> impl Iterator<Item = Option<ForwardedHop<'_>>> {
     line.rsplit(|&b| b == b',').map(parse_hop)
 }
 
 fn parse_hop(text: &[u8]) -> Option<ForwardedHop<'_>> {
-    // No name of a node, protocol or host needs an escape.
+    // No valid node, protocol or host needs an escape.
     if text.contains(&b'\\') || text.iter().filter(|&&b| b == b'"').count() % 2 == 1 {
         return None;
     }
@@ -47,7 +47,7 @@ fn parse_hop(text: &[u8]) -> Option<ForwardedHop<'_>> {
     Some(ForwardedHop { client, proto })
 }
 
-/// The value of a pair, without the quotes around it. None may stand within.
+/// Removes the quotes around a parameter value. Returns `None` if the value is empty or contains a quote.
 fn unquote(value: &[u8]) -> Option<&[u8]> {
     let bare = value
         .strip_prefix(b"\"")
@@ -56,7 +56,7 @@ fn unquote(value: &[u8]) -> Option<&[u8]> {
     (!bare.is_empty() && !bare.contains(&b'"')).then_some(bare)
 }
 
-/// The address of a node (RFC 7239 §6): `192.0.2.1`, `[2001:db8::1]`, each with an optional port, which may be hidden.
+/// Parses the address of a node (RFC 7239 §6): `192.0.2.1` or `[2001:db8::1]`, with an optional port that may be obfuscated.
 fn parse_node(text: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(text).ok()?;
     let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
@@ -71,7 +71,7 @@ fn parse_node(text: &[u8]) -> Option<IpAddr> {
         return None;
     }
     let address: IpAddr = host.parse().ok()?;
-    // Only an IPv6 address stands in brackets, and it always does.
+    // Brackets are required for IPv6 and invalid for IPv4.
     (address.is_ipv6() == text.starts_with('[')).then(|| address.to_canonical())
 }
 
@@ -85,14 +85,14 @@ fn is_port(text: &str) -> bool {
     }
 }
 
-/// Appends the element of this hop to `line`, after a comma if there is something before it.
+/// Appends the element for this hop to `line`, after a comma unless `line` is empty.
 pub fn append(line: &mut Vec<u8>, client: IpAddr, proto: &[u8], host: Option<&[u8]>) {
     if !line.is_empty() {
         line.extend_from_slice(b", ");
     }
     let node = match client {
         IpAddr::V4(v4) => v4.to_string(),
-        // RFC 7239 §6: in brackets, and quoted for the colons.
+        // RFC 7239 §6: bracketed, and quoted because of the colons.
         IpAddr::V6(v6) => format!("\"[{v6}]\""),
     };
     line.extend_from_slice(b"for=");
@@ -106,8 +106,8 @@ pub fn append(line: &mut Vec<u8>, client: IpAddr, proto: &[u8], host: Option<&[u
     line.extend_from_slice(proto);
 }
 
-/// `X-Forwarded-For` as an element would say it, for [`super::client_ip`]: `192.0.2.1`, `192.0.2.1:80`, `2001:db8::1`,
-/// `[2001:db8::1]` or `[2001:db8::1]:80`.
+/// Parses one `X-Forwarded-For` entry for [`super::client_ip`]: `192.0.2.1`, `192.0.2.1:80`, `2001:db8::1`, `[2001:db8::1]` or
+/// `[2001:db8::1]:80`.
 pub(super) fn parse_xff_entry(entry: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(entry).ok()?.trim_matches([' ', '\t']);
     let bare = text.strip_prefix('[').and_then(|t| t.strip_suffix(']'));

@@ -11,21 +11,21 @@ use ipnet::IpNet;
 use crate::model::proxy::ClientIpHeader;
 use forwarded::{parse_xff_entry, parse_hops};
 
-/// The de-facto list of addresses a request came through, nearest hop last.
+/// The de facto standard header that lists the addresses a request passed through, nearest hop last.
 pub const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
-/// Whether `address` belongs to a proxy whose forwarding headers are believed.
+/// Returns whether `address` belongs to a proxy whose forwarding headers are trusted.
 #[inline]
 #[must_use]
 pub fn is_trusted(address: IpAddr, trusted: &[IpNet]) -> bool {
     trusted.iter().any(|net| net.contains(&address))
 }
 
-/// The client's address: `peer` itself unless it is trusted, else the rightmost address of `header` that is not.
+/// Returns the client address: `peer` if it is not trusted, otherwise the rightmost untrusted address in `header`.
 ///
-/// Each hop appends the address it saw, so everything left of the rightmost untrusted address was written
-/// by somebody who may lie. An entry that is no address ends the walk: nothing left of it can be vouched
-/// for. When all are trusted, the leftmost is the client. IPv4-mapped IPv6 addresses are the IPv4 ones.
+/// Each hop appends the address that it saw, so entries left of the rightmost untrusted address may be forged. An entry that is
+/// not an address ends the search, because nothing left of it can be verified. If all addresses are trusted, the leftmost is
+/// the client. IPv4-mapped IPv6 addresses are converted to IPv4.
 #[inline]
 #[must_use]
 pub fn client_ip(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNet], header: ClientIpHeader) -> IpAddr {
@@ -45,15 +45,15 @@ pub fn client_ip(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNet], header: C
     nearest
 }
 
-/// Returns the address in the header `name`, if that has exactly one.
+/// Returns the address in the header `name`, if the header contains exactly one.
 #[must_use]
 pub fn single_address(headers: &HeaderMap, name: &HeaderName) -> Option<IpAddr> {
     let mut lines = headers.get_all(name).iter();
     parse_xff_entry(lines.next().filter(|_| lines.next().is_none())?.as_bytes())
 }
 
-/// The addresses that `header` lists, the nearest hop first; `None` for an entry that is none. Several lines are one
-/// list (RFC 9110 §5.3).
+/// Returns the addresses in `header`, nearest hop first, with `None` for an entry that is not an address. Multiple lines form
+/// one list (RFC 9110 §5.3).
 #[inline]
 pub fn hops(headers: &HeaderMap, header: ClientIpHeader) -> impl Iterator<Item = Option<IpAddr>> {
     let (by_list, by_element) = match header {

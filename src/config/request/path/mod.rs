@@ -1,10 +1,10 @@
-//! Normalizes request paths. `request_path` handles encoded delimiters, `parameters` handles path parameters, and `upstream_path`
-//! builds the path that is sent upstream.
+//! Normalizes request paths. `request_path` handles encoded delimiters, `parameters` handles path parameters, and
+//! `upstream_path` builds the path that is sent upstream.
 //!
-//! One string is matched by routes and counted by limits, so that no spelling of a path gets past a route or a counter.
-//! Promises that normalising is idempotent, never makes a path longer, and copies nothing that is normal already.
-//! Upstreams get the path as it was [`RawPath`], which has the same normal form. Encoded slashes and parameters can have two
-//! meanings, which [`RequestPath`] tells apart.
+//! Routes and limits use the same normalized string, so that no alternative spelling of a path bypasses a route or a counter.
+//! Normalization is idempotent, never lengthens a path, and does not copy a path that is already normal. Upstreams receive the
+//! client's spelling ([`RawPath`]), which has the same normal form. Encoded slashes and parameters can have two meanings, which
+//! [`RequestPath`] distinguishes.
 
 mod parameters;
 mod request_path;
@@ -21,40 +21,40 @@ pub use parameters::{last_parameter, parameter_variants, without_parameters};
 pub use request_path::RequestPath;
 pub use upstream_path::RawPath;
 
-/// What becomes of `%2F` and `%5C` in a path, which some servers take for separators and others for data.
+/// The policy for `%2F` and `%5C` in a path, which some servers treat as separators and others as data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EscapedSlashes {
-    /// They pass undecoded where it makes no difference which of the two they are; else the request is refused.
+    /// Forwards them undecoded if both interpretations have the same effect, and otherwise rejects the request.
     #[default]
     Check,
-    /// The request is refused.
+    /// Rejects the request.
     Refuse,
-    /// They pass as data, undecoded.
+    /// Treats them as data, and forwards them undecoded.
     Pass,
 }
 
-/// Why a path has no normal form.
+/// The reason why a path cannot be normalized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("{}", self.message())]
 pub enum PathError {
-    /// It does not begin with `/`.
+    /// The path does not start with `/`.
     NotRooted,
-    /// It has a byte that RFC 3986 §3.3 allows only percent-encoded, or a backslash.
+    /// The path contains a backslash, or a byte that RFC 3986 §3.3 allows only percent-encoded.
     Character,
-    /// A `%` without two hexadecimal digits (RFC 3986 §2.1).
+    /// The path contains a `%` without two hexadecimal digits (RFC 3986 §2.1).
     Encoding,
-    /// It has a `%00`.
+    /// The path contains `%00`.
     EncodedNul,
-    /// It has a `%2F` or `%5C`.
+    /// The path contains `%2F` or `%5C`.
     EscapedSlash,
-    /// Its `%2F` or `%5C` lead elsewhere if they are separators.
+    /// The path would resolve differently if its `%2F` or `%5C` were separators.
     AmbiguousSlash,
-    /// It has a segment such as `..;x`, which some servers take for `..`.
+    /// The path has a segment such as `..;x`, which some servers treat as `..`.
     DotParameter,
 }
 
 impl PathError {
-    /// What a client is told.
+    /// Returns the error message for the client.
     #[must_use]
     pub const fn message(self) -> &'static str {
         match self {
@@ -69,17 +69,16 @@ impl PathError {
     }
 }
 
-/// `path` in normal form: unreserved characters decoded and the digits of other encodings in upper case
-/// (RFC 3986 §6.2.2.1, §6.2.2.2), empty segments left out, then dot segments resolved (§5.2.4). `..` in the
-/// root stays there.
+/// Returns the normal form of `path`. Decodes unreserved characters, uppercases other percent-encodings (RFC 3986 §6.2.2.1,
+/// §6.2.2.2), removes empty segments, and then resolves dot segments (§5.2.4). `..` at the root has no effect.
 ///
 /// # Errors
-/// [`PathError`] when two servers could read the path in different ways.
+/// [`PathError`] if two servers could interpret the path differently.
 pub fn normalize(path: &str, slashes: EscapedSlashes) -> Result<Cow<'_, str>, PathError> {
     RequestPath::try_new(path, slashes).map(RequestPath::into_normal)
 }
 
-/// The normal form of `path`, and how it was written.
+/// Returns the normal form of `path`, and the properties of its original spelling.
 fn normal_form(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, PathScan), PathError> {
     if !path.starts_with('/') {
         return Err(PathError::NotRooted);
@@ -96,11 +95,11 @@ fn normal_form(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, Pat
     Ok((normal, scan))
 }
 
-/// What an upstream is asked for whose own path is `base`: `rest`, which a route has left of the path of a request, with
-/// the query. A lone query is what is left where all of the path was taken away; `?` is that without a query.
+/// Joins the upstream's `base` path with `rest`, the request's path and query after the route's rewrite. If the route removed
+/// the whole path, `rest` is only the query, or `?` if there is none.
 ///
-/// No whole path begins with `//`: to whoever resolves it as a reference, `//x/admin` is `/admin` of the host `x` (RFC 3986
-/// §4.2), and neither a route nor a limit has seen that path.
+/// The result never starts with `//`. As a URI reference, `//x/admin` means `/admin` on the host `x` (RFC 3986 §4.2), and no
+/// route or limit has checked that path.
 #[must_use]
 pub fn join_base_path(base: &str, rest: &PathAndQuery) -> PathAndQuery {
     let base = base.trim_end_matches('/');
@@ -114,17 +113,17 @@ pub fn join_base_path(base: &str, rest: &PathAndQuery) -> PathAndQuery {
         (_, "?") => base.to_owned(),
         _ => format!("{base}{text}"),
     };
-    // Of two paths that are valid, the whole is, unless it is too long.
+    // Joining two valid paths fails only if the result is too long.
     joined.try_into().unwrap_or_else(|_| rest.clone())
 }
 
-/// `path` with one slash at its beginning, whatever it had there.
+/// Returns `path` with exactly one leading slash.
 #[must_use]
 pub fn with_leading_slash(path: &str) -> String {
     format!("/{}", path.trim_start_matches('/'))
 }
 
-/// How a path is written.
+/// The properties of a path before normalization.
 struct PathScan {
     is_normal: bool,
     has_escaped_slashes: bool,
@@ -133,7 +132,7 @@ struct PathScan {
 }
 
 impl PathScan {
-    /// One look at every byte, which finds all that is wrong, too.
+    /// Scans and validates `path` in a single pass.
     fn new(path: &[u8], slashes: EscapedSlashes) -> Result<Self, PathError> {
         let mut normal = true;
         let (mut has_escaped_slashes, mut has_parameters, mut has_encoded_punctuation) =
@@ -163,7 +162,7 @@ impl PathScan {
                     rest = after.get(2..).unwrap_or_default();
                 }
                 b';' => has_parameters = true,
-                // Where the path would end, and what others read as a slash.
+                // `?` and `#` would end the path, and some servers treat a backslash as a slash.
                 b'?' | b'#' | b'\\' => return Err(PathError::Character),
                 _ if byte.is_ascii_graphic() => {}
                 _ => return Err(PathError::Character),
@@ -178,7 +177,7 @@ impl PathScan {
     }
 }
 
-/// Whether the segment that begins here is `.`, `..`, or empty and not the last.
+/// Returns whether the segment at the start of `rest` is `.`, `..`, or empty and not the last.
 fn is_empty_or_dot_segment(rest: &[u8]) -> bool {
     matches!(
         rest,
@@ -186,7 +185,7 @@ fn is_empty_or_dot_segment(rest: &[u8]) -> bool {
     )
 }
 
-/// The octet that the two digits at the beginning of `rest` stand for, and whether they are in upper case.
+/// Decodes the two hexadecimal digits at the start of `rest`. Returns the octet, and whether the digits are uppercase.
 fn decode_octet(rest: &[u8]) -> Option<(u8, bool)> {
     let (&high, &low) = (rest.first()?, rest.get(1)?);
     let digit = |digit: u8| char::from(digit).to_digit(16).and_then(|d| u8::try_from(d).ok());
@@ -194,17 +193,18 @@ fn decode_octet(rest: &[u8]) -> Option<(u8, bool)> {
     Some((octet, !high.is_ascii_lowercase() && !low.is_ascii_lowercase()))
 }
 
-/// RFC 3986 §2.3.
+/// Returns whether `octet` is an unreserved character (RFC 3986 §2.3).
 fn is_unreserved(octet: u8) -> bool {
     octet.is_ascii_alphanumeric() || b"-._~".contains(&octet)
 }
 
-/// Whether a segment can have `octet` both literally and encoded, and the normal form keeps the difference.
+/// Returns whether `octet` is valid in a segment both literally and percent-encoded, and normalization preserves the
+/// difference.
 fn is_punctuation(octet: u8) -> bool {
     octet.is_ascii_punctuation() && !is_unreserved(octet) && !b"/\\%?#".contains(&octet)
 }
 
-/// Segment by segment, so that each byte is written once and taken back at most once.
+/// Normalizes a validated path one segment at a time, so that each byte is written once and removed at most once.
 fn normalize_segments(path: &str) -> String {
     let mut normal = String::with_capacity(path.len());
     let mut ends_in_slash = false;
@@ -231,7 +231,7 @@ fn normalize_segments(path: &str) -> String {
     normal
 }
 
-/// Appends `segment`, whose encodings are valid, with the `selected` octets decoded and the digits of others in upper case.
+/// Appends `segment` with the `selected` octets decoded and other percent-encodings uppercased. Its encodings must be valid.
 fn push_decoded(normal: &mut String, segment: &str, selected: impl Fn(u8) -> bool) {
     let mut rest = segment;
     while let Some((before, after)) = rest.split_once('%') {

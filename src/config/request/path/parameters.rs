@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::request_path::ENCODED_SLASHES;
 use super::{EscapedSlashes, normalize_segments};
 
-/// The start of a parameter in a normalized path. A proxy in front of a servlet container may decode `%3B`.
+/// The delimiters that start a parameter in a normalized path. A proxy in front of a servlet container may decode `%3B`.
 const DELIMITERS: [&str; 2] = [";", "%3B"];
 
 /// Returns the normalized `path` without its parameters.
@@ -15,7 +15,7 @@ pub fn without_parameters(path: &str) -> String {
     normalize_segments(&strip_parameters(path, &DELIMITERS))
 }
 
-/// Returns the other paths that servers which remove parameters can read in the normalized `path`: at most 14.
+/// Returns the other ways, at most 14, in which servers that remove parameters can interpret the normalized `path`.
 ///
 /// They differ in whether `%3B` starts a parameter, which encoded slashes separate segments, and whether those end a parameter.
 #[must_use]
@@ -52,7 +52,8 @@ pub fn last_parameter(path: &str) -> Option<usize> {
         .max()
 }
 
-/// Whether the normalized `path` has a segment such as `..;x`. Servlet containers remove parameters before they resolve dots.
+/// Returns whether the normalized `path` has a segment such as `..;x`. Servlet containers remove parameters before they resolve
+/// dots.
 #[cold]
 pub(super) fn has_dot_parameter(path: &str) -> bool {
     let mut names = path.split('/').filter_map(|segment| segment_name(segment, &DELIMITERS));

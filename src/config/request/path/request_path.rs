@@ -7,23 +7,23 @@ use super::{
     push_decoded, normalize_segments, without_parameters,
 };
 
-/// `%2F` and `%5C`, as a normal form has them.
+/// The encoded slash and backslash, as they appear in a normalized path.
 pub(super) const ENCODED_SLASHES: [&str; 2] = ["%2F", "%5C"];
 
-/// The path that a request is for, as routes match it and limits count it.
+/// A request path in the forms that routes match and limits count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestPath<'p> {
     normal: Cow<'p, str>,
-    /// `None` for most paths.
+    /// The alternative interpretations of the path. `None` for most paths.
     variants: Option<Box<PathVariants>>,
 }
 
-/// Other forms of a path.
+/// The alternative interpretations of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct PathVariants {
-    /// With encoded slashes as separators. `None` if it has none, or they are not checked.
+    /// The path with encoded slashes treated as separators. `None` if it has none, or they are not checked.
     slashes_decoded: Option<Box<str>>,
-    /// Also without parameters. `None` if it has none.
+    /// The path with parameters removed, after any checked slashes are decoded. `None` if it has no parameters.
     stripped: Option<Box<str>>,
     /// The normal form with its punctuation decoded. `None` if none is encoded.
     decoded: Option<Box<str>>,
@@ -61,10 +61,10 @@ impl PathVariants {
 }
 
 impl<'p> RequestPath<'p> {
-    /// Reads `path` as it was sent.
+    /// Parses `path` as the client sent it.
     ///
     /// # Errors
-    /// [`PathError`] when two servers could read it in different ways, whatever the routes are.
+    /// [`PathError`] if two servers could interpret it differently, regardless of the routes.
     #[inline]
     pub fn try_new(path: &'p str, slashes: EscapedSlashes) -> Result<Self, PathError> {
         let (normal, spelling) = normal_form(path, slashes)?;
@@ -77,19 +77,19 @@ impl<'p> RequestPath<'p> {
         Ok(Self { normal, variants })
     }
 
-    /// In normal form.
+    /// Returns the normalized path.
     #[must_use]
     pub fn normal(&self) -> &Cow<'p, str> {
         &self.normal
     }
 
-    /// In normal form.
+    /// Converts this into the normalized path.
     #[must_use]
     pub fn into_normal(self) -> Cow<'p, str> {
         self.normal
     }
 
-    /// The key for limits: `/a;x` is counted as `/a`, and `/a%2Fb` as `/a/b` if encoded slashes are checked.
+    /// Returns the path that rate limits count by: `/a` for `/a;x`, and `/a/b` for `/a%2Fb` if encoded slashes are checked.
     #[must_use]
     pub fn counted(&self) -> &str {
         let variant = self
@@ -99,7 +99,7 @@ impl<'p> RequestPath<'p> {
         variant.unwrap_or(&self.normal)
     }
 
-    /// Whether it has a `;` or `%3B`.
+    /// Returns whether the path contains `;` or `%3B`.
     #[doc(hidden)]
     #[inline]
     #[must_use]
@@ -107,7 +107,8 @@ impl<'p> RequestPath<'p> {
         self.variants.as_ref().is_some_and(|it| it.stripped.is_some())
     }
 
-    /// Returns the path that most servers read if it has encoded punctuation: `/a:b` for `/a%3Ab`.
+    /// Returns the path with its punctuation decoded, as most servers interpret it: `/a:b` for `/a%3Ab`. `None` if none is
+    /// encoded.
     #[doc(hidden)]
     #[inline]
     #[must_use]
@@ -115,13 +116,14 @@ impl<'p> RequestPath<'p> {
         self.variants.as_ref()?.decoded.as_deref()
     }
 
-    /// Whether its encoded slashes make some servers read another path, and that is to make no difference.
+    /// Returns whether the path has encoded slashes that some servers treat as separators, and that must be checked for
+    /// ambiguity.
     #[must_use]
     pub fn has_readings(&self) -> bool {
         self.slashes_decoded().is_some()
     }
 
-    /// What these servers read, in normal form: some take only `%2F` for a separator, some only `%5C`, some both.
+    /// Returns the normalized paths seen by servers that treat `%2F`, `%5C` or both as separators.
     pub fn readings(&self) -> impl Iterator<Item = Cow<'_, str>> {
         let whole = self.slashes_decoded().map(Cow::Borrowed);
         let has_both = whole.is_some() && ENCODED_SLASHES.iter().all(|escaped| self.normal.contains(escaped));
@@ -135,10 +137,10 @@ impl<'p> RequestPath<'p> {
     }
 }
 
-/// What is left of `normal` where its encoded slashes are separators; `None` where dot segments took them away.
+/// Returns `normal` with its encoded slashes treated as separators, or `None` if resolving dot segments has removed them all.
 ///
 /// # Errors
-/// It would have dot segments then, which lead a server to where no route and no limit has looked.
+/// The result would have dot segments, which would lead a server to a path that no route or limit has checked.
 #[cold]
 fn slashes_decoded(normal: &str) -> Result<Option<Box<str>>, PathError> {
     let [slash, backslash] = ENCODED_SLASHES;

@@ -5,18 +5,19 @@ use std::ops::Range;
 
 use super::{decode_octet, is_unreserved};
 
-/// A path that has a normal form, as it was written.
+/// A valid request path in the client's original spelling.
 ///
-/// `//`, `%7E` and `%7e` can mean something to who signed a path or takes it for a key, so they stay. Dot segments do not:
-/// a server that leaves them alone would read another path than the one that was routed and counted.
+/// `//`, `%7E` and `%7e` are preserved, because they can matter to a server that verifies a signed path or uses it as a key.
+/// Dot segments are resolved: a server that does not resolve them would see a different path from the one that was routed and
+/// counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RawPath<'p> {
     text: Cow<'p, str>,
 }
 
 impl<'p> RawPath<'p> {
-    /// `path`, which has a normal form, with its dot segments resolved as [`normalize`](super::normalize) does it. Copies
-    /// nothing where there are none.
+    /// Resolves the dot segments of the valid `path` as [`normalize`](super::normalize) does. Does not copy a path that has
+    /// none.
     #[must_use]
     pub fn new(path: &'p str) -> Self {
         let text = if path.split('/').any(|segment| matches!(dot_count(segment), 1 | 2)) {
@@ -27,7 +28,7 @@ impl<'p> RawPath<'p> {
         Self { text }
     }
 
-    /// `path`, which was written in normal form.
+    /// Wraps a `path` that the client sent in normal form.
     #[must_use]
     pub fn normally(path: &'p str) -> Self {
         Self {
@@ -35,32 +36,32 @@ impl<'p> RawPath<'p> {
         }
     }
 
-    /// The whole path.
+    /// Returns the whole path.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// The whole path; borrowed where it has no dot segments.
+    /// Returns the whole path, borrowed if it had no dot segments.
     #[must_use]
     pub fn into_text(self) -> Cow<'p, str> {
         self.text
     }
 
-    /// What stands in the place of the bytes in `range` of the normal form. Slashes that are one there stay together.
+    /// Returns the original text that corresponds to the byte `range` of the normalized path. A run of slashes is never split.
     #[must_use]
     pub fn part(&self, range: Range<usize>) -> &str {
         let (start, end) = (self.raw_offset(range.start), self.raw_offset(range.end));
         self.text.get(start..end).unwrap_or_default()
     }
 
-    /// What stands behind the first `length` bytes of the normal form.
+    /// Returns the original text that follows the first `length` bytes of the normalized path.
     #[must_use]
     pub fn behind(&self, length: usize) -> &str {
         self.text.get(self.raw_offset(length)..).unwrap_or_default()
     }
 
-    /// The end of what the first `length` bytes of the normal form were written as.
+    /// Converts the byte offset `length` in the normalized path to an offset in the original text.
     fn raw_offset(&self, length: usize) -> usize {
         let mut rest = self.text.as_bytes();
         let mut normal = 0;
@@ -83,7 +84,7 @@ impl<'p> RawPath<'p> {
     }
 }
 
-/// How many dots `segment` consists of, encoded or not; 0 where it has anything else.
+/// Returns the number of literal or encoded dots in `segment`, or 0 if it contains anything else.
 fn dot_count(segment: &str) -> usize {
     let (mut rest, mut count) = (segment, 0);
     while let Some(after) = [".", "%2e", "%2E"].iter().find_map(|dot| rest.strip_prefix(dot)) {
@@ -93,7 +94,7 @@ fn dot_count(segment: &str) -> usize {
     if rest.is_empty() { count } else { 0 }
 }
 
-/// Segment by segment. `..` takes the one before it along that is not empty: the normal form has no others.
+/// Resolves the dot segments of `path`. `..` removes the previous nonempty segment, because the normal form has no empty ones.
 fn resolve_dots(path: &str) -> String {
     let mut resolved = String::with_capacity(path.len());
     let mut ends_in_slash = false;

@@ -31,7 +31,7 @@ pub(crate) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Ve
     keys.collect()
 }
 
-/// The offset is required, so that a key expires at the same instant on all nodes.
+/// Parses an expiry time. The UTC offset is required, so that a key expires at the same instant on all nodes.
 fn timestamp(text: &str) -> Result<UnixMillis, BadValue> {
     // The last day of 9999 is a common way to say "never", and lies beyond the range of `Timestamp`.
     match text.replace("9999-12-31", "9999-12-29").parse::<Timestamp>() {
@@ -70,7 +70,7 @@ mod tests {
     use crate::Config;
     use crate::load::layer::Layer;
 
-    /// `date -ud 2030-01-31 +%s`, in milliseconds.
+    /// The output of `date -ud 2030-01-31 +%s`, in milliseconds.
     const EXPIRY: u64 = 1_896_048_000_000;
 
     fn file(name: &str, port: u16, keys: &str) -> String {

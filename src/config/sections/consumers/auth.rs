@@ -13,7 +13,7 @@ use crate::sections::names::NameRegistry;
 use crate::text::format::{text, text_or};
 use crate::text::scalars::{BadValue, invalid, shown, on_off, fail};
 
-/// Reads how requests prove whom they are from: `on` for the usual ways, `off` for none, or a section. `None` when it is
+/// Reads the authentication of a route: `on` for the defaults, `off` for none, or a section. Returns `None` if the key is
 /// absent.
 pub(crate) fn auth(
     section: &mut Section<'_>,
@@ -69,7 +69,7 @@ pub(crate) fn auth(
     }))
 }
 
-/// Reads consumers and groups. An empty list of those who may call would let nobody in, or everybody.
+/// Reads a list of consumers and groups. An empty list is an error, because it could mean either nobody or everybody.
 fn read_callers(section: &mut Section<'_>, key: &'static str) -> Vec<Spanned<Selector>> {
     section.reject_empty_list(
         key,
@@ -100,7 +100,7 @@ fn read_jwt_options(section: &mut Section<'_>, report: &ErrorCollector) -> Token
     terms
 }
 
-/// Reads `none`, or a list of the times that are looked at.
+/// Reads the JWT time claims to verify: a list, or `none`.
 fn read_time_claims(section: &mut Section<'_>, report: &ErrorCollector) -> TimeChecks {
     let time = |text: &str| match text {
         "exp" => Ok("exp"),
@@ -144,7 +144,7 @@ fn on_or_off(text: &str) -> Result<bool, BadValue> {
     }
 }
 
-/// Not the query: what is there ends in logs and histories.
+/// Returns the default credential locations. They exclude the query, which ends up in logs and browser histories.
 fn default_sources() -> Vec<CredentialSource> {
     let header = http::HeaderName::from_static("x-api-key");
     vec![CredentialSource::Header(header), CredentialSource::Bearer, CredentialSource::Basic]
@@ -163,7 +163,7 @@ fn parse_source(text: &str) -> Result<CredentialSource, BadValue> {
     })
 }
 
-/// How requests prove whom they are from, as a file would say it.
+/// Serializes `auth` in the format of the file.
 pub(crate) fn auth_to_json(auth: &AuthConfig) -> Value {
     let callers = |named: &[Selector]| list_or_null(named.iter().map(ToString::to_string));
     json!({

@@ -6,7 +6,7 @@ use weir_auth::RequiredClaim;
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{BadValue, fail};
 
-/// Issuer URLs of managed Kubernetes clusters exceed the 128 bytes of a consumer name.
+/// The maximum length of a claim value. Issuer URLs of managed Kubernetes clusters exceed the 128 bytes of a consumer name.
 const VALUE_BYTES_MAX: usize = 512;
 
 /// Reads the accepted values by claim name.

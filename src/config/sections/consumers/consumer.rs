@@ -11,10 +11,10 @@ use crate::schema::section_reader::{Spanned, Section};
 use crate::sections::names::{NameRegistry, FirstUses, describe_location, check_unique};
 use crate::text::scalars::shown;
 
-/// Most consumers: a node searches them by their keys, and reads them at once.
+/// The maximum number of consumers. A node reads them all at once, and searches them by key.
 const CONSUMERS_MAX: usize = crate::maxima::CONSUMERS;
 
-/// Reads the groups and the consumers, and notes their names.
+/// Reads the groups and the consumers, and records their names in `names`.
 pub(crate) fn read(
     root: &mut Section<'_>,
     names: &mut NameRegistry,
@@ -39,7 +39,7 @@ pub(crate) fn read(
     (groups.into_iter().map(|found| found.value).collect(), consumers)
 }
 
-/// What one consumer has, and so no other.
+/// The credentials and issuers that already belong to a consumer, for detecting duplicates.
 #[derive(Default)]
 struct UsedCredentials {
     credentials: FirstUses<CredentialHash>,
@@ -110,7 +110,7 @@ fn read_consumer(
     })
 }
 
-/// The consumers, as a file would say them; null for none.
+/// Serializes the consumers in the format of the file. Returns null if there are none.
 pub(crate) fn all_to_json(consumers: &[Consumer], expiries: &KeyExpiries) -> Value {
     match consumers {
         [] => Value::Null,

@@ -12,10 +12,10 @@ use crate::sections::names::{FirstUses, check_unique};
 use crate::sections::syntax::{path, pem};
 use crate::text::scalars::{BadValue, reject_placeholder, shown, on_off, fail};
 
-/// Longest key: four times an RSA key of 8,192 bits, or a certificate with many names.
+/// The maximum length of a key in bytes. It fits four times an 8,192-bit RSA key, or a certificate with many names.
 const KEY_BYTES_MAX: usize = 8 * 1024;
 
-/// Reads the issuers of one consumer. None is another's as well, for a token is of one.
+/// Reads the JWT issuers of one consumer. An issuer must be unique, so that a token identifies one consumer.
 pub(crate) fn read(consumer: &mut Section<'_>, used: &mut FirstUses<String>, report: &ErrorCollector) -> Vec<Issuer> {
     let sections = consumer.sections("tokens").into_iter();
     sections
@@ -70,7 +70,7 @@ fn read_issuer(mut section: Section<'_>, used: &mut FirstUses<String>, report: &
     })
 }
 
-/// Reads where and how the keys of `read_issuer` are fetched.
+/// Reads the URL and the options for fetching the keys of an issuer.
 fn key_source(
     section: &mut Section<'_>,
     issuer: Option<&str>,
@@ -115,7 +115,7 @@ fn key_source(
     (url, fetch)
 }
 
-/// Reads a secret, which no message repeats.
+/// Parses an HMAC secret. Errors never include it.
 fn secret(text: &str) -> Result<TokenKey, BadValue> {
     reject_placeholder(text)?;
     if text.is_empty() || text.len() > KEY_BYTES_MAX {
@@ -156,7 +156,7 @@ fn algorithm(text: &str) -> Result<&'static str, BadValue> {
     )
 }
 
-/// The issuers, as a file would say them.
+/// Serializes the issuers in the format of the file.
 pub(crate) fn to_json(issuers: &[Issuer]) -> Value {
     let one = |issuer: &Issuer| {
         let keys = |is_secret: bool| {

@@ -69,7 +69,7 @@ static ISSUER: Settings = section(
     ],
 );
 
-/// Those that tokens can be signed with.
+/// The supported JWT signature algorithms.
 pub(crate) const ALGORITHMS: &[&str] = &[
     "HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384",
     "EdDSA",
@@ -93,7 +93,7 @@ pub(crate) static OPTIONS_PASS: Setting<bool> = key("options_pass", Boolean)
     .default("false")
     .typed();
 
-/// A year is what Kong allows.
+/// The maximum remaining lifetime of a JWT. The upper bound of one year matches Kong's.
 pub(crate) static LIFETIME_MAX: Setting<Option<Duration>> = key(
     "lifetime_max",
     AnyOf(&[Enum(&["unlimited"]), Between("1s", "366days")]),
@@ -102,7 +102,7 @@ pub(crate) static LIFETIME_MAX: Setting<Option<Duration>> = key(
 .default("unlimited")
 .typed();
 
-/// RFC 7519 §4.1.4 allows "a few minutes".
+/// The tolerated clock skew for JWTs. RFC 7519 §4.1.4 allows "a few minutes".
 pub(crate) static LEEWAY: Setting<Duration> = key("leeway", Between("0s", "10m"))
     .doc("Clock skew tolerated for `nbf`, `exp` and `lifetime_max`.")
     .default_doc("60s for `nbf` only")

@@ -5,14 +5,15 @@ use weir_auth::CredentialHash;
 
 use crate::text::scalars::{BadValue, reject_placeholder, shown, fail};
 
-/// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.
+/// The maximum length of a consumer, group or user name in bytes. Such names appear in logs and headers.
 pub(super) const NAME_BYTES_MAX: usize = 128;
 
 pub(super) fn credential_hash(text: &str) -> Result<CredentialHash, BadValue> {
     credential(text, None)
 }
 
-/// Reads the hash of an API key or of the password of `username`, or hashes the text after `plain:`. No message repeats `text`.
+/// Parses the hash of an API key or of the password of `username`, or hashes the text after `plain:`. Errors never include
+/// `text`.
 pub(super) fn credential(text: &str, username: Option<&str>) -> Result<CredentialHash, BadValue> {
     if let Some(secret) = text.strip_prefix("plain:").filter(|secret| !secret.is_empty()) {
         reject_placeholder(secret)?;
@@ -30,7 +31,7 @@ pub(super) fn credential(text: &str, username: Option<&str>) -> Result<Credentia
     })
 }
 
-/// Reads the name of a consumer, or an id.
+/// Parses the name or ID of a consumer.
 pub(crate) fn consumer_name(text: &str) -> Result<String, BadValue> {
     let is_plain = !text.chars().any(char::is_control) && text.trim() == text;
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && is_plain {
@@ -44,7 +45,7 @@ pub(crate) fn consumer_name(text: &str) -> Result<String, BadValue> {
     }
 }
 
-/// Reads the name of a group. Upstreams get them in one list.
+/// Parses a group name. Commas are invalid, because upstreams receive the groups as a comma-separated list.
 pub(crate) fn group_name(text: &str) -> Result<String, BadValue> {
     match text.contains(',') {
         true => fail(
@@ -55,7 +56,7 @@ pub(crate) fn group_name(text: &str) -> Result<String, BadValue> {
     }
 }
 
-/// Texts as a file would list them; null for none.
+/// Returns `texts` as a JSON array, or null if there are none.
 pub(super) fn list_or_null<T: Into<Value>>(texts: impl Iterator<Item = T>) -> Value {
     let texts: Vec<Value> = texts.map(Into::into).collect();
     Some(texts).filter(|texts| !texts.is_empty()).into()

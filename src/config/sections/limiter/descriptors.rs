@@ -18,10 +18,10 @@ use crate::sections::syntax::{sync_mode, window_limit};
 use crate::text::format::period_text;
 use crate::text::scalars::{BadValue, shown, fail};
 
-/// Longest domain, key or value in bytes: such a text is part of a rule's name, which operators read.
+/// The maximum length of a domain, key or value in bytes. These become part of rule names, which operators read.
 const TEXT_BYTES_MAX: usize = 256;
 
-/// A week, which the calendar of rules does not have.
+/// The length of Envoy's `week` unit, which is a fixed period of seven days.
 const WEEK_MILLIS: u64 = 7 * 24 * 3600 * 1000;
 
 impl DescriptorConfig {
@@ -72,7 +72,7 @@ impl DomainConfig {
         percent_encode(text)
     }
 
-    /// As a file would say it.
+    /// Serializes the domain in the format of the file.
     pub(crate) fn to_json(&self) -> Value {
         json!({
             "domain": self.name,
@@ -82,11 +82,12 @@ impl DomainConfig {
 }
 
 impl Config {
-    /// Starts the names of the hidden rules of [`Config::limiter_rules`]. No configured rule can have such a name.
+    /// The name prefix of the hidden rules of [`Config::limiter_rules`]. No configured rule can have such a name.
     #[doc(hidden)]
     pub const REQUEST_LIMIT_PREFIX: &str = "(request)/";
 
-    /// The periods of limits that come with a request: Envoy's units, and others that applications often use.
+    /// The periods allowed for limits that a caller supplies in a request: Envoy's units, and others that applications often
+    /// use.
     pub const REQUEST_LIMIT_PERIODS: [&str; 16] = [
         "second", "10s", "30s", "minute", "5m", "10m", "15m", "30m", "hour", "12h", "day", "7d", "30d",
         "month", "365d", "year",
@@ -125,7 +126,7 @@ struct DescriptorReader<'r> {
 }
 
 impl DescriptorReader<'_> {
-    /// Reads what may stand at one place. The nesting of files is bounded, and so is this recursion.
+    /// Reads the child descriptors of `section`. The nesting depth of a file is limited, which bounds the recursion.
     fn read_children(&self, section: &mut Section<'_>, path: &str) -> Vec<DescriptorConfig> {
         let mut known = HashMap::new();
         let mut level = Vec::new();
@@ -165,7 +166,7 @@ impl DescriptorReader<'_> {
             let remedy = "add a wildcard, or remove `share_threshold`";
             section.reject("value", problem, remedy);
         }
-        // What it says is about metrics of that service.
+        // These keys only affect the metrics of envoyproxy/ratelimit.
         section.allow_key("detailed_metric");
         section.allow_key("value_to_metric");
         section.allow_key("metadata");
@@ -181,7 +182,7 @@ impl DescriptorReader<'_> {
         })
     }
 
-    /// `windows`, as rules have it, or `rate_limit`.
+    /// Reads the limit of a descriptor: either `windows`, as in rules, or `rate_limit`.
     fn limit(
         &self,
         section: &mut Section<'_>,
@@ -290,7 +291,7 @@ impl DescriptorReader<'_> {
     }
 }
 
-/// Reports what is there already.
+/// Adds `key` to `known`, or reports it as a duplicate.
 fn check_unique<K: std::hash::Hash + Eq>(known: &mut HashMap<K, Location>, key: K, at: &Location, kind: &str, report: &ErrorCollector) {
     if let Some(first) = known.get(&key) {
         let problem = format!(
@@ -303,7 +304,7 @@ fn check_unique<K: std::hash::Hash + Eq>(known: &mut HashMap<K, Location>, key: 
     }
 }
 
-/// Reads a domain, a key, a value or a name.
+/// Parses a domain, key, value or name.
 fn plain_text(text: &str) -> Result<String, BadValue> {
     if (1..=TEXT_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control) {
         Ok(text.to_owned())
@@ -318,7 +319,7 @@ fn plain_text(text: &str) -> Result<String, BadValue> {
     }
 }
 
-/// Reads a unit of time, in any case.
+/// Parses a unit of time, ignoring case.
 fn unit(text: &str) -> Result<Period, BadValue> {
     const UNITS: [&str; 7] = ["second", "minute", "hour", "day", "week", "month", "year"];
     let lower = text.to_ascii_lowercase();
@@ -342,7 +343,7 @@ fn unit_text(period: Period) -> String {
     }
 }
 
-/// `text` without what separates the parts of a rule's name, or makes it hard to read: percent-encoded, as in a URL.
+/// Percent-encodes the characters of `text` that separate the parts of a rule name or make it hard to read.
 fn percent_encode(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {

@@ -19,7 +19,7 @@ pub(crate) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000
         "Maximum counters in memory, for the clients of the whole cluster. The default is lowered to one per KiB of \
          the [memory budget](http.md#memory-budget). See [capacity](scaling.md#clients).",
     )
-    // A million clients are about 250 MB of counters, which a gateway node has.
+    // A million clients need about 250 MB of counters, which a gateway node can afford.
     .default("1000000")
     .flag("--max-keys", "N")
     .help("Maximum number of counters in memory, 1024 to 100000000")
@@ -101,7 +101,8 @@ pub(crate) static LIMITS: Settings = section(
     ],
 );
 
-/// Reads all but the rules, and whom all of them concern, whose names are yet to be checked.
+/// Reads the section `limits`, without the rules. The global selectors are returned separately, because their names are checked
+/// later.
 pub(crate) fn read(root: &mut Section<'_>, report: &ErrorCollector) -> (LimitsConfig, GlobalSelectors, TableSizeOrigin) {
     let mut section = root.section("limits");
     let limits = LimitsConfig {

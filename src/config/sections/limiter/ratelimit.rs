@@ -1,6 +1,6 @@
-//! The section `ratelimit`: the limits as a service to other proxies, in the format of envoyproxy/ratelimit.
+//! The section `ratelimit`: the rate limit service for other proxies, configured in the format of envoyproxy/ratelimit.
 //!
-//! Each descriptor with a limit becomes a rule of its own, which is named by its place: `edge/path=%2Flogin/remote_address`.
+//! Each descriptor with a limit becomes a rule that is named after its path, such as `edge/path=%2Flogin/remote_address`.
 
 use std::net::SocketAddr;
 
@@ -71,7 +71,7 @@ pub(crate) static RATELIMIT: Settings = section(
     ],
 );
 
-/// `value`, unless nothing is said of the service.
+/// Returns `value`, or null if the rate limit service is not configured.
 fn if_configured(config: &Config, value: Value) -> Value {
     if config.ratelimit == RatelimitConfig::default() {
         return Value::Null;
@@ -160,8 +160,7 @@ static REPLACES: Settings = section(
         .required()],
 );
 
-/// Reads the section. Others listen on the addresses that are `taken`; rules are decided by the mode unless they say
-/// otherwise.
+/// Reads the section `ratelimit`. `taken` lists the addresses of other listeners, and `mode` is the default sync mode of rules.
 pub(crate) fn read(
     root: &mut Section<'_>,
     taken: &[(&str, Vec<SocketAddr>)],

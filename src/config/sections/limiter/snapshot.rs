@@ -23,13 +23,13 @@ static PATH: Setting<PathBuf> = key("path", Text(&FILE))
 
 static INTERVAL: Setting<Duration> = key("interval", Between("1s", "1day"))
     .doc("Write interval. Also written at shutdown.")
-    // What a power cut may forget of a day's quota; writing a million counts takes a second of a disk.
+    // Bounds the counts that a power failure loses. Writing a million counts takes about a second.
     .default("1m")
     .typed();
 
 pub(crate) static SNAPSHOT: Settings = section("snapshot", &[PATH.key, INTERVAL.key]);
 
-/// Reads the section, if there is one, below `limits`.
+/// Reads the section `limits.snapshot`, if present.
 pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
     let is_given = limits.is_section("snapshot");
     let mut section = limits.section("snapshot");
@@ -45,8 +45,8 @@ pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
     })
 }
 
-/// Refuses what would not be kept. Counts that peers were told are those of a replica that is gone, and a node in local mode
-/// goes by its own.
+/// Rejects rules in local mode whose counters a snapshot cannot restore. With `sync.audit`, replicated counts belong to the
+/// previous incarnation after a restart, and local mode enforces only the current one's.
 pub(crate) fn check(at: &Location, limits: &LimitsConfig, sync: &SyncConfig, report: &ErrorCollector) {
     if limits.snapshot.is_none() || !sync.audit {
         return;

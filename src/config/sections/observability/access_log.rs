@@ -38,7 +38,7 @@ static SAMPLE: Setting<u32> = key("sample", Fraction(1, 1000))
 
 static TEXT_BYTES: Setting<usize> = key("text_bytes", Bytes(0, 16_384))
     .doc("Maximum logged length of host, path, user agent and referer. 0 omits them.")
-    // Most addresses and names of browsers fit, and a flood of long ones fills no disk.
+    // Fits most URLs and user agents, and keeps a flood of long ones from filling the disk.
     .default("1024")
     .value(|config| json!(config.access_log.text_bytes))
     .typed();
@@ -46,7 +46,7 @@ static TEXT_BYTES: Setting<usize> = key("text_bytes", Bytes(0, 16_384))
 pub(crate) static ACCESS_LOG: Settings =
     section("access_log", &[FORMAT.key, PATH.key, SAMPLE.key, TEXT_BYTES.key]);
 
-/// Reads the section.
+/// Reads the section `access_log`.
 pub(crate) fn read(root: &mut Section<'_>) -> AccessLogConfig {
     let mut section = root.section("access_log");
     let config = AccessLogConfig {

@@ -14,7 +14,7 @@ static FILTER: Setting<String> = key("filter", Text(&LOG_FILTER))
         "Log level (`error`, `warn`, `info`, `debug`, `off`) or per-target levels (`info,weir=debug`). \
          `warning` is treated as `warn`, and `trace` as `debug`.",
     )
-    // Starts, stops and what goes wrong; requests are not logged at this level.
+    // This level logs startup, shutdown and problems, but not requests.
     .default("info")
     .flag("--log", "FILTER")
     .help(
@@ -35,7 +35,7 @@ static JSON: Setting<bool> = key("json", Boolean)
 
 pub(crate) static LOG: Settings = section("log", &[FILTER.key, JSON.key]);
 
-/// Reads the section.
+/// Reads the section `log`.
 pub(crate) fn read(root: &mut Section<'_>) -> LogConfig {
     let mut section = root.section("log");
     let log = LogConfig {

@@ -1,4 +1,4 @@
-//! The section `tracing`: where traces of requests go.
+//! The section `tracing`: the export of request traces.
 
 use serde_json::json;
 
@@ -28,7 +28,7 @@ static SAMPLE: Setting<u32> = key("sample", Fraction(0, 1000))
 
 pub(crate) static TRACING: Settings = section("tracing", &[ENDPOINT.key, SAMPLE.key]);
 
-/// Reads the section.
+/// Reads the section `tracing`.
 pub(crate) fn read(root: &mut Section<'_>) -> TracingConfig {
     let mut section = root.section("tracing");
     let config = TracingConfig {

@@ -14,7 +14,7 @@ use crate::text::format::{text, text_or};
 use crate::text::scalars::{BadValue, shown, fail};
 
 impl BoundedConfig {
-    /// Returns the longest wait for tokens while the slowest peer has this round-trip time.
+    /// Returns the maximum wait for tokens, given the round-trip time to the slowest peer.
     #[must_use]
     pub fn wait_at(&self, round_trip: Duration) -> Duration {
         if self.wait_follows_round_trip {
@@ -34,7 +34,7 @@ static SKEW: Setting<Duration> = key("skew", Between("1ms", "1h"))
     .value(|config| text(config.bounded.skew).into())
     .typed();
 
-/// Many times what NTP lets clocks differ by. A node that starts waits this long for its first share.
+/// The default clock skew, many times what NTP allows. A starting node waits this long for its first share.
 const DEFAULT_SKEW: Duration = Duration::from_secs(1);
 
 static WAIT: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["auto"]), Between("0s", "10s")]))
@@ -50,7 +50,7 @@ static WAIT: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["auto"]), Be
     })
     .typed();
 
-/// Covers scheduling delays and a retransmission, and is short beside the time that an upstream takes.
+/// The base wait for tokens. It covers scheduling delays and a retransmission, and is short compared with upstream latency.
 const WAIT_BASE: Duration = Duration::from_millis(20);
 
 static MIN_ROSTER: Setting<u32> = key("min_roster", Integer(1, 1000))
@@ -60,7 +60,7 @@ static MIN_ROSTER: Setting<u32> = key("min_roster", Integer(1, 1000))
          itself. With `cluster.dns`, a node bootstraps alone only if DNS lists no other node.",
     )
     .default_doc("majority of this node, `cluster.seeds` and `cluster.dns` results")
-    // Where DNS has a say, there is no number yet.
+    // If the value depends on DNS results, it is not known yet.
     .value(|config| json!((!config.bounded.min_roster_by_dns).then_some(config.bounded.min_roster)))
     .typed();
 
@@ -123,7 +123,7 @@ pub(crate) static BOUNDED: Settings = section(
     ],
 );
 
-/// Reads the section.
+/// Reads the section `bounded`.
 pub(crate) fn read(
     root: &mut Section<'_>,
     cluster: &ClusterConfig,
@@ -158,7 +158,7 @@ pub(crate) fn read(
     bounded
 }
 
-/// A majority of this node and its seeds, among which it may be itself.
+/// Returns the size of a majority of this node and its seeds. The node is counted once even if it is a seed.
 fn seed_majority(cluster: &ClusterConfig) -> u32 {
     let own = cluster.advertise.unwrap_or(cluster.gossip).to_string();
     let others = cluster.seeds.iter().filter(|seed| **seed != own).count();
@@ -166,10 +166,10 @@ fn seed_majority(cluster: &ClusterConfig) -> u32 {
     members / 2 + 1
 }
 
-/// What a node without a share may do, of rules as well.
+/// The allowed values of the policy for a node without a share of tokens, both globally and per rule.
 pub(crate) const WITHOUT_SHARE_VALUES: &[&str] = &["deny", "gossip", "local"];
 
-/// Reads what a node without a share does.
+/// Parses the policy for a node without a share of tokens.
 pub(crate) fn without_share(text: &str) -> Result<NoSharePolicy, BadValue> {
     let known = [NoSharePolicy::Deny, NoSharePolicy::Gossip, NoSharePolicy::Local];
     let known = known.into_iter().find(|known| known.to_string() == text);

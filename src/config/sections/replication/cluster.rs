@@ -19,7 +19,7 @@ use crate::text::scalars::{secret, socket_addr};
 
 static ID: Setting<String> = key("id", Text(&CLUSTER_ID))
     .doc("Cluster ID. Nodes with another ID are rejected. Changing it resets all counters.")
-    // One product, one cluster, until a second one shares the network.
+    // A fixed default is enough until a second cluster shares the network.
     .default("weir")
     .flag("--cluster-id", "ID")
     .help("Cluster ID, 1 to 64 bytes; nodes with a different ID are rejected")
@@ -31,7 +31,7 @@ static GOSSIP: Setting<SocketAddr> = key("gossip", Text(&ADDRESS))
         "UDP address for membership and counters. Requires a gossip key or `insecure_gossip` unless \
          loopback.",
     )
-    // 7946 is where gossip is looked for (Serf, memberlist); loopback, since open gossip believes anyone.
+    // 7946 is the conventional gossip port (Serf, memberlist). Loopback, because unencrypted gossip trusts any sender.
     .default("127.0.0.1:7946")
     .flag("--gossip", "ADDR:PORT")
     .help("UDP address for gossip; requires a gossip key unless it is a loopback address")
@@ -114,7 +114,7 @@ static IDENTITY_SECRET: Setting<String> = key("identity_secret", Text(&SECRET))
 
 static GOSSIP_INTERVAL: Setting<Duration> = key("gossip_interval", Between("10ms", "1m"))
     .doc("Membership gossip interval. Does not affect counters.")
-    // A fifth of the time in which a human notices; three nodes then spend well under 1 % of a core on membership.
+    // A fifth of a delay that people notice. Three nodes then spend well under 1% of a core on membership.
     .default("100ms")
     .flag("--gossip-interval", "DURATION")
     .help("Interval between membership gossip rounds")
@@ -150,7 +150,7 @@ pub(crate) static CLUSTER: Settings = section(
     ],
 );
 
-/// Reads the section.
+/// Reads the section `cluster`.
 pub(crate) fn read(root: &mut Section<'_>, host: &HostInfo, report: &ErrorCollector) -> ClusterConfig {
     let mut section = root.section("cluster");
     let id = section.read(&ID);
@@ -191,7 +191,7 @@ pub(crate) fn read(root: &mut Section<'_>, host: &HostInfo, report: &ErrorCollec
     let advertise = advertise.or(pod.filter(|_| address.ip().is_unspecified()));
     if let (Some(gossip), None) = (&gossip, advertise)
         && address.ip().is_unspecified()
-        // Else the interface that leads to the peers has the address.
+        // With seeds or DNS, the node advertises the address of the interface that routes to its peers.
         && seeds.is_empty()
         && dns.is_empty()
     {

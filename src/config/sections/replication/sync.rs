@@ -13,7 +13,7 @@ use crate::schema::values::fraction;
 use crate::sections::syntax::sync_mode;
 use crate::text::format::text;
 
-/// How a rule is kept, in the cluster or by itself.
+/// The names of the sync modes.
 pub(crate) const MODES: &[&str] = &["local", "gossip", "bounded"];
 
 static MODE: Setting<SyncMode> = key("mode", Enum(MODES))
@@ -33,8 +33,8 @@ static MODE: Setting<SyncMode> = key("mode", Enum(MODES))
 
 static TICK: Setting<Duration> = key("tick", Between("5ms", "10s"))
     .doc("Gossip interval for non-urgent counter updates. Updates near a limit are sent immediately.")
-    // What is not urgent is at most this stale. Shorter costs datagrams and gains nothing: what is near its limit does not wait
-    // for the tick.
+    // Bounds the staleness of nonurgent counts. A shorter tick only costs datagrams, because counts near their limit are sent
+    // at once.
     .default("100ms")
     .flag("--tick", "DURATION")
     .help("Gossip interval for non-urgent counter updates")
@@ -46,7 +46,7 @@ static ALPHA: Setting<u32> = key("alpha", Fraction(1, 999))
         "An update is urgent when unsent hits reach this fraction of the remaining limit, divided by the \
          node count. Lower values send more often.",
     )
-    // Why, `SendThresholds` says.
+    // `SendThresholds` explains this default.
     .default("0.2")
     .flag("--alpha", "SHARE")
     .help("Fraction of the remaining limit, per replica, at which an update is urgent; 0.001 to 0.999")
@@ -58,7 +58,7 @@ static EPSILON: Setting<u32> = key("epsilon", Fraction(0, 500))
         "Counts below this fraction of the limit, divided by the node count, are not sent while far from \
          the limit. 0 sends all.",
     )
-    // Why, `SendThresholds` says.
+    // `SendThresholds` explains this default.
     .default("0.01")
     .flag("--epsilon", "SHARE")
     .help("Fraction of the limit, per replica, below which counts far from the limit are not sent; 0 to 0.5")
@@ -70,7 +70,7 @@ static MIN_REPLICAS: Setting<u32> = key("min_replicas", Integer(1, 10_000))
         "Minimum node count assumed when deciding how early to send updates. Set it to the cluster size. \
          Unlike `bounded.min_roster`, it never blocks requests.",
     )
-    // No assumption about nodes that are not seen.
+    // Assumes no nodes beyond the visible ones.
     .default("1")
     .flag("--min-replicas", "N")
     .help("Minimum number of replicas assumed when deciding how early to send updates")
@@ -82,7 +82,7 @@ static DATAGRAM_BYTES: Setting<usize> = key("datagram_bytes", Bytes(512, 65_000)
         "Maximum UDP datagram size. The default avoids fragmentation at the minimum IPv6 MTU. Counter \
          updates use at most 21,845 bytes.",
     )
-    // Fits every path without IP fragmentation: the IPv6 minimum of 1,280 bytes less its headers.
+    // Avoids IP fragmentation on every path: the IPv6 minimum MTU of 1,280 bytes, minus headers.
     .default("1200")
     .flag("--datagram-bytes", "BYTES")
     .help("Maximum gossip datagram size in bytes, 512 to 65000")
@@ -105,7 +105,7 @@ static FRAME_VERSION: Setting<u8> = key(
 
 static MAX_CLOCK_SKEW: Setting<Duration> = key("max_clock_skew", Between("1ms", "1h"))
     .doc("Counter updates for windows further in the past or future are rejected.")
-    // NTP keeps nodes within milliseconds; this forgives a node that boots before its clock is set.
+    // NTP keeps nodes within milliseconds. This tolerates a node that boots before its clock is set.
     .default("10s")
     .flag("--max-clock-skew", "DURATION")
     .help("Reject counter updates for windows further than this in the past or future")
@@ -126,7 +126,7 @@ static CONFIRMATION_WAIT: Setting<Duration> = key("confirmation_wait", Between("
         "Burst protection in `gossip` mode: upper bound on the wait for a lease. Below it, the timeout \
          follows the measured round-trip time. `0s` disables waiting (pure eventual consistency).",
     )
-    // `weir_rules::WAIT_MAX`.
+    // Equals `weir_rules::WAIT_MAX`.
     .default("2s")
     .flag("--confirmation-wait", "DURATION")
     .help("Maximum time a request waits for a lease in gossip mode; 0s disables waiting")
@@ -149,7 +149,7 @@ pub(crate) static SYNC: Settings = section(
     ],
 );
 
-/// Reads the section.
+/// Reads the section `sync`.
 pub(crate) fn read(root: &mut Section<'_>) -> SyncConfig {
     let mut section = root.section("sync");
     let sync = SyncConfig {

@@ -7,7 +7,7 @@ use crate::model::routes::basic_auth::BasicAuth;
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{BadValue, fail};
 
-/// Larger directories belong in consumers or behind `external_auth`.
+/// The maximum number of htpasswd users. Larger directories should use consumers or `external_auth`.
 const USERS_MAX: usize = 10_000;
 
 impl BasicAuth {
@@ -16,7 +16,7 @@ impl BasicAuth {
         let realm = section.value_or("realm", one_line, "weir".to_owned());
         let users = section.values_up_to("users", USERS_MAX, parse_user)?.value;
         let mut users: Vec<_> = users.into_iter().map(|found| found.value).collect();
-        // As in nginx, the first line of a name counts.
+        // As in nginx, the first line for a name wins.
         users.sort_by(|a, b| a.name().cmp(b.name()));
         users.dedup_by(|a, b| a.name() == b.name());
         Some(Self {

@@ -9,8 +9,8 @@ use crate::model::routes::pattern::Pattern;
 use crate::model::routes::route::{PathChange, PathMatch, RouteAction, RouteConfig, RouteMatch, ValueMatch};
 use crate::schema::forms::REDACTED;
 
-/// Two routes with a match that is the same for the same host and listener: the second would never be reached. `at` is
-/// the place of all routes, `locate` that of one.
+/// Reports each route that repeats a match for the same host and listener, and so is unreachable. Also checks the size limits
+/// of the route table. `at` is the location of the route list, and `locate` returns that of a route.
 pub(crate) fn report_ambiguous<'n>(
     routes: &[RouteConfig],
     at: &Location,
@@ -79,17 +79,17 @@ pub(crate) fn report_ambiguous<'n>(
     }
 }
 
-/// The routes that have one match for one host.
+/// The routes that have the same match for the same host.
 #[derive(Default)]
 struct MatchOwners<'r> {
-    /// The one that has it on every listener.
+    /// The route that has the match on all listeners.
     all_listeners: Option<&'r str>,
-    /// Those that have it on single ones, by the names of these.
+    /// The routes that have the match on specific listeners, by listener name.
     by_listener: BTreeMap<&'r str, &'r str>,
 }
 
 impl<'r> MatchOwners<'r> {
-    /// Notes `route`. Returns another, or the same, that had the match on a listener of its own.
+    /// Records `route`. Returns a route, possibly the same one, that already had the match on one of its listeners.
     fn record(&mut self, route: &'r RouteConfig) -> Option<&'r str> {
         if route.listeners.is_empty() {
             let known = self.all_listeners.replace(&route.name);
@@ -97,12 +97,12 @@ impl<'r> MatchOwners<'r> {
         }
         let listeners = route.listeners.iter();
         let known = listeners.filter_map(|listener| self.by_listener.insert(listener, &route.name));
-        // All are noted, whatever is known of the first.
+        // Consume the whole iterator, so that every listener is recorded even after a conflict.
         known.fold(self.all_listeners, |first, known| first.or(Some(known)))
     }
 }
 
-/// The regular expressions that `route` matches or rewrites by.
+/// Returns the regular expressions that `route` uses to match or rewrite.
 fn patterns(route: &RouteConfig) -> Vec<&Pattern> {
     let mut patterns = Vec::new();
     for one in &route.matches {
@@ -118,7 +118,7 @@ fn patterns(route: &RouteConfig) -> Vec<&Pattern> {
     }
     let path = match &route.action {
         RouteAction::Redirect(redirect) => redirect.path.as_ref(),
-        // Where there are several, they share it.
+        // All upstreams of a route share one path rewrite.
         action => action.forwards().find_map(|forward| forward.path.as_ref()),
     };
     if let Some(PathChange::Regex(pattern, ..)) = path {
@@ -127,8 +127,8 @@ fn patterns(route: &RouteConfig) -> Vec<&Pattern> {
     patterns
 }
 
-/// A match in words, of which `value` gives those for what fields and parameters are compared with. Where these tell all
-/// values apart, they are the same for two matches exactly when these take the same requests by the same conditions.
+/// Describes a match as text. `value` formats the values that headers and query parameters are compared with. If it is
+/// injective, two matches have the same description exactly when they have the same conditions.
 fn describe_match(one: &RouteMatch, value: impl Fn(&str) -> String) -> String {
     let path = match &one.path {
         PathMatch::Exact(path) => format!("the path `{path}`"),

@@ -12,11 +12,11 @@ use crate::text::scalars::{BadValue, valid_name, fail};
 /// The placeholders of [`ExternalAuth::sign_in`].
 const PLACEHOLDERS: [&str; 4] = ["{method}", "{scheme}", "{host}", "{uri}"];
 
-/// Browsers and proxies accept at least this much in a URL.
+/// The maximum length of a URL. Browsers and proxies accept at least this many bytes.
 const URL_BYTES_MAX: usize = 2048;
 
 impl ExternalAuth {
-    /// Reads the section, and adds its upstream to those that must exist.
+    /// Reads the section `external_auth`, and adds its upstream to the references in `upstreams`.
     pub(crate) fn read(section: &mut Section<'_>, upstreams: &mut Vec<Spanned<String>>) -> Option<Self> {
         section.require("upstream", "name the upstream of the authentication service");
         let upstream = section.value("upstream", valid_name);

@@ -1,4 +1,4 @@
-//! Routes as JSON, in the shape of the file.
+//! Serializes routes as JSON in the format of the file.
 
 use http::HeaderValue;
 use serde_json::{Map, Value, json};
@@ -46,7 +46,7 @@ impl RouteConfig {
             RouteAction::Redirect(to) => json["redirect"] = redirect_json(to),
             RouteAction::Respond(response) => json["respond"] = response_json(response),
         }
-        // What several have of it, they have in common.
+        // All upstreams of a route share these settings.
         if let Some(forward) = self.action.forwards().next() {
             add_forward(&mut json, forward);
         }
@@ -107,7 +107,7 @@ fn forward_json(weight: u32, forward: &Forward) -> Value {
     })
 }
 
-/// Adds how requests go upstream, but for the name of the upstream.
+/// Adds the forwarding settings to `json`, except for the name of the upstream.
 fn add_forward(json: &mut Value, forward: &Forward) {
     json["request_headers"] = changes_json(&forward.headers, header_json);
     json["request_query"] = changes_json(&forward.query, |value| value.as_str().into());
@@ -193,7 +193,7 @@ fn changes_json<N: AsRef<str>, V>(changes: &Changes<N, V>, to_json: impl Fn(&V) 
     })
 }
 
-/// Configured values are visible ASCII.
+/// Converts a configured header value, which is always visible ASCII, to JSON.
 fn header_json(value: &HeaderValue) -> Value {
     value.to_str().unwrap_or_default().into()
 }

@@ -9,11 +9,11 @@ use crate::model::routes::route::{Forward, SplitAction, RouteAction, WeightedAct
 use crate::schema::section_reader::{Spanned, Section};
 use crate::text::scalars::{BadValue, valid_name, shown, on_off, fail};
 
-/// Patterns are compared one after the other.
+/// The maximum number of model patterns, which are searched linearly.
 const MODELS_MAX: usize = 1000;
 
 impl LlmConfig {
-    /// Reads the key from the section of a `route`, and adds its upstreams to those that must exist.
+    /// Reads the key `llm` of `route`, and adds its upstreams to the references in `upstreams`.
     pub(crate) fn read(
         route: &mut Section<'_>,
         upstreams: &mut Vec<Spanned<String>>,

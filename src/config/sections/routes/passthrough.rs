@@ -3,7 +3,7 @@
 use crate::diagnostics::error::{Location, ErrorCollector};
 use crate::model::routes::route::{PathMatch, RouteAction, RouteConfig, RouteMatch, UrlScheme};
 
-/// Reports a passthrough `route` that needs to see requests. `at` is the place of the key.
+/// Reports a TLS passthrough `route` whose settings need decrypted requests. `at` is the location of the key.
 pub(crate) fn check_passthrough(route: &RouteConfig, at: &Location, report: &ErrorCollector) {
     if !route.terms.tls_passthrough {
         return;
@@ -23,7 +23,7 @@ pub(crate) fn check_passthrough(route: &RouteConfig, at: &Location, report: &Err
 }
 
 impl RouteConfig {
-    /// Whether it has an access control that needs the request's headers.
+    /// Returns whether the route has an access control that needs the request's headers.
     pub(crate) fn has_header_access_control(&self) -> bool {
         let terms = &self.terms;
         self.auth.is_some()
@@ -33,7 +33,7 @@ impl RouteConfig {
     }
 }
 
-/// A connection is routed like `GET /` without headers.
+/// Returns whether the match accepts `GET /` without headers, which is how a passthrough connection is routed.
 fn matches_root(one: &RouteMatch) -> bool {
     let has_path = match &one.path {
         PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Start(path) => path == "/",

@@ -64,7 +64,7 @@ pub(crate) static POLICIES: Settings = section(
     ],
 );
 
-/// Leaves time for a session refresh at the identity provider.
+/// The timeout of the authentication subrequest. The default leaves time for a session refresh at the identity provider.
 pub(crate) static EXTERNAL_AUTH_TIMEOUT: Setting<Duration> = key("timeout", Between("1ms", "1m"))
     .doc("Subrequest timeout, including retries.")
     .default("5s")
@@ -136,7 +136,7 @@ pub(crate) static CORS_CREDENTIALS: Setting<bool> = key("credentials", Boolean)
     .default("false")
     .typed();
 
-/// No browser remembers a preflight for more than a day (Firefox); longer times do no harm.
+/// The cache duration of a CORS preflight. No browser caches one for more than a day (Firefox), but longer times do no harm.
 pub(crate) static CORS_MAX_AGE: Setting<Duration> = key("max_age", Between("0s", "365days"))
     .doc("Preflight cache duration.")
     .default_doc("browser default")

@@ -1,4 +1,4 @@
-//! The key `session_cookie`: a random cookie by which an upstream keeps a client on one endpoint.
+//! The key `session_cookie`: a random cookie that pins a client to one endpoint of an upstream.
 
 use super::values::{header_name, header_value};
 use crate::model::routes::policies::SessionCookie;
@@ -19,7 +19,7 @@ impl SessionCookie {
     }
 }
 
-/// Cookie names are tokens like header names (RFC 6265 §4.1.1), but keep their case.
+/// Parses a cookie name. It is a token like a header name (RFC 6265 §4.1.1), but keeps its case.
 pub(crate) fn cookie_name(text: &str) -> Result<String, BadValue> {
     match header_name(text) {
         Ok(_) => Ok(text.to_owned()),

@@ -111,13 +111,13 @@ static LLM: Settings = section(
     ],
 );
 
-/// What Gateway API allows.
+/// The weight of an upstream in a traffic split. The range is that of Gateway API.
 pub(crate) static SPLIT_WEIGHT: Setting<u32> = key("weight", Integer(0, 1_000_000))
     .doc("Relative weight; 0 receives no traffic.")
     .default("1")
     .typed();
 
-/// One of several upstreams of a route.
+/// The keys of one upstream in a traffic split.
 static SPLIT_ENTRY: Settings = section(
     "route_upstream",
     &[
@@ -150,7 +150,7 @@ pub(crate) static PRIORITY: Setting<u16> = key("priority", Integer(0, 10_000))
     .default("0")
     .typed();
 
-/// The conditions of a match.
+/// The keys of the conditions of a match.
 static MATCH: Settings = section(
     "match",
     &[
@@ -183,7 +183,7 @@ static CONDITION: Settings = section(
     ],
 );
 
-/// Another path in the place of a request's.
+/// The keys of a path rewrite.
 static PATH_CHANGE: Settings = section(
     "path_change",
     &[

@@ -13,12 +13,12 @@ use crate::request::path::{EscapedSlashes, PathError, normalize};
 use crate::sections::syntax::{is_host_name, plain_path};
 use crate::text::scalars::{BadValue, integer, invalid, shown, fail};
 
-/// Longest name or value of a header field or query parameter.
+/// The maximum length of the name or value of a header or query parameter, in bytes.
 const VALUE_BYTES_MAX: usize = 4096;
-/// Longest body of a fixed response: it is kept in memory, and written in a configuration file.
+/// The maximum size of a fixed response body, which is written in the configuration file and kept in memory.
 const BODY_BYTES_MAX: usize = 64 * 1024;
 
-/// Fields that concern one connection (RFC 9110 §7.6.1) or frame a message.
+/// The hop-by-hop (RFC 9110 §7.6.1) and message framing headers.
 const HOP_BY_HOP_HEADERS: [&str; 10] = [
     "connection",
     "content-length",
@@ -31,7 +31,7 @@ const HOP_BY_HOP_HEADERS: [&str; 10] = [
     "transfer-encoding",
     "upgrade",
 ];
-/// Fields in which Weir says what it saw, or what became of the request.
+/// The headers that Weir sets itself, and that routes cannot modify.
 const RESERVED_HEADERS: [&str; 10] = [
     "forwarded",
     "ratelimit",
@@ -46,7 +46,7 @@ const RESERVED_HEADERS: [&str; 10] = [
 ];
 const RESERVED_PREFIXES: [&str; 3] = ["ratelimit-", "x-ratelimit-", "x-weir-"];
 
-/// Reads a host that a route answers to, in lower case: host names compare without case (RFC 9110 §4.2.3).
+/// Parses a host pattern of a route and lowercases it, because host names are case-insensitive (RFC 9110 §4.2.3).
 pub(crate) fn host_match(text: &str) -> Result<HostMatch, BadValue> {
     let host = text.to_ascii_lowercase();
     if let Some(name) = host.strip_prefix("*.")
@@ -76,7 +76,7 @@ pub(crate) fn host_match(text: &str) -> Result<HostMatch, BadValue> {
     )
 }
 
-/// Reads a path, which is brought in the form that requests have.
+/// Returns a parser that normalizes a path in the same way as request paths.
 pub(crate) fn exact_path(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, BadValue> {
     move |text| {
         plain_path(text).or_else(|why| fail(why, "use an absolute path, such as `/api`"))?;
@@ -84,7 +84,7 @@ pub(crate) fn exact_path(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<Str
     }
 }
 
-/// Reads the path prefix of a route, without a trailing slash unless it is `/`.
+/// Returns a parser for a route's path prefix, which removes a trailing slash unless the prefix is `/`.
 pub(crate) fn path_prefix(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, BadValue> {
     move |text| {
         let path = plain_path(text).or_else(|why| fail(why, "use an absolute path, such as `/api`"))?;
@@ -93,7 +93,7 @@ pub(crate) fn path_prefix(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<St
 }
 
 fn normal_path(path: &str, slashes: EscapedSlashes) -> Result<String, BadValue> {
-    // Where an encoded slash is to make no difference, no request gets to a path that has one.
+    // If encoded slashes are checked, no request can reach a route whose path contains one.
     let slashes = match slashes {
         EscapedSlashes::Check | EscapedSlashes::Refuse => EscapedSlashes::Refuse,
         EscapedSlashes::Pass => EscapedSlashes::Pass,
@@ -121,7 +121,7 @@ pub(crate) fn pattern(text: &str) -> Result<Pattern, BadValue> {
     })
 }
 
-/// Reads a method. Methods compare with case (RFC 9110 §9.1).
+/// Parses an HTTP method. Methods are case-sensitive (RFC 9110 §9.1).
 pub(crate) fn method(text: &str) -> Result<Method, BadValue> {
     let problem = || format!("invalid HTTP method `{}`", shown(text));
     if text.bytes().any(|b| b.is_ascii_lowercase()) {
@@ -136,7 +136,7 @@ pub(crate) fn method(text: &str) -> Result<Method, BadValue> {
     }
 }
 
-/// Reads the name of a header field that a request is matched by.
+/// Parses the name of a header that requests are matched by.
 pub(crate) fn matched_header(text: &str) -> Result<HeaderName, BadValue> {
     let name = header_name(text)?;
     if name == http::header::HOST {
@@ -145,7 +145,7 @@ pub(crate) fn matched_header(text: &str) -> Result<HeaderName, BadValue> {
     Ok(name)
 }
 
-/// Reads the name of a header field that a route changes.
+/// Parses the name of a header that a route modifies.
 pub(crate) fn mutable_header(text: &str) -> Result<HeaderName, BadValue> {
     let name = header_name(text)?;
     let text = name.as_str();
@@ -176,14 +176,14 @@ pub(crate) fn mutable_request_header(text: &str) -> Result<HeaderName, BadValue>
     mutable_header(text)
 }
 
-/// Why no route can give the header field `name` this `value`; `None` where one can.
+/// Returns the reason why a route cannot set the header `name` to `value`, or `None` if it can.
 #[must_use]
 pub fn header_change_error(name: &str, value: &str) -> Option<String> {
     let wrong = mutable_header(name).err().or_else(|| header_value(value).err());
     wrong.map(|wrong| wrong.problem)
 }
 
-/// Reads the name of any header field.
+/// Parses any header name.
 pub(crate) fn header_name(text: &str) -> Result<HeaderName, BadValue> {
     let name = HeaderName::from_bytes(text.as_bytes()).ok();
     match name.filter(|_| text.len() <= VALUE_BYTES_MAX) {
@@ -192,12 +192,12 @@ pub(crate) fn header_name(text: &str) -> Result<HeaderName, BadValue> {
     }
 }
 
-/// Reads a regular expression that values are compared with. As of every value, no message repeats it: it may be a secret.
+/// Parses a regular expression for header or query values. Errors never include it, because it may be a secret.
 pub(crate) fn value_pattern(text: &str) -> Result<Pattern, BadValue> {
     Pattern::try_new(text).or_else(|error| fail(format!("invalid regular expression: {error}"), ""))
 }
 
-/// Reads the value that a header field gets, which no message repeats.
+/// Parses a header value. Errors never include it.
 pub(crate) fn header_value(text: &str) -> Result<HeaderValue, BadValue> {
     let value = HeaderValue::from_str(text).ok();
     let plain = text.is_ascii() && text.trim() == text && text.len() <= VALUE_BYTES_MAX;
@@ -210,13 +210,13 @@ pub(crate) fn header_value(text: &str) -> Result<HeaderValue, BadValue> {
     }
 }
 
-/// Reads the value that a header field of a request gets, which may be worked out for each.
+/// Parses the value of a request header, which may be a template that is evaluated per request.
 pub(crate) fn header_template(text: &str) -> Result<HeaderValue, BadValue> {
     check_template(text)?;
     header_value(text)
 }
 
-/// The same of a parameter of its query.
+/// Parses the value of a query parameter, which may be a template without JWT claims.
 pub(crate) fn query_template(text: &str) -> Result<String, BadValue> {
     if check_template(text)?.is_some_and(|template| template.has_claims) {
         return fail(
@@ -237,7 +237,7 @@ fn check_template(text: &str) -> Result<Option<Template>, BadValue> {
     }
 }
 
-/// Reads a value of a field or parameter, or the name of a parameter. No message repeats it.
+/// Parses a header value, or the name or value of a query parameter. Errors never include it.
 pub(crate) fn field_text(text: &str) -> Result<String, BadValue> {
     if text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
         return fail("the text is too long or contains control characters", "");
@@ -259,13 +259,13 @@ pub(crate) fn status(text: &str) -> Result<StatusCode, BadValue> {
     StatusCode::from_u16(number).or_else(|_| invalid("status code", text, ""))
 }
 
-/// Reads the status of an error.
+/// Parses an error status, from 400 to 599.
 pub(crate) fn error_status(text: &str) -> Result<StatusCode, BadValue> {
     integer(400..=599_u16)(text)?;
     status(text)
 }
 
-/// Reads words for a client, in one line.
+/// Parses a single-line message for clients.
 pub(crate) fn one_line(text: &str) -> Result<String, BadValue> {
     if text.is_empty() || text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
         return fail(
@@ -276,7 +276,7 @@ pub(crate) fn one_line(text: &str) -> Result<String, BadValue> {
     Ok(text.to_owned())
 }
 
-/// Reads an origin as browsers write it: `scheme://host[:port]`, or `null`. `*` is `None`: every one.
+/// Parses an origin as browsers send it: `scheme://host[:port]` or `null`. Returns `None` for the wildcard `*`.
 pub(crate) fn origin(text: &str) -> Result<Option<String>, BadValue> {
     const REMEDY: &str = "use `https://example.com`, `*` or `regex: …`";
     let problem = || format!("invalid origin `{}`", shown(text));
@@ -330,7 +330,7 @@ pub(crate) fn redirect_host(text: &str) -> Result<String, BadValue> {
     }
 }
 
-/// Reads the Host that an upstream sees: `HOST` or `HOST:PORT`.
+/// Parses the `Host` header to send upstream: `HOST` or `HOST:PORT`.
 pub(crate) fn upstream_host(text: &str) -> Result<HeaderValue, BadValue> {
     let authority = text.parse::<Authority>().ok();
     let plain = |authority: &Authority| {
@@ -356,7 +356,7 @@ pub(crate) fn body(text: &str) -> Result<String, BadValue> {
     Ok(text.to_owned())
 }
 
-/// Reads what becomes of encoded slashes.
+/// Parses the policy for encoded slashes.
 pub(crate) fn escaped_slashes(text: &str) -> Result<EscapedSlashes, BadValue> {
     match text {
         "check" => Ok(EscapedSlashes::Check),

@@ -9,10 +9,10 @@ use crate::diagnostics::error::ErrorCollector;
 use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::Spanned;
 
-/// Above this, a crash costs its part of the limit for longer than operators wait.
+/// The longest window that bounded mode allows by default. A crashed node's tokens are lost until the window ends.
 pub const LONG_WINDOW: Duration = Duration::from_secs(3600);
 
-/// Reports what the bounded mode cannot promise of a rule that is decided by `mode`.
+/// Reports the windows that are too long for bounded mode, if that is the rule's effective `mode`.
 pub(crate) fn check_windows(
     mode: SyncMode,
     windows: &[Spanned<WindowLimit>],
@@ -39,8 +39,8 @@ fn too_long_message(window: WindowLimit) -> String {
 }
 
 impl Config {
-    /// Why the mode of the cluster cannot become `mode` while this configuration holds: the same as what a check
-    /// of it would say, in a sentence. `None` where nothing stands against it.
+    /// Returns an error message if the cluster cannot switch to `mode` with this configuration. It names the same problem that
+    /// validating the file would.
     #[must_use]
     pub fn mode_conflict(&self, mode: SyncMode) -> Option<String> {
         let inheriting = || self.limits.rules.iter().filter(|rule| rule.mode.is_none());
@@ -76,6 +76,6 @@ impl Config {
     }
 }
 
-/// Why bounded mode cannot honor `counters: shared`.
+/// The error message for `counters: shared` in bounded mode.
 pub(crate) const SHARED_COUNTERS_ERROR: &str =
     "bounded mode allocates tokens by one limit per counter, so tiers cannot share counters";

@@ -9,7 +9,7 @@ use crate::sections::syntax::count_by;
 use crate::text::scalars::{BadValue, invalid, shown};
 use crate::tree::Node;
 
-/// What the keys say.
+/// The settings that define the rate limit key of a rule.
 pub(crate) struct KeyOptions {
     pub(crate) count_by: CountBy,
     pub(crate) missing: MissingPolicy,
@@ -17,7 +17,7 @@ pub(crate) struct KeyOptions {
     pub(crate) ipv6_prefix: Option<u8>,
 }
 
-/// Reads the keys.
+/// Reads the settings that define the rate limit key.
 pub(crate) fn read(section: &mut Section<'_>, report: &ErrorCollector) -> KeyOptions {
     let count_by = match join_listed_parts(section) {
         Some(joined) => {

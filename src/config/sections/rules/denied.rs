@@ -9,10 +9,10 @@ use crate::schema::section_reader::Section;
 use crate::sections::routes::values::{mutable_header, header_value};
 use crate::text::scalars::{BadValue, integer, fail};
 
-/// Longest message: a page of text.
+/// The maximum length of the message in bytes, about a page of text.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
-/// Reads the answer of a rule that denies; Kong's where it says nothing.
+/// Reads the response to a denied request. The defaults are those of Kong.
 pub(crate) fn read(section: &mut Section<'_>) -> DenialResponse {
     let mut section = section.section("denied");
     let defaults = DenialResponse::default();
@@ -83,7 +83,7 @@ fn headers(mut section: Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
     headers
 }
 
-/// As a file would say it; nothing where it is Kong's.
+/// Serializes the response in the format of the file. Returns null for the default response.
 pub(crate) fn to_json(response: &DenialResponse) -> Value {
     if *response == DenialResponse::default() {
         return Value::Null;

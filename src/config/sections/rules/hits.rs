@@ -15,20 +15,20 @@ use crate::sections::routes::values::{matched_header, method};
 use crate::sections::syntax::{hits, parse_rule};
 use crate::text::scalars::BadValue;
 
-/// What a rule says of the hits of its requests.
+/// The parsed key `hits` of a rule, which sets the cost of its requests.
 pub(crate) struct HitsConfig {
-    /// Those of a request unless it says otherwise.
+    /// The cost of a request unless another source sets it.
     pub(crate) default_cost: Hits,
     pub(crate) sources: RequestHits,
     pub(crate) usage: Option<Arc<TokenCost>>,
-    /// The place of `hold: false`.
+    /// The location of `hold: false`, if set.
     pub(crate) no_hold_at: Option<Location>,
-    /// Every number, which has to fit the windows.
+    /// Every configured cost, for checking against the limits.
     costs: Vec<Spanned<Hits>>,
     by_route: Vec<(String, Spanned<Hits>)>,
 }
 
-/// Reads what a request costs, and where else that stands.
+/// Reads the default cost of a request and the other sources of its cost.
 pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &ErrorCollector) -> HitsConfig {
     let hits = token_costs::with_dollars(counts_money, hits);
     if !section.is_section("hits") {
@@ -132,7 +132,7 @@ impl HitsConfig {
             .collect()
     }
 
-    /// What a request costs has to fit each of the windows.
+    /// Reports costs that exceed a limit in `windows`, and `hold: false` with a token bucket or concurrency limit.
     pub(crate) fn check(&self, windows: &[Spanned<WindowLimit>], report: &ErrorCollector) {
         let is_pool = |found: &Spanned<WindowLimit>| {
             matches!(
@@ -198,7 +198,7 @@ fn header(section: &mut Section<'_>, key: &'static str) -> Option<HeaderName> {
     section.optional_value(key, matched_header)
 }
 
-/// As a file would say it: a number where that is all.
+/// Serializes the costs in the format of the file, as a plain number if there is only a default cost.
 pub(crate) fn to_json(all: Hits, sources: &RequestHits) -> Value {
     if *sources == RequestHits::default() {
         return all.get().into();

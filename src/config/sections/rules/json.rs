@@ -8,12 +8,12 @@ use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
 use crate::text::format::period_text;
 
-/// The rules of a file, as it would say them.
+/// Serializes `rules` in the format of the file.
 pub(crate) fn all_to_json(rules: &[RuleDefinition]) -> Value {
     // Tiers precede their rule.
     let families = rules.split_inclusive(|rule| rule.overrides.is_none());
     let families = families.filter_map(<[_]>::split_last);
-    // Those of the rate limit service stand with their descriptors.
+    // Rules of the rate limit service are serialized with their descriptors.
     let own = families.filter(|(rule, _)| rule.count_by != CountBy::Descriptor);
     let with_tiers = |(rule, tiers): (&RuleDefinition, &[RuleDefinition])| {
         let mut json = to_json(rule, ToString::to_string);
@@ -29,8 +29,8 @@ pub(crate) fn all_to_json(rules: &[RuleDefinition]) -> Value {
     own.map(with_tiers).collect()
 }
 
-/// Adds the settings that the released [`Rule`] lacks, except `usage`. A default must add nothing, or the digest would differ from
-/// that of earlier versions.
+/// Adds the settings that the public [`Rule`] type lacks, except `usage`. A default must add nothing, or the digest would
+/// differ from that of earlier versions.
 fn add_extended_settings(rule: &RuleDefinition, json: &mut Value) {
     for (key, list) in [
         ("for", &rule.only),
@@ -86,8 +86,8 @@ pub(crate) fn digest_texts(rules: &[RuleDefinition], describe: impl Fn(&Selector
     texts
 }
 
-/// A text that two rules share exactly when they say the same, as far as `who` tells those apart whom they name; the order of
-/// windows says nothing.
+/// Returns a canonical text that is equal for equivalent rules, regardless of the order of windows. `describe` formats each
+/// selector.
 fn digest_text(rule: &Rule, describe: impl Fn(&Selector) -> String) -> String {
     let mut json = to_json(rule, describe);
     json["overrides"] = json!(rule.overrides);
@@ -105,7 +105,7 @@ fn digest_text(rule: &Rule, describe: impl Fn(&Selector) -> String) -> String {
     json.to_string()
 }
 
-/// Those who are named; null for nobody.
+/// Serializes `selectors` as a JSON array, or null if there are none.
 pub(crate) fn selectors_json(selectors: &[Selector]) -> Value {
     selectors_json_with(selectors, ToString::to_string)
 }

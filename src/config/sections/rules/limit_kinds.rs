@@ -19,7 +19,7 @@ pub(crate) const KEYS: [&str; 5] = ["rate", "burst", "concurrent", "queue", "ban
 const BAN_DURATIONS: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(31 * 86_400);
 
-/// Reads the limits that `section` has keys for.
+/// Reads the token bucket, concurrency limit, queue and ban in `section`.
 pub(crate) fn read(
     section: &mut Section<'_>,
     counts_money: bool,
@@ -94,12 +94,12 @@ fn ok_or_report(limit: Result<WindowLimit, RuleError>, at: &Location, report: &E
         .ok()
 }
 
-/// Returns whether `limit` admits requests, as opposed to handling denied ones.
+/// Returns whether `limit` decides admission, unlike a queue or a ban, which handles denied requests.
 pub(crate) fn is_quota(limit: WindowLimit) -> bool {
     !matches!(limit.kind(), LimitKind::Queue | LimitKind::Ban { .. })
 }
 
-/// Adds the queue and the ban among `inherited` to `limits`, unless they have their own.
+/// Adds the queue and the ban in `inherited` to `limits`, unless `limits` already has one of that kind.
 pub(crate) fn inherit(limits: &mut Vec<WindowLimit>, inherited: &[WindowLimit]) {
     for other in inherited.iter().filter(|other| !is_quota(**other)) {
         if !limits.iter().any(|limit| limit.replaces(*other)) {
@@ -108,7 +108,7 @@ pub(crate) fn inherit(limits: &mut Vec<WindowLimit>, inherited: &[WindowLimit]) 
     }
 }
 
-/// Adds `limits` to the rule or override in `json`, as a file would have them.
+/// Adds `limits` to the rule or tier in `json`, in the format of the file.
 pub(crate) fn add_json(limits: &[WindowLimit], json: &mut Value) {
     let mut windows = Vec::new();
     for limit in limits {

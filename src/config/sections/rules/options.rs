@@ -10,7 +10,7 @@ use crate::sections::replication::bounded::without_share;
 use crate::sections::syntax::{overflow, parse_rule};
 use crate::text::scalars::BadValue;
 
-/// Reads the options of a rule that is decided by `mode`.
+/// Reads the options of a rule whose effective sync mode is `mode`.
 pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestHits) -> RuleOptions {
     let options = RuleOptions {
         algorithm: section.value_or("algorithm", algorithm, Algorithm::Fixed),
@@ -56,7 +56,7 @@ pub(crate) fn check_limits(
     }
 }
 
-/// Adds to `json` what a file would say of `rule`.
+/// Adds the options of `rule` to `json`, in the format of the file.
 pub(crate) fn add_json(rule: &Rule, json: &mut Value) {
     let options = &rule.options;
     json["hits"] = hits::to_json(rule.hits, &options.hits);

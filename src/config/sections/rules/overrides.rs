@@ -16,7 +16,7 @@ use crate::schema::section_reader::{Spanned, Section};
 use crate::sections::names::{NameRegistry, unique_name};
 use crate::text::scalars::{BadValue, invalid};
 
-/// What takes the place of a rule for some.
+/// An entry of `overrides`: a tier that replaces the limits of its rule for some clients.
 pub(crate) struct TierConfig {
     name: String,
     only: Vec<RuleSelector>,
@@ -26,7 +26,7 @@ pub(crate) struct TierConfig {
 }
 
 impl TierConfig {
-    /// The rule that takes the place of `rule`. It says the same but for its name, its windows and whom it applies to.
+    /// Builds the tier's rule, which is a copy of `rule` with the tier's name, limits and selectors.
     pub(crate) fn into_rule(self, rule: &RuleDefinition, report: &ErrorCollector) -> ParsedRule {
         let is_common = |found: &Spanned<WindowLimit>| {
             found.value.is_window() && rule.counted_windows().any(|it| it.period == found.value.period)
@@ -62,7 +62,7 @@ impl TierConfig {
     }
 }
 
-/// Reads the overrides of a rule with these modes and hits.
+/// Reads the tiers of a rule, and validates them against the rule's sync mode and costs.
 pub(crate) fn read(
     section: &mut Section<'_>,
     names: &mut NameRegistry,
@@ -100,7 +100,7 @@ pub(crate) fn read(
     sections.filter_map(one).collect()
 }
 
-/// Returns whether the counters are shared.
+/// Parses `shared` as true and `separate` as false.
 fn parse_counters(text: &str) -> Result<bool, BadValue> {
     match text {
         "shared" => Ok(true),

@@ -4,13 +4,13 @@ use crate::diagnostics::error::Location;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
 
-/// A rule, and where it was written.
+/// A rule with its locations in the input.
 pub(crate) struct ParsedRule {
     pub(crate) rule: RuleDefinition,
     pub(super) locations: RuleLocations,
 }
 
-/// Where a rule is, and the keys that say whom it concerns.
+/// The locations of a rule and of the keys that later checks report errors at.
 pub(super) struct RuleLocations {
     pub(super) rule: Location,
     keys: [Location; 7],
@@ -25,7 +25,7 @@ impl RuleLocations {
         }
     }
 
-    /// Where `key` is, or would be.
+    /// Returns the location of `key`, or that of the rule if it is absent.
     pub(super) fn locate(&self, key: &str) -> Location {
         let wanted = self.rule.child(key);
         let found = self.keys.iter().find(|at| at.key == wanted.key);

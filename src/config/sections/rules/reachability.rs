@@ -15,17 +15,17 @@ use crate::model::rules::selection::covers_scope_of;
 use crate::model::rules::selector::RuleSelector;
 use crate::schema::section_reader::Spanned;
 
-/// What rules may apply to.
+/// The routes and global settings that determine which requests can reach a rule.
 #[derive(Clone, Copy)]
 struct ReachContext<'c> {
     routes: &'c [RouteConfig],
     extensions: &'c Extensions,
     global: &'c GlobalSelectors,
-    /// Callers of `/v1/check` can name a consumer.
+    /// Whether `/v1/check` is enabled, whose callers can name a consumer.
     has_check_api: bool,
 }
 
-/// Reports every rule that no request can meet, and names that no request can prove.
+/// Reports rules that no request can match, and consumer or group selectors that no route authenticates.
 pub(crate) fn check_reachable(
     parsed: &[ParsedRule],
     (routes, extensions): (&[RouteConfig], &Extensions),
@@ -103,7 +103,7 @@ impl ReachContext<'_> {
         }
     }
 
-    /// Consumers are known where a route has clients prove who they are.
+    /// Reports consumer and group selectors if no route in `scope` authenticates clients.
     fn check_has_auth<'w>(
         self,
         at: &Location,
@@ -141,7 +141,7 @@ impl ReachContext<'_> {
 const NO_AUTH_PROBLEM: &str = "requires a consumer, but no matching route has authentication";
 const NO_AUTH_REMEDY: &str = "set `auth: on` in `all_routes` or on a route";
 
-/// Of rules that exclude one another, none comes after one that takes all of its requests.
+/// Reports each rule that an earlier, mutually exclusive rule shadows, and each `one_of` group with a single rule.
 fn check_precedence(parsed: &[ParsedRule], report: &ErrorCollector) {
     let mut sets = HashMap::<_, Vec<&ParsedRule>>::new();
     let mut members = HashMap::<&str, usize>::new();

@@ -13,7 +13,7 @@ use crate::sections::names::{NameRegistry, unique_name};
 use crate::sections::syntax::{parse_rule, sync_mode};
 use crate::text::scalars::{BadValue, boolean, valid_name};
 
-/// Reads one rule, with those that override it before it. It is decided by the cluster's mode unless it says otherwise.
+/// Reads one rule, and returns its tiers followed by the rule. The rule uses the cluster's sync mode unless it sets its own.
 pub(crate) fn read(
     mut section: Section<'_>,
     names: &mut NameRegistry,
@@ -112,7 +112,7 @@ fn parse_report(text: &str) -> Result<(bool, Option<Period>), BadValue> {
     Ok((true, Some(period?)))
 }
 
-/// Reads the keys.
+/// Reads the scope of a rule from `route` or `upstream`.
 fn read_scope(section: &mut Section<'_>, names: &mut NameRegistry, report: &ErrorCollector) -> RuleScope {
     let routes = section.values_up_to("route", maxima::ROUTES, valid_name);
     let upstream = section.value("upstream", valid_name);

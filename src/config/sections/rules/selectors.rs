@@ -10,10 +10,10 @@ use crate::sections::names::NameRegistry;
 use crate::sections::routes::values::exact_path;
 use crate::text::scalars::{BadValue, valid_name, shown, fail};
 
-/// Longest text that names somebody, in bytes: a header's value may be a token.
+/// The maximum length of a selector in bytes. A header value in one may be a token.
 const SELECTOR_BYTES_MAX: usize = 1024;
 
-/// What the keys say.
+/// The selector lists and the `one_of` group of a rule.
 pub(crate) struct SelectorLists {
     pub(crate) only: Vec<RuleSelector>,
     pub(crate) exempt: Vec<RuleSelector>,
@@ -21,14 +21,14 @@ pub(crate) struct SelectorLists {
     pub(crate) one_of: Option<String>,
 }
 
-/// Whom all rules spare or refuse.
+/// The selectors in `limits.exempt` and `limits.deny`, which apply to all rules.
 #[derive(Default)]
 pub(crate) struct GlobalSelectors {
     pub(crate) exempt: Vec<Spanned<Selector>>,
     pub(crate) deny: Vec<Spanned<Selector>>,
 }
 
-/// Reads the keys of a rule.
+/// Reads the selector lists and the `one_of` group of a rule.
 pub(crate) fn read(section: &mut Section<'_>, names: &mut NameRegistry, report: &ErrorCollector) -> SelectorLists {
     let [(only, more_only), (exempt, more_exempt), (deny, more_deny)] =
         ["for", "exempt", "deny"].map(|key| read_list(section, key, report));
@@ -46,7 +46,7 @@ pub(crate) fn read(section: &mut Section<'_>, names: &mut NameRegistry, report: 
     }
 }
 
-/// Reads the keys of the section `limits`.
+/// Reads `exempt` and `deny` in the section `limits`.
 pub(crate) fn read_global(section: &mut Section<'_>, report: &ErrorCollector) -> GlobalSelectors {
     let [exempt, deny] = ["exempt", "deny"].map(|key| {
         let (basic, selectors) = read_list(section, key, report);
@@ -60,7 +60,7 @@ pub(crate) fn read_global(section: &mut Section<'_>, report: &ErrorCollector) ->
     GlobalSelectors { exempt, deny }
 }
 
-/// Reads a list of those who are named under `key`.
+/// Reads the selectors under `key`. Returns those that [`Selector`] can express, with their locations, and then the others.
 pub(crate) fn read_list(
     section: &mut Section<'_>,
     key: &'static str,
@@ -84,7 +84,7 @@ pub(crate) fn read_list(
     (basic, selectors)
 }
 
-/// Nobody is spared who is refused.
+/// Reports exemptions that a denylist entry also covers.
 fn check_contradiction(exempt: &[Spanned<Selector>], deny: &[Spanned<Selector>], report: &ErrorCollector) {
     for exempted in exempt {
         if let Some(denied) = deny.iter().find(|denied| denied.value.covers(&exempted.value)) {
@@ -94,7 +94,7 @@ fn check_contradiction(exempt: &[Spanned<Selector>], deny: &[Spanned<Selector>],
     }
 }
 
-/// The windows of a rule are for somebody: not all whom it is for are spared or refused.
+/// Reports a rule whose `exempt` or `deny` list covers all of its clients.
 fn check_can_apply(only: &[Spanned<Selector>], lists: [(&str, &[Spanned<Selector>]); 2], report: &ErrorCollector) {
     let networks = ALL_NETWORKS.map(|network| network.parse().expect("the texts are networks"));
     let all: Vec<&Selector> = if only.is_empty() {
@@ -111,21 +111,21 @@ fn check_can_apply(only: &[Spanned<Selector>], lists: [(&str, &[Spanned<Selector
     }
 }
 
-/// All addresses.
+/// The networks that cover all IPv4 and IPv6 addresses.
 const ALL_NETWORKS: [&str; 2] = ["0.0.0.0/0", "::/0"];
 
-/// Returns both parts of a list as one.
+/// Concatenates the basic and the extended selectors of a list.
 pub(crate) fn concat(basic: Vec<Spanned<Selector>>, extended: Vec<RuleSelector>) -> Vec<RuleSelector> {
     let basic = basic.into_iter().map(|found| RuleSelector::Basic(found.value));
     basic.chain(extended).collect()
 }
 
-/// Returns the entries of `read_list` that a released rule can have.
+/// Returns the selectors that the public [`Selector`] type can express.
 pub(crate) fn basic_selectors(list: &[RuleSelector]) -> Vec<Selector> {
     list.iter().filter_map(RuleSelector::as_basic).cloned().collect()
 }
 
-/// The value of a header may be a secret: no message repeats it.
+/// Parses one selector. Errors never include a header value, which may be a secret.
 fn parse_selector(text: &str) -> Result<RuleSelector, BadValue> {
     if text.len() > SELECTOR_BYTES_MAX || text.chars().any(char::is_control) {
         let beginning: String = text.chars().take(8).collect();
@@ -138,7 +138,7 @@ fn parse_selector(text: &str) -> Result<RuleSelector, BadValue> {
         );
     }
     match text.parse() {
-        // In the form that requests have. Whether encoded slashes can be told from others is for the routes to say.
+        // Normalize it like a request path. The routing settings decide how encoded slashes are handled.
         Ok(RuleSelector::Basic(Selector::Path(path))) => exact_path(EscapedSlashes::Pass)(&path)
             .map(Selector::Path)
             .map(RuleSelector::Basic),

@@ -31,9 +31,9 @@ pub(crate) static SHADOW: Setting<bool> = key("shadow", Boolean)
     .typed();
 
 const COST_MAX: u64 = Hits::MAX as u64;
-/// Two requests of the largest cost.
+/// The maximum size of a token bucket: two requests of the largest cost.
 pub(crate) const BURST_MAX: u64 = 2 * COST_MAX;
-/// More requests than a cluster has connections.
+/// The maximum concurrency limit, which exceeds the number of connections of any cluster.
 pub(crate) const CONCURRENT_MAX: u64 = 100_000_000;
 
 const RATE: Key = key("rate", Text(&WINDOW))
@@ -199,7 +199,7 @@ static HITS: Settings = section(
     ],
 );
 
-/// Leaves room for currencies with small units.
+/// The maximum price of a million tokens, high enough for currencies with small units.
 pub(crate) const PRICE_MAX: u32 = 1_000_000;
 const PRICE: ValueType = AnyOf(&[Fraction(0, PRICE_MAX * 1000), Text(&DOLLARS)]);
 

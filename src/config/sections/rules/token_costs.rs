@@ -12,10 +12,10 @@ use crate::model::routes::llm::check_model_pattern;
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{BadValue, invalid, shown, on_off, fail};
 
-/// More than the largest providers offer.
+/// The maximum number of models with prices, more than the largest providers offer.
 const MODELS_MAX: usize = 10_000;
 
-/// Returns whether `rule` has `hits.usage: cost`, before that is read.
+/// Returns whether `rule` has `hits.usage: cost`, without marking the key as read.
 pub(crate) fn counts_money(rule: &Section<'_>) -> bool {
     let usage = rule
         .peek("hits")
@@ -23,7 +23,7 @@ pub(crate) fn counts_money(rule: &Section<'_>) -> bool {
     usage.is_some_and(|text| is_priced(text) == Ok(true))
 }
 
-/// Extends `read` to amounts in dollars, which are valid if the rule `counts_money`.
+/// Wraps the parser `read` so that it also accepts amounts in dollars if `counts_money` is set.
 pub(crate) fn with_dollars<T>(
     counts_money: bool,
     read: impl Fn(&str) -> Result<T, BadValue> + Copy,
@@ -31,7 +31,7 @@ pub(crate) fn with_dollars<T>(
     move |text| read(&Money::to_hits(text, counts_money).or_else(|RuleError(problem)| fail(problem, ""))?)
 }
 
-/// Reads both keys of the section `hits`.
+/// Reads `usage` and `prices` in the section `hits`.
 pub(crate) fn read(hits: &mut Section<'_>, report: &ErrorCollector) -> Option<Arc<TokenCost>> {
     let is_priced = hits.value("usage", is_priced);
     let prices = prices(hits.section("prices"), report);

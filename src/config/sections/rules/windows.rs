@@ -9,10 +9,10 @@ use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::{Spanned, Section};
 use crate::sections::syntax::parse_rule;
 
-/// Most windows of one rule: the six of the calendar, and room for as many of other lengths.
+/// The maximum number of windows per rule: the six calendar periods, and six of other lengths.
 const WINDOWS_MAX: usize = 12;
 
-/// Reads all limits of a rule that is decided by `mode`.
+/// Reads all limits of a rule whose effective sync mode is `mode`.
 pub(crate) fn read(
     section: &mut Section<'_>,
     (mode, bounded): (SyncMode, &BoundedConfig),
@@ -50,7 +50,7 @@ pub(crate) fn read(
 
 const QUOTA_REMEDY: &str = "add at least one window, such as `5/minute`, or set `rate` or `concurrent`";
 
-/// A rule has at most one limit of each kind besides windows, and none that its `mode` cannot honor.
+/// Reports two limits of the same kind, and limits that `mode` does not support.
 fn check_kinds(limits: &[Spanned<WindowLimit>], mode: SyncMode, report: &ErrorCollector) {
     for (at, found) in limits.iter().enumerate() {
         if let Some(earlier) = limits[..at]
@@ -70,8 +70,8 @@ fn check_kinds(limits: &[Spanned<WindowLimit>], mode: SyncMode, report: &ErrorCo
     }
 }
 
-/// No two windows of a rule are the same, and none that is longer has a smaller limit: the shorter one
-/// would then never be reached, which is how Kong sees it too.
+/// Reports windows with the same period, and, as Kong does, a longer window with a lower limit, which makes the shorter
+/// window's limit unreachable.
 pub(crate) fn check_windows(windows: &Spanned<Vec<Spanned<WindowLimit>>>, report: &ErrorCollector) {
     if windows.value.len() > WINDOWS_MAX {
         let problem = format!("too many windows ({})", windows.value.len());

@@ -15,7 +15,7 @@ use crate::text::scalars::{secret, socket_addr};
 
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .doc("Admin API address. Requires `token` unless loopback.")
-    // Next to the client port; loopback, since the admin API can switch the whole cluster's mode.
+    // The port after the proxy's. Loopback, because the admin API can switch the sync mode of the whole cluster.
     .default("127.0.0.1:8001")
     .flag("--admin", "ADDR:PORT")
     .help("Admin API address; requires --admin-token unless it is a loopback address")
@@ -34,7 +34,7 @@ static TOKEN: Setting<String> = key("token", Text(&SECRET))
 
 pub(crate) static ADMIN: Settings = section("admin", &[LISTEN.key, TOKEN.key]);
 
-/// Reads the section. Clients connect to what `listen` has.
+/// Reads the `admin` section, and checks that its address does not conflict with a proxy listener.
 pub(crate) fn read(root: &mut Section<'_>, listeners: &[Spanned<ListenerConfig>], report: &ErrorCollector) -> AdminConfig {
     let mut section = root.section("admin");
     let address = section.find(&LISTEN);

@@ -15,7 +15,7 @@ use crate::text::format::text;
 use crate::text::scalars::socket_addr;
 
 impl DnsConfig {
-    /// The shortest time is longer than the longest.
+    /// Reports an error if `ttl_min` is greater than `ttl_max`.
     pub(crate) fn check(&self, at: &Location, report: &ErrorCollector) {
         if self.ttl_min > self.ttl_max {
             let problem = "`ttl_min` is greater than `ttl_max`";
@@ -32,14 +32,14 @@ static SERVERS: Setting<SocketAddr> = key("servers", List(&Text(&ADDRESS)))
 
 static TTL_MIN: Setting<Duration> = key("ttl_min", Between("100ms", "1day"))
     .doc("Minimum DNS refresh interval.")
-    // Spares name servers when a record says 0.
+    // Limits the load on DNS servers when a record has a TTL of 0.
     .default("5s")
     .value(|config| text(config.dns.ttl_min).into())
     .typed();
 
 static TTL_MAX: Setting<Duration> = key("ttl_max", Between("100ms", "1day"))
     .doc("Maximum DNS refresh interval.")
-    // Records of a day must not keep a moved server's old address for a day.
+    // A long TTL must not keep the old address of a moved server in use for a day.
     .default("5m")
     .value(|config| text(config.dns.ttl_max).into())
     .typed();
@@ -52,7 +52,7 @@ static SRV: Setting<bool> = key("srv", Boolean)
 
 pub(crate) static DNS: Settings = section("dns", &[SERVERS.key, TTL_MIN.key, TTL_MAX.key, SRV.key]);
 
-/// Reads the section.
+/// Reads the `dns` section.
 pub(crate) fn read(root: &mut Section<'_>) -> DnsConfig {
     let mut section = root.section("dns");
     let dns = DnsConfig {

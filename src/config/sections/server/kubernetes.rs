@@ -17,9 +17,9 @@ use crate::schema::values::ValueType::{Boolean, MapOf, Object, List, Text, Enum}
 use crate::sections::syntax::{network, path};
 use crate::text::scalars::{BadValue, invalid, fail};
 
-/// Longest value of a label, and longest name of a namespace.
+/// The maximum length of a label value or a namespace name.
 const LABEL_BYTES_MAX: usize = 63;
-/// Longest annotation that is given to Services.
+/// The maximum length of a Service annotation value.
 const ANNOTATION_BYTES_MAX: usize = 4096;
 
 static ENABLED: Setting<bool> = key("enabled", Boolean)
@@ -185,7 +185,7 @@ pub(crate) static KUBERNETES: Settings = section(
     ],
 );
 
-/// Reads the section.
+/// Reads the `kubernetes` section.
 pub(crate) fn read(root: &mut Section<'_>, report: &ErrorCollector) -> (KubernetesConfig, TenancyConfig) {
     let mut section = root.section("kubernetes");
     let mut pod_labels = string_map(&mut section, "pod_labels", label_value, report);
@@ -264,7 +264,7 @@ fn one_of(text: &str, words: &[&str]) -> Result<String, BadValue> {
     invalid("value", text, remedy)
 }
 
-/// Whether `text` is made of letters, digits and what `others` has, and begins and ends with a letter or digit.
+/// Returns whether `text` has only letters, digits and the bytes in `extra`, and starts and ends with a letter or digit.
 fn is_dns_like(text: &str, extra: &[u8]) -> bool {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric();
     text.bytes().all(|byte| is_plain(&byte) || extra.contains(&byte))
@@ -281,7 +281,7 @@ fn label_value(text: &str) -> Result<String, BadValue> {
     invalid("label value", text, remedy)
 }
 
-/// The key of a label or annotation: a name, before which a domain may stand.
+/// Parses a label or annotation key: a name with an optional `DOMAIN/` prefix.
 fn label_key(text: &str) -> Result<String, BadValue> {
     let (domain, name) = text.rsplit_once('/').unwrap_or(("a", text));
     if domain.len() <= 253 && is_dns_like(domain, b"-.") && name.len() <= LABEL_BYTES_MAX && is_dns_like(name, b"-_.")
@@ -292,7 +292,7 @@ fn label_key(text: &str) -> Result<String, BadValue> {
     invalid("label key", text, remedy)
 }
 
-/// An annotation or label key, or the start of one before a `*`.
+/// Parses a label or annotation key, or a key prefix followed by `*`.
 fn key_pattern(text: &str) -> Result<String, BadValue> {
     let example = text
         .strip_suffix('*')

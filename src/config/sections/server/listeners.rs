@@ -1,4 +1,4 @@
-//! The setting `listen`: where clients connect, with TLS and the PROXY protocol.
+//! The `listen` setting: the addresses that accept client connections, with their TLS and PROXY protocol options.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use crate::sections::names::register_name;
 use crate::sections::syntax::{is_host_name, pem};
 use crate::text::scalars::{BadValue, invalid, shown, socket_addr, fail};
 
-/// Longest name: that of a host, so that names can be made of such.
+/// The maximum length of a listener name. It equals that of a hostname, so that names can be derived from hostnames.
 const NAME_BYTES_MAX: usize = 253;
 
 pub(crate) static LISTEN: Setting<SocketAddr> = key(
@@ -24,7 +24,7 @@ pub(crate) static LISTEN: Setting<SocketAddr> = key(
     List(&AnyOf(&[Text(&ADDRESS), Object(&LISTENER)])),
 )
 .doc("Proxy listeners. Port 0 picks a free port. Use a section for TLS, PROXY protocol or forward auth.")
-// Loopback until told otherwise: a gateway that was only tried out must not be reachable.
+// Loopback by default, so that a trial run is not reachable from the network.
 .default("127.0.0.1:8000")
 .flag("--listen", "ADDR:PORT")
 .help("Address to accept client connections on; repeatable")
@@ -98,9 +98,9 @@ static CERTIFICATE: Settings = section(
     ],
 );
 
-/// Reads `listen`: addresses, and sections that say more than an address. Notes the names of listeners among `names`. The list
-/// may be empty if a program generated it, so that its [`Origin`] is `Nowhere`. Also returns the indices of
-/// those with `forward_auth`.
+/// Reads `listen`, a list of addresses or listener sections, and adds the listener names to `names`. Returns the listeners, and
+/// the indices of those with `forward_auth`. The list may be empty only if a program generated it, so that its [`Origin`] is
+/// `Nowhere`.
 pub(crate) fn read(
     root: &mut Section<'_>,
     names: &mut HashMap<String, Location>,
@@ -114,7 +114,7 @@ pub(crate) fn read(
         let value = LISTEN.default().into();
         return (vec![Spanned { value, at }], Vec::new());
     };
-    // Whoever writes that there is none has forgotten something. A program may have to wait until there is one.
+    // An empty list in a file is a mistake. A generated configuration may have no listener yet.
     if root.locate("listen").origin != Origin::Nowhere {
         root.require_elements("listen", "add an address, such as `127.0.0.1:8000`");
     }
@@ -147,7 +147,7 @@ pub(crate) fn read(
     (listeners, forward_auth)
 }
 
-/// The PROXY protocol and forward auth are for trusted proxies only, so they are of no use without any.
+/// Reports listeners that use the PROXY protocol or forward auth without any trusted proxy, or that combine the two.
 pub(crate) fn check_trust(
     listeners: &[Spanned<ListenerConfig>],
     forward_auth: &[usize],
@@ -271,7 +271,7 @@ pub(crate) fn certificate(mut section: Section<'_>) -> Option<CertificateConfig>
     })
 }
 
-/// Reads a host name in lower case, the first label of which may be `*`.
+/// Parses a hostname and converts it to lowercase. Its first label may be `*`.
 fn certificate_host(text: &str) -> Result<String, BadValue> {
     let host = text.to_ascii_lowercase();
     let name = host.strip_prefix("*.").unwrap_or(&host);

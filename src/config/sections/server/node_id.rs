@@ -20,7 +20,7 @@ pub(crate) static NODE_ID: Setting<NodeId> = key("node_id", Text(&NODE_NAME))
     .needs_restart()
     .parse_with(node_id);
 
-/// Reads it, or takes it from the surroundings.
+/// Reads `node_id`, falling back to `POD_NAME` and then to the hostname.
 pub(crate) fn read(root: &mut Section<'_>, surroundings: &HostInfo, report: &ErrorCollector) -> Option<NodeId> {
     if root.has("node_id") {
         return root.optional(&NODE_ID);

@@ -1,4 +1,4 @@
-//! The section `proxy`: bounds and timeouts of the request path.
+//! The `proxy` section: size limits and timeouts for client requests.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ static CLIENT_IP_HEADER: Setting<HeaderName> = key("client_ip_header", Text(&HEA
 
 static CONNECTIONS_MAX: Setting<usize> = key("connections_max", Integer(1, 1_000_000))
     .doc("Maximum client connections; more wait in the listen backlog.")
-    // Two sockets each stay under the common limit of 20,000 to 65,536 open files.
+    // At two sockets per connection, this stays within the common limits of 20,000 to 65,536 open files.
     .default("10000")
     .flag("--connections-max", "N")
     .help("Maximum number of concurrent client connections")
@@ -79,8 +79,7 @@ static DRAIN_DELAY: Setting<Duration> = key("drain_delay", Between("0s", "1h"))
         "[Graceful shutdown](operations.md#graceful-shutdown): time to keep serving after SIGTERM while \
          reporting not ready.",
     )
-    // Three looks of a readiness probe that looks every second, and the time in which Kubernetes tells all its nodes that
-    // an endpoint is gone.
+    // Covers three readiness probes at one per second, and the time that Kubernetes needs to remove the endpoint on all nodes.
     .default("5s")
     .flag("--drain-delay", "DURATION")
     .help("Graceful shutdown: time to keep serving after SIGTERM while reporting not ready")
@@ -104,7 +103,7 @@ static HEADER_CASE: Setting<HeaderCase> = key("header_case", Enum(&["lower", "ti
 
 static REQUEST_VIA: Setting<bool> = key("request_via", Boolean)
     .doc("Add `Via` to requests (RFC 9110 §7.6.3). By default, nginx and IIS then disable compression.")
-    // As HAProxy, nginx, Envoy and Traefik have it.
+    // The default of HAProxy, nginx, Envoy and Traefik.
     .default("false")
     .value(|config| json!(config.proxy.request_via))
     .typed();
@@ -129,14 +128,14 @@ static CONNECTIONS_PER_CLIENT_MAX: Setting<Option<usize>> = key(
 
 static REQUEST_LINE_BYTES_MAX: Setting<usize> = key("request_line_bytes_max", Bytes(1024, 65_000))
     .doc("Maximum request line length (414).")
-    // Room for the links that single sign-on makes; RFC 9112 §3 asks for 8,000 at least, nginx gives 8,192.
+    // Fits single sign-on URLs. RFC 9112 §3 recommends at least 8,000; nginx allows 8,192.
     .default("16384")
     .value(|config| json!(config.proxy.request_line_bytes_max))
     .typed();
 
 static HEADER_BYTES_MAX: Setting<usize> = key("header_bytes_max", Bytes(8192, 1_048_576))
     .doc("Maximum total size of request headers.")
-    // Room for large cookies and tokens; a client cannot make a connection cost more memory than this.
+    // Fits large cookies and tokens, and bounds the memory that a client can make a connection use.
     .default("65536")
     .value(|config| json!(config.proxy.header_bytes_max))
     .typed();
@@ -150,7 +149,7 @@ static HEADERS_MAX: Setting<usize> = key("headers_max", Integer(8, 1000))
 
 static HEADER_READ_TIMEOUT: Setting<Duration> = key("header_read_timeout", Between("100ms", "5m"))
     .doc("Timeout for receiving request headers.")
-    // A head arrives in one packet; ten seconds are for bad radio, not for Slowloris.
+    // Headers usually arrive in one packet. Ten seconds tolerate poor mobile links, but not Slowloris.
     .default("10s")
     .value(|config| text(config.proxy.header_read_timeout).into())
     .typed();
@@ -168,14 +167,14 @@ static BODY_TIMEOUT: Setting<Duration> = key("body_timeout", Between("100ms", "1
     .doc(
         "Request body idle timeout before the response starts (408). Also the interval for `body_rate_min`.",
     )
-    // Half of what nginx gives a client that sends nothing; what it sends in that time has to reach the rate below.
+    // Half of nginx's default. The upload must also reach `body_rate_min` over this interval.
     .default("30s")
     .value(|config| text(config.proxy.body_timeout).into())
     .typed();
 
 static BODY_RATE_MIN: Setting<u32> = key("body_rate_min", Bytes(0, 1_048_576))
     .doc("Minimum upload rate in bytes/s; 0 disables.")
-    // Bytes a second, as Kestrel has it: below what a modem of 2400 baud sends, and far above a slow attack.
+    // Kestrel's default in bytes per second: slower than a 2400 baud modem, but far faster than a slow-body attack.
     .default("240")
     .value(|config| json!(config.proxy.body_rate_min))
     .typed();
@@ -189,28 +188,28 @@ static DISCARD_TIMEOUT: Setting<Duration> = key("discard_timeout", Between("100m
 
 static SEND_TIMEOUT: Setting<Duration> = key("send_timeout", Between("100ms", "1h"))
     .doc("Client write timeout; resets the connection or HTTP/2 stream. Also the interval for `send_rate_min`.")
-    // What nginx gives a client that does not take its response.
+    // nginx's default for a client that stops reading its response.
     .default("1m")
     .value(|config| text(config.proxy.send_timeout).into())
     .typed();
 
 static SEND_RATE_MIN: Setting<u32> = key("send_rate_min", Bytes(0, 1_048_576))
     .doc("Minimum download rate in bytes/s; 0 disables.")
-    // Bytes a second, as Kestrel and IIS have it for responses: what is too slow in one direction is in the other.
+    // The default of Kestrel and IIS for responses, in bytes per second. It equals the minimum upload rate.
     .default("240")
     .value(|config| json!(config.proxy.send_rate_min))
     .typed();
 
 static KEEP_ALIVE_TIMEOUT: Setting<Duration> = key("keep_alive_timeout", Between("100ms", "1h"))
     .doc("Keep-alive idle timeout; at least `header_read_timeout`.")
-    // What nginx gives a client between requests.
+    // nginx's default.
     .default("75s")
     .value(|config| text(config.proxy.keep_alive_timeout).into())
     .typed();
 
 static TUNNEL_TIMEOUT: Setting<Duration> = key("tunnel_timeout", Between("100ms", "1day"))
     .doc("Idle timeout for WebSockets and other tunnels.")
-    // What HAProxy's manual sets: a tunnel may be silent for long, and none of its ends can be asked.
+    // The value in HAProxy's manual. A tunnel may be idle for long, and neither end can be probed.
     .default("1h")
     .value(|config| text(config.proxy.tunnel_timeout).into())
     .typed();

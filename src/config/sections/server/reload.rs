@@ -14,7 +14,7 @@ static INTERVAL: Setting<Option<Duration>> =
             "Interval for polling the configuration file for [hot reload](operations.md#hot-reload). SIGHUP \
      always reloads.",
         )
-        // Below a second, files would be read while they are written.
+        // Polling more than once a second would read files while they are being written.
         .default("never")
         .flag("--reload-interval", "DURATION")
         .help(
@@ -26,7 +26,7 @@ static INTERVAL: Setting<Option<Duration>> =
 
 pub(crate) static RELOAD: Settings = section("reload", &[INTERVAL.key]);
 
-/// Reads the section.
+/// Reads the `reload` section.
 pub(crate) fn read(root: &mut Section<'_>) -> ReloadConfig {
     let mut section = root.section("reload");
     let reload = ReloadConfig {

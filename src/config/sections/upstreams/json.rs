@@ -1,4 +1,4 @@
-//! Upstreams as JSON, in the shape of the file.
+//! Serializes upstreams as JSON, with the structure of the configuration file.
 
 use serde_json::{Value, json};
 

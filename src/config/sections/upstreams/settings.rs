@@ -8,24 +8,24 @@ use crate::schema::values::ValueType::{
     self, Boolean, Bytes, Duration as Between, AnyOf, Integer, Object, List, Fraction, Text, Enum,
 };
 
-/// Statuses that tell of a server in trouble.
+/// The HTTP statuses that can count as an upstream failure.
 const FAILURE_STATUS: ValueType = AnyOf(&[Integer(429, 429), Integer(500, 599)]);
 
 pub(crate) static CONNECT_TIMEOUT: Setting<Duration> = key("connect_timeout", Between("1ms", "5m"))
     .doc("Connect timeout.")
-    // Within a data centre a connection takes milliseconds; two seconds survive one lost SYN (retried after one).
+    // Connecting takes milliseconds within a data center. Two seconds survive one lost SYN, which is resent after one.
     .default("2s")
     .typed();
 
 pub(crate) static RESPONSE_TIMEOUT: Setting<Duration> = key("response_timeout", Between("1ms", "1day"))
     .doc("Timeout for response headers.")
-    // What nginx, Envoy's peers and Kong wait for an answer.
+    // The default of nginx and Kong.
     .default("1m")
     .typed();
 
 pub(crate) static IDLE_TIMEOUT: Setting<Duration> = key("idle_timeout", Between("1ms", "1day"))
     .doc("Timeout for stalled bodies during a response.")
-    // A body that stands still this long will not go on: what nginx and HAProxy's guides give it.
+    // A body that stalls this long is unlikely to resume. nginx and HAProxy's guides use the same value.
     .default("1m")
     .typed();
 
@@ -39,7 +39,7 @@ pub(crate) static IDLE_CONNECTIONS: Setting<usize> = key("idle_connections", Int
     .default("1024")
     .typed();
 
-/// A longer one would outlive those of most servers: nginx keeps a connection for 75 s, load balancers for 60 s.
+/// The idle timeout of pooled connections. The maximum is below that of most servers: 75 s in nginx, 60 s in load balancers.
 pub(crate) static IDLE_CONNECTION_TIMEOUT: Setting<Duration> =
     key("idle_connection_timeout", Between("1ms", "50s"))
         .doc(
@@ -51,19 +51,19 @@ pub(crate) static IDLE_CONNECTION_TIMEOUT: Setting<Duration> =
 
 pub(crate) static CONNECTIONS_MAX: Setting<u32> = key("connections_max", Integer(1, 1_000_000))
     .doc("Circuit breaker: maximum connections per endpoint, split among workers (at least one each).")
-    // More than one server serves at once, and a bound on sockets; Envoy's default.
+    // Envoy's default. It bounds sockets, and exceeds the concurrency of one server.
     .default("1024")
     .typed();
 
 pub(crate) static PENDING_MAX: Setting<u32> = key("pending_max", Integer(0, 1_000_000))
     .doc("Maximum requests queued for a connection, per worker.")
-    // As many again as a worker's connections: more would only wait to be turned away.
+    // Equal to the default `connections_max`. Requests in a longer queue would only time out.
     .default("1024")
     .typed();
 
 pub(crate) static PENDING_TIMEOUT: Setting<Duration> = key("pending_timeout", Between("1ms", "5m"))
     .doc("Queue timeout.")
-    // A request that found no connection for a second would better be told.
+    // After a second without a connection, failing the request is better than waiting.
     .default("1s")
     .typed();
 
@@ -113,7 +113,7 @@ pub(crate) static UPSTREAM: Settings = section(
     ],
 );
 
-/// Finer shares than a percent are not needed.
+/// The relative weight of a target. A resolution of one percent is enough.
 pub(crate) static WEIGHT: Setting<u32> = key("weight", Integer(1, 100))
     .doc("Relative weight.")
     .default("1")
@@ -129,25 +129,25 @@ static TARGET: Settings = section(
 
 pub(crate) static TRIES: Setting<u32> = key("tries", Integer(1, 10))
     .doc("Maximum attempts, including the first.")
-    // Two more tries pass over two servers of one that are down; each further one mostly adds load.
+    // Two retries can skip two failed servers. Further ones mostly add load.
     .default("3")
     .typed();
 
 pub(crate) static REPLAY_BYTES_MAX: Setting<usize> = key("body_bytes_max", Bytes(0, 16_777_216))
     .doc("Maximum body buffered for retries.")
-    // Holds most bodies of APIs, and little beside what a connection may buffer anyway.
+    // Fits most API request bodies, and is small compared with the buffers of a connection.
     .default("65536")
     .typed();
 
 pub(crate) static RETRY_BUDGET: Setting<u32> = key("budget", Fraction(0, 1000))
     .doc("Retry budget, as a fraction of in-flight requests.")
-    // Envoy's and Linkerd's: when everything fails, load grows by a fifth at most.
+    // The default of Envoy and Linkerd: if every request fails, retries add at most 20% load.
     .default("0.2")
     .typed();
 
 pub(crate) static RETRY_BUDGET_MIN: Setting<u32> = key("budget_min", Integer(0, 10_000))
     .doc("Concurrent retries always allowed.")
-    // So that requests that come one at a time can be retried at all; Envoy's default.
+    // Envoy's default. It allows retries at low concurrency.
     .default("3")
     .typed();
 
@@ -166,25 +166,25 @@ static RETRIES: Settings = section(
 
 pub(crate) static EJECTION_FAILURES: Setting<u32> = key("failures", Integer(0, 10_000))
     .doc("Consecutive failures before ejection; 0 disables.")
-    // By chance a server that fails one request in five fails as many in a row once in 3,000; Envoy's default.
+    // Envoy's default. A server with a 20% error rate fails five times in a row by chance once in 3,000.
     .default("5")
     .typed();
 
 pub(crate) static EJECTION_TIME: Setting<Duration> = key("base_time", Between("1ms", "1day"))
     .doc("Ejection time, multiplied by consecutive ejections.")
-    // About what a process takes to restart.
+    // About the time that a process takes to restart.
     .default("10s")
     .typed();
 
 pub(crate) static EJECTION_TIME_MAX: Setting<Duration> = key("max_time", Between("1ms", "1day"))
     .doc("Maximum ejection time.")
-    // A server that keeps failing is asked again every five minutes; Envoy's default.
+    // Envoy's default. A server that keeps failing is retried every five minutes.
     .default("5m")
     .typed();
 
 pub(crate) static EJECTION_SHARE_MAX: Setting<u32> = key("share_max", Fraction(0, 1000))
     .doc("Maximum fraction of endpoints ejected, rounded down.")
-    // Half has to bear the load of all: leaving out more would bring down the rest.
+    // The remaining endpoints carry the whole load, so ejecting more than half would overload them.
     .default("0.5")
     .typed();
 
@@ -203,13 +203,13 @@ static EJECTION: Settings = section(
 
 pub(crate) static HEALTH_INTERVAL: Setting<Duration> = key("interval", Between("10ms", "1h"))
     .doc("Check interval, with ±10% jitter.")
-    // Finds a dead server within three intervals, and is no load.
+    // Detects a dead server within three intervals, at negligible load.
     .default("5s")
     .typed();
 
 pub(crate) static HEALTH_TIMEOUT: Setting<Duration> = key("timeout", Between("1ms", "5m"))
     .doc("Check timeout.")
-    // A server that takes longer to say that it is well is not.
+    // A server that takes longer to answer a health check is not healthy.
     .default("2s")
     .typed();
 
@@ -221,7 +221,7 @@ pub(crate) static HEALTHY_AFTER: Setting<u32> = key("healthy_after", Integer(1, 
 
 pub(crate) static UNHEALTHY_AFTER: Setting<u32> = key("unhealthy_after", Integer(1, 100))
     .doc("Consecutive failures to become unhealthy.")
-    // One lost packet, or one pause for garbage, must not take a server out.
+    // One lost packet or garbage collection pause must not mark a server unhealthy.
     .default("3")
     .typed();
 

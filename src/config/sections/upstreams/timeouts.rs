@@ -41,8 +41,8 @@ impl UpstreamTimeouts {
     }
 }
 
-/// Gives a route its `total_timeout` as `response_timeout`, if it has none and a default of its `upstreams` is shorter. Returns the
-/// `idle_timeout` that it needs by the same rule.
+/// Sets a route's missing `response_timeout` to its `total_timeout`, if only default timeouts of its upstreams are shorter.
+/// Returns the `idle_timeout` that the route needs by the same rule.
 pub(crate) fn override_defaults(
     action: &mut RouteAction,
     upstreams: &HashMap<String, UpstreamTimeouts>,
@@ -86,7 +86,7 @@ mod tests {
     const DEFAULT: u64 = 60;
     const NEVER: u64 = u64::MAX;
 
-    /// The response, idle and total timeouts in seconds.
+    /// Generates optional response, idle and total timeouts in seconds.
     fn any_timeouts(values: &'static [u64]) -> impl Strategy<Value = [Option<u64>; 3]> {
         [of(select(values)), of(select(values)), of(select(values))]
     }

@@ -18,7 +18,7 @@ use crate::schema::section_reader::{ListItem, Spanned, Section};
 use crate::sections::syntax::{pem, request_path, server_name, target_or_service};
 use crate::text::scalars::BadValue;
 
-/// Reads all of an upstream but its name and `timeouts`.
+/// Reads an upstream section. The caller has already read its `name` and `timeouts`.
 pub(crate) fn upstream(
     mut section: Section<'_>,
     name: Option<String>,
@@ -35,7 +35,7 @@ pub(crate) fn upstream(
     let targets = targets
         .into_iter()
         .filter_map(|element| weighted_target(element, &target));
-    // Nothing else says of a service whether it speaks TLS.
+    // A Service target has no URL scheme, so the `tls` section decides whether it uses TLS.
     let has_tls = section.has("tls");
     let targets: Vec<_> = targets
         .map(|target| Target {

@@ -33,7 +33,7 @@ pub(crate) fn retry_cause(text: &str) -> Result<RetryCause, BadValue> {
     }
 }
 
-/// Reads a status that tells of a server in trouble.
+/// Parses an HTTP status that can count as an upstream failure: 429 or 5xx.
 pub(crate) fn failure_status(text: &str) -> Result<StatusCode, BadValue> {
     let status = text.parse::<u16>().ok();
     let status = status.filter(|status| *status == 429 || (500..600).contains(status));
@@ -93,7 +93,7 @@ pub(crate) fn balance(text: &str) -> Result<Balance, BadValue> {
     })
 }
 
-/// What gateways before a server answer in its place.
+/// Returns the gateway error statuses: 502, 503 and 504.
 pub(crate) fn gateway_errors() -> Vec<StatusCode> {
     vec![
         StatusCode::BAD_GATEWAY,

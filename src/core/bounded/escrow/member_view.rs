@@ -13,51 +13,51 @@ use super::modes::{AnnouncedMode, ModeHistory};
 use crate::bounded::handoff::{HandoffRecord, choose_successor};
 use crate::replica::ReplicaId;
 
-/// How long a leaver waits for one who may inherit to be called alive: the failure detector takes some heartbeats
-/// for that, and a share may be taken before. Less than the three seconds that a node has for its will.
+/// How long a departing node waits for a possible successor to be reported alive. The failure detector needs a few heartbeats,
+/// and a share can be taken before that. It is less than the three seconds that a node has for its handoff.
 const SUCCESSOR_WAIT: Duration = Duration::from_secs(2);
 
-/// One replica as membership shows it.
+/// The state of one replica, as reported by the membership protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberInfo {
-    /// Who.
+    /// The replica's ID.
     pub replica: ReplicaId,
-    /// Its gossip socket, which it shares with nobody.
+    /// Its gossip address, which no other running process can have.
     pub address: SocketAddr,
-    /// Membership calls it alive.
+    /// Whether the failure detector considers it alive.
     pub live: bool,
-    /// It said goodbye: it counts nothing any more.
+    /// Whether it has announced its shutdown, after which it counts no more hits.
     pub has_left: bool,
-    /// The cluster-wide mode that it says it decides by.
+    /// The cluster-wide sync mode that it has announced.
     pub mode: Option<AnnouncedMode>,
-    /// The newest roster record heard of it.
+    /// The newest roster record received from it.
     pub roster: Option<Arc<RosterRecord>>,
-    /// The newest estate record heard of it.
+    /// The newest handoff record received from it.
     pub estate: Option<Arc<HandoffRecord>>,
 }
 
 impl MemberInfo {
-    /// It published that it leaves.
+    /// Returns whether its roster record announces that it is leaving.
     pub(super) fn is_leaving(&self) -> bool {
         let record = self.roster.as_ref();
         record.is_some_and(|record| record.leaving_at.is_some())
     }
 }
 
-/// Every replica in sight.
+/// All replicas that membership reports, with their remembered addresses and sync modes.
 #[derive(Debug)]
 pub(super) struct MemberTable {
     me: ReplicaId,
     members: Vec<MemberInfo>,
-    /// Where those were seen who are counted: membership forgets a dead node sooner than a node may need to return.
+    /// The last known addresses of roster members. Membership may forget a dead node before it returns.
     addresses: BTreeMap<ReplicaId, SocketAddr>,
     modes: BTreeMap<ReplicaId, ModeHistory>,
-    /// How many wills each member is known to have executed.
+    /// The number of handoffs that each member is known to have accepted.
     handoff_counts: BTreeMap<ReplicaId, usize>,
 }
 
 impl MemberTable {
-    /// Nobody but `me`, which announces `mode`.
+    /// Creates a table that knows only the local replica `me`, which announces `mode`.
     pub(super) fn new(me: ReplicaId, mode: AnnouncedMode) -> Self {
         Self {
             members: Vec::new(),
@@ -68,12 +68,12 @@ impl MemberTable {
         }
     }
 
-    /// Every replica that membership knows, this one included.
+    /// Replaces the members with `members`: every replica that membership knows, including this one.
     pub(super) fn replace(&mut self, members: Vec<MemberInfo>) {
         self.members = members;
     }
 
-    /// Remembers what those in sight said, where they are, and where others met those who are gone.
+    /// Records the members' announced modes and addresses, and the addresses of dead members in their roster records.
     pub(super) fn record_announcements(&mut self) {
         let records = self.members.iter().filter_map(|info| info.roster.as_ref());
         for (replica, address) in records.flat_map(|record| &record.addresses) {
@@ -88,46 +88,46 @@ impl MemberTable {
         }
     }
 
-    /// Forgets those whom the roster does not know any more.
+    /// Drops the modes and addresses of replicas that are no longer in `roster`.
     pub(super) fn forget_unknown(&mut self, roster: &Roster) {
         let is_known = |replica: &ReplicaId| *replica == self.me || roster.is_known(replica);
         self.modes.retain(|replica, _| is_known(replica));
         self.addresses.retain(|replica, _| is_known(replica));
     }
 
-    /// Everybody in sight.
+    /// Returns all members.
     pub(super) fn all(&self) -> impl Iterator<Item = &MemberInfo> {
         self.members.iter()
     }
 
-    /// Everybody in sight but this node.
+    /// Returns all members except this replica.
     pub(super) fn others(&self) -> impl Iterator<Item = &MemberInfo> {
         self.all().filter(|info| info.replica != self.me)
     }
 
-    /// Those whom membership calls alive.
+    /// Returns the replicas that the failure detector considers alive.
     pub(super) fn live(&self) -> BTreeSet<&ReplicaId> {
         let live = self.all().filter(|info| info.live);
         live.map(|info| &info.replica).collect()
     }
 
-    /// How `replica` is seen.
+    /// Returns the state of `replica`, if membership knows it.
     pub(super) fn get(&self, replica: &ReplicaId) -> Option<&MemberInfo> {
         self.all().find(|info| info.replica == *replica)
     }
 
-    /// Where `replica` was met.
+    /// Returns the last known address of `replica`.
     pub(super) fn address_of(&self, replica: &ReplicaId) -> Option<SocketAddr> {
         self.addresses.get(replica).copied()
     }
 
-    /// By which mode `member` decides windows that start at `start`, as far as it said.
+    /// Returns the sync mode that `member` has announced for windows that start at `start`, if known.
     pub(super) fn mode_of(&self, member: &ReplicaId, start: UnixMillis) -> Option<SyncMode> {
         self.modes.get(member).and_then(|modes| modes.at(start))
     }
 
-    /// Former lives of nodes that are back at the same address: no two processes have one socket, so these have
-    /// stopped.
+    /// Returns the replicas that have a newer incarnation at the same address. They have stopped, because two processes cannot
+    /// share a socket.
     pub(super) fn superseded(&self) -> impl Iterator<Item = &ReplicaId> {
         let newest: BTreeMap<_, _> = self
             .addresses
@@ -144,7 +144,7 @@ impl MemberTable {
             .map(|(replica, _)| replica)
     }
 
-    /// Those who have inherited since the last call.
+    /// Returns the peers that have accepted a handoff since the last call.
     pub(super) fn take_successors(&mut self) -> Vec<ReplicaId> {
         let mut successors = Vec::new();
         for info in self.members.iter().filter(|info| info.replica != self.me) {
@@ -164,8 +164,8 @@ impl MemberTable {
         successors
     }
 
-    /// Who is to inherit, `except` for one who cannot: of those that took shares before if there are any, else of
-    /// those that only joined, as after an update that has replaced everybody else within one window.
+    /// Chooses a successor other than `except`. Prefers members that have taken a share, and falls back to new ones, as after a
+    /// rolling update that replaces all other nodes within one window.
     pub(super) fn successor(&self, except: Option<&ReplicaId>) -> Option<ReplicaId> {
         let among = |active| {
             let candidates = self.all().filter(|info| self.is_candidate(info, active));
@@ -175,7 +175,7 @@ impl MemberTable {
         among(true).or_else(|| among(false)).cloned()
     }
 
-    /// Whether one who could inherit has been out of reach for a moment only, or was not called alive yet.
+    /// Returns whether a possible successor has been unreachable only briefly, or has not been reported alive yet.
     pub(super) fn expects_successor(&self, roster: &Roster, now: UnixMillis) -> bool {
         let recently_dead = |info: &MemberInfo| {
             let mut statuses = roster.members();

@@ -1,9 +1,9 @@
-//! One node's roster and estate at work: what is heard goes in; shares, inheritances and what to publish
-//! come out.
+//! The bounded mode state machine of one node. It takes received records, and produces shares, accepted handoffs and records to
+//! publish.
 //!
-//! Owns the roster, the estate and the table of shares that the limiter reads. Decides nothing by itself:
-//! who takes a share is the roster's rule, who inherits is the estate's. What it adds is when each is asked,
-//! and that a window whose members do not all decide it as bounded has no shares.
+//! Owns the roster, the handoff state and the share table that the limiter reads. The roster decides which replicas take a
+//! share, and the handoff state decides which one inherits tokens. This module schedules both, and ensures that a window has no
+//! shares unless all its members use bounded mode for it.
 
 mod member_view;
 mod modes;
@@ -32,111 +32,111 @@ pub use member_view::MemberInfo;
 pub use modes::AnnouncedMode;
 pub use status::{EscrowStats, EscrowStatus, PeriodStatus, HandoffStatus};
 
-/// How often what is blocked is looked at again where nothing new was heard.
+/// The interval for retrying blocked shares or a departure when no new record has arrived.
 const BLOCKED_RETRY: Duration = Duration::from_millis(100);
-/// How often a will is looked at while rows of the leaver are still on their way.
+/// The interval for retrying a handoff while the departing node's rows are still being replicated.
 const HANDOFF_RETRY: Duration = Duration::from_millis(5);
-/// How much longer than S rows outlive their windows, for what is late on the way.
+/// The time that rows outlive their windows in addition to the maximum clock skew, for late messages.
 const GRACE_MARGIN: Duration = Duration::from_secs(1);
-/// How often the rules are asked for their bounded periods. A switch to bounded mode is announced seconds ahead.
+/// The interval for reading the bounded periods from the rules. A switch to bounded mode is announced seconds ahead.
 const RULES_INTERVAL: Duration = Duration::from_millis(100);
-/// How often everything else that only time changes is looked at: members to forget.
+/// The interval for other time-based work, such as forgetting dead members.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How far replication has come, as wills have to know.
+/// The replication progress that a handoff depends on.
 pub trait LogProgress {
-    /// The version of a replica's log below which nothing is missing here.
+    /// Returns the version up to which this node has received a replica's log without gaps.
     fn held(&self, log: &ReplicaId) -> u64;
-    /// Whether any row held carries a count of the replica.
+    /// Returns whether this node stores any count of `replica`.
     fn has_rows(&self, replica: &ReplicaId) -> bool;
 }
 
-/// What has come about. The table of shares has been replaced already: rows that exist are to be told, in the
-/// order of the fields.
+/// The changes made by [`Escrow::advance`]. The share table is already updated; the caller must apply them to existing rows, in
+/// field order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EscrowChanges {
-    /// The rows of these replicas are this node's own from now on.
+    /// The replicas whose rows this node has taken over through a handoff.
     pub inherited: Vec<ReplicaId>,
-    /// This node has a share of the windows that start then.
+    /// The start times of the windows of which this node has just taken a share.
     pub decided: Vec<UnixMillis>,
-    /// These members have inherited.
+    /// The peers that have newly accepted a handoff.
     pub heirs: Vec<ReplicaId>,
 }
 
-/// Why a node was not forgotten. Nothing changed.
+/// The error from removing a node from the roster. The roster is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum ForgetError {
-    /// Nobody by that name is counted.
+    /// The roster has no current member with this node ID.
     #[error("node not found in the roster, or it has already departed")]
     Unknown,
-    /// Nobody is counted at all.
+    /// There is no roster, because no rule uses bounded mode.
     #[error("no rule uses bounded mode on this node, so there is no roster to remove a node from")]
     NotBounded,
-    /// Membership calls it alive: to forget it would let it spend what others take for gone.
+    /// The node is alive. If it were removed, it could keep spending tokens that the others redistribute.
     #[error("the node is still alive; stop it and wait until `weir roster` shows it as dead")]
     Alive,
-    /// More nodes departed within the windows in progress than can be named.
+    /// More nodes have departed during the current windows than a roster record can list.
     #[error("too many nodes have departed during the current windows; retry after these windows end")]
     Full,
-    /// A node cannot forget itself.
+    /// A node cannot remove itself.
     #[error("a node cannot remove itself from the roster; stop it, then send the request to another node")]
     Itself,
 }
 
-/// How far a node has come in leaving: the mark, the will, and the heir's word that it has been executed.
+/// The progress of this node's departure: announcing it, publishing a handoff, and receiving the acknowledgement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Departure {
     Staying,
-    /// Marked; what was counted is still on its way into the log.
+    /// The departure is announced, but some counts are not in the log yet.
     Announced,
-    /// The will names this heir.
+    /// The handoff to this successor is published, and not yet acknowledged.
     HandingOff(ReplicaId),
-    /// Nothing is left to wait for.
+    /// The node may stop.
     Done,
 }
 
-/// The roster and the estate of one node at work.
+/// The bounded mode state machine of one node, which drives its roster and its token handoffs.
 #[derive(Debug)]
 pub struct Escrow {
     me: ReplicaId,
-    /// How long a share outlives its windows: late requests and late frames still find it.
+    /// How long a share outlives its windows, so that late requests and frames still find it.
     grace: Duration,
     roster: Roster,
     handoff: HandoffState,
     shares: Arc<ShareTable>,
-    /// Some rule is bounded, or was since this node started. Until then nobody is counted, so that a cluster
-    /// without bounded rules gathers no dead members.
+    /// Whether any rule has used bounded mode since this node started. Until then the roster tracks no members, so that a
+    /// cluster without bounded rules does not accumulate dead ones.
     is_active: bool,
-    /// When the rules are looked at next, on the monotonic clock.
+    /// The monotonic time at which the rules are next read.
     rules_deadline: Duration,
     periods: Vec<Period>,
     members: MemberTable,
-    /// What this node decides by; its `from` may lie before the one that it announces.
+    /// The sync mode that this node applies. Its `from` may be earlier than the announced one.
     applied_mode: AnnouncedMode,
-    /// Starts of the windows in progress that have no share, and why.
+    /// The start of each current window that has no share, with the reason.
     blocked: BTreeMap<UnixMillis, NoShareReason>,
     departure: Departure,
     decided_total: u64,
-    /// The highest reading of the wall clock.
+    /// The latest wall-clock time seen.
     clock: UnixMillis,
     /// When the next window starts.
     next_window: UnixMillis,
     advanced_at: UnixMillis,
-    /// Something was heard that was not looked at yet.
+    /// Whether any input has changed since the last [`Escrow::advance`].
     is_dirty: bool,
     handoff_pending: bool,
 }
 
-/// How long rows have to outlive their windows where two clocks may differ by `skew`, and at least `grace`. As long
-/// as any heir may spend in a window by its own clock, whoever left must still be able to say what it had consumed.
+/// Returns how long rows must outlive their windows if clocks differ by up to `skew`; at least `grace`. A departing node must
+/// be able to report its consumption for as long as a successor can spend in the window by its own clock.
 #[must_use]
 pub fn grace(grace: Duration, skew: Duration) -> Duration {
     grace.max(skew.saturating_add(GRACE_MARGIN))
 }
 
 impl Escrow {
-    /// The escrow of `me`, which announces `mode` at first. Rows outlive their windows by `grace`, as [`grace`] has
-    /// it. What it decides appears in `shares`.
+    /// Creates the escrow of the replica `me`, which initially announces `mode` and publishes its shares in `shares`. Rows
+    /// outlive their windows by `grace`, as computed by [`grace`].
     #[must_use]
     pub fn new(
         me: ReplicaId,
@@ -167,7 +167,7 @@ impl Escrow {
         }
     }
 
-    /// Every replica that membership knows, this one included.
+    /// Updates the members. `members` has every replica that membership knows, including this one.
     pub fn handle_members(&mut self, members: Vec<MemberInfo>, now: UnixMillis) {
         self.clock = now.max(self.clock);
         self.members.replace(members);
@@ -176,8 +176,7 @@ impl Escrow {
         }
     }
 
-    /// The periods of rules that are bounded, or will be, and the cluster-wide mode that this node decides
-    /// by.
+    /// Updates the periods of the rules that are or will be bounded, and the cluster-wide sync mode that this node applies.
     pub fn handle_rules(&mut self, periods: Vec<Period>, applied_mode: AnnouncedMode, now: UnixMillis) {
         self.clock = now.max(self.clock);
         if periods == self.periods && applied_mode == self.applied_mode {
@@ -186,7 +185,7 @@ impl Escrow {
         self.periods = periods;
         self.applied_mode = applied_mode;
         self.is_dirty = true;
-        // Of other periods, other windows start next.
+        // New periods change when the next window starts.
         self.next_window = UnixMillis(0);
         if !self.is_active && !self.periods.is_empty() {
             self.is_active = true;
@@ -194,7 +193,8 @@ impl Escrow {
         }
     }
 
-    /// Looks at the rules of `limiter` and the mode that it decides by, if that is due; whether it was.
+    /// Reads the bounded periods from `limiter` and applies `applied_mode`, if the polling interval has elapsed. Returns
+    /// whether it has.
     pub fn look_at_rules(&mut self, limiter: &Limiter, applied_mode: AnnouncedMode, now: Now) -> bool {
         let is_due = now.monotonic >= self.rules_deadline;
         if is_due {
@@ -204,14 +204,14 @@ impl Escrow {
         is_due
     }
 
-    /// Whether [`Escrow::advance`] has something to do at `now`.
+    /// Returns whether [`Escrow::advance`] should be called at `now`.
     #[must_use]
     pub fn is_due(&self, now: UnixMillis) -> bool {
         self.poll_timeout().is_some_and(|at| at <= now)
     }
 
-    /// When [`Escrow::advance`] wants to be called: at the start of the next window of a bounded rule, since
-    /// requests wait for its share; sooner while a share or a will is waited for.
+    /// Returns when to call [`Escrow::advance`] next: no later than the start of the next window of a bounded rule, because
+    /// requests wait for its share, and sooner while a share or a handoff is pending.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<UnixMillis> {
         let interval = match (self.handoff_pending, self.blocked.is_empty() && !self.is_leaving()) {
@@ -232,7 +232,7 @@ impl Escrow {
         self.is_active.then_some(deadline)
     }
 
-    /// Takes the shares that may be taken, executes the wills that may be executed, and goes on leaving.
+    /// Takes the available shares, accepts the complete handoffs, and advances this node's departure.
     pub fn advance(&mut self, now: UnixMillis, logs: &impl LogProgress) -> EscrowChanges {
         self.clock = now.max(self.clock);
         let mut outcome = EscrowChanges::default();
@@ -257,28 +257,28 @@ impl Escrow {
         outcome
     }
 
-    /// Sets how many node ids must have gathered before a first share, where nobody is known to have taken one.
+    /// Sets the number of distinct nodes required for a first share, if no member is known to have taken one.
     pub fn set_min_roster(&mut self, min_roster: usize) {
         self.roster.set_min_roster(min_roster);
     }
 
-    /// The record to publish, once any rule is bounded; its version rises with every change.
+    /// Returns the roster record to publish, once any rule is bounded. Its version increases with every change.
     #[must_use]
     pub fn roster_record(&self) -> Option<&RosterRecord> {
         self.is_active.then(|| self.roster.record())
     }
 
-    /// As [`Escrow::roster_record`], of wills.
+    /// Returns the handoff record to publish, once any rule is bounded. Its version increases with every change.
     #[must_use]
     pub fn estate_record(&self) -> Option<&HandoffRecord> {
         self.is_active.then(|| self.handoff.record())
     }
 
-    /// The operator says that `node` is gone for good and that its process has stopped. Gives the replicas that
-    /// depart; if one still lives, cut off from here, up to one more limit may be admitted.
+    /// Removes `node` from the roster, on the operator's word that its process has stopped for good. Returns the removed
+    /// replicas. If one is still running behind a partition, up to one extra limit may be admitted.
     ///
     /// # Errors
-    /// Who is not counted, or is alive in its only life, cannot be forgotten; nothing changed.
+    /// The node is not in the roster or its only incarnation is alive, among other [`ForgetError`]s. The roster is unchanged.
     pub fn forget(&mut self, node: &NodeId, now: UnixMillis) -> Result<Vec<ReplicaId>, ForgetError> {
         self.clock = now.max(self.clock);
         if !self.is_active {
@@ -303,7 +303,7 @@ impl Escrow {
         }
     }
 
-    /// Begins to leave: takes no more shares, and says so.
+    /// Starts this node's departure: it takes no more shares, and announces that in its roster record.
     pub fn leave(&mut self, now: UnixMillis) {
         self.clock = now.max(self.clock);
         if self.departure != Departure::Staying {
@@ -317,8 +317,8 @@ impl Escrow {
         }
     }
 
-    /// Everything that this node ever consumed in bounded rows is in its log up to `version`, and it grants
-    /// nothing any more: the will may be written. Called again while [`Escrow::awaits_release`].
+    /// Publishes the handoff. The caller guarantees that this node's log up to `version` has all its consumption in bounded
+    /// rows, and that it grants no more tokens. Call it again while [`Escrow::awaits_release`] is true.
     pub fn handle_released(&mut self, version: u64, logs: &impl LogProgress) {
         if self.departure != Departure::Announced {
             return;
@@ -331,7 +331,7 @@ impl Escrow {
             return;
         };
         let taken: Vec<_> = self.roster.decided().cloned().collect();
-        // What rows are not held of any more must not be inherited: they would seem to be unspent.
+        // Shares of windows whose rows have expired must not be handed off, because they would appear unspent.
         let open = |start: UnixMillis| {
             let windows = self.periods.iter().map(|period| period.window_at(start));
             let mut of_start = windows.filter(|window| window.start == start);
@@ -340,24 +340,24 @@ impl Escrow {
         let has_rows = |replica: &ReplicaId| logs.has_rows(replica);
         self.departure = match self.handoff.bequeath(&successor, version, &taken, open, has_rows) {
             Ok(()) => Departure::HandingOff(successor),
-            // Too large to publish: what it would have saved is lost.
+            // The handoff is too large to publish, so its tokens are lost.
             Err(_) => Departure::Done,
         };
     }
 
-    /// Whether this node waits for [`Escrow::handle_released`].
+    /// Returns whether this node is waiting for [`Escrow::handle_released`].
     #[must_use]
     pub fn awaits_release(&self) -> bool {
         self.departure == Departure::Announced
     }
 
-    /// Whether this node may stop as far as its rights go: its heir owns them, or there is none.
+    /// Returns whether this node may stop: its successor owns its tokens, or no handoff is possible.
     #[must_use]
     pub fn is_settled(&self) -> bool {
         self.departure == Departure::Done
     }
 
-    /// Counts everybody in sight.
+    /// Applies the current members, their records and their liveness to the roster.
     fn update_roster(&mut self) {
         self.is_dirty = true;
         let now = self.clock;
@@ -386,7 +386,7 @@ impl Escrow {
         self.roster.handle_addresses(found.collect(), now);
     }
 
-    /// Lets go of what ended, and notes when the next window starts.
+    /// Drops the state of expired windows, and records when the next window starts.
     fn rotate_windows(&mut self, logs: &impl LogProgress) {
         let mut open = Vec::new();
         let mut next = UnixMillis(u64::MAX);
@@ -436,9 +436,9 @@ impl Escrow {
         self.roster.take(start, self.clock).map(|_| ())
     }
 
-    /// Whoever decides a window by another mode admits without rights: then nobody has a share of it. Where
-    /// this node itself does so, only rules that say `bounded` themselves use the shares, and those say so
-    /// everywhere.
+    /// Checks that all members use bounded mode for windows that start at `start`, because a member in another mode admits
+    /// without tokens. The check is skipped if this node uses another mode: then only rules with an explicit `bounded` mode use
+    /// shares, and those are bounded on every node.
     fn check_modes(&self, start: UnixMillis) -> Result<(), NoShareReason> {
         let announced = |member: &ReplicaId| self.members.mode_of(member, start);
         let local = if start > self.applied_mode.from {
@@ -478,7 +478,7 @@ impl Escrow {
                         .extend(entries.map(|entry| entry.replica.clone()));
                 }
                 Err(HandoffError::Incomplete { .. }) => self.handoff_pending = true,
-                // Of all other reasons none passes by itself.
+                // No other error is transient.
                 Ok(false) | Err(_) => {}
             }
         }
@@ -488,7 +488,7 @@ impl Escrow {
         self.departure != Departure::Staying
     }
 
-    /// Looks whether the heir has executed the will, and names another where it never can.
+    /// Checks whether the successor has accepted the handoff, and chooses another one if it never can.
     fn advance_departure(&mut self, logs: &impl LogProgress) {
         let Departure::HandingOff(successor) = &self.departure else {
             return;

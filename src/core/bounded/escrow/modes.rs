@@ -2,18 +2,18 @@
 
 use weir_rules::{SyncMode, UnixMillis};
 
-/// A cluster-wide mode as a node announces it.
+/// The cluster-wide sync mode that a node has announced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AnnouncedMode {
-    /// How often the mode was set in the cluster's life; 0 is the node's own configuration.
+    /// The number of times that the mode has been set in the cluster; 0 means the node's configured mode.
     pub version: u64,
-    /// The mode.
+    /// The sync mode.
     pub mode: SyncMode,
-    /// It holds for windows that start after this instant.
+    /// The mode applies to windows that start after this time.
     pub from: UnixMillis,
 }
 
-/// The newest mode that a node announced, and the one before.
+/// The last two sync modes that a node has announced.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ModeHistory {
     current: AnnouncedMode,
@@ -28,7 +28,7 @@ impl ModeHistory {
         }
     }
 
-    /// The node announces `mode`. Announcements of one node are heard in their order, but not all of them.
+    /// Records an announcement of `mode`. A node's announcements arrive in order, but some may be missed.
     pub(super) fn record(&mut self, mode: AnnouncedMode) {
         let AnnouncedMode {
             version,
@@ -36,16 +36,16 @@ impl ModeHistory {
             from,
         } = self.current;
         if (mode.version, mode.mode) == (version, current_mode) {
-            // It decides by it since the earlier instant: what it vouched for stays.
+            // A repeated announcement keeps the earlier start, to which the node has already committed.
             self.current.from = from.min(mode.from);
         } else {
-            // Between versions that do not follow each other, another mode may have been in force.
+            // If a version was skipped, another mode may have applied in between.
             self.previous = (mode.version == self.current.version + 1).then_some(self.current);
             self.current = mode;
         }
     }
 
-    /// The mode by which the node decides windows that start at `start`; `None` where that is not known.
+    /// Returns the node's mode for windows that start at `start`, or `None` if it is unknown.
     pub(super) fn at(&self, start: UnixMillis) -> Option<SyncMode> {
         let modes = [Some(self.current), self.previous];
         let mut modes = modes.into_iter().flatten();

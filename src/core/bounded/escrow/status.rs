@@ -7,62 +7,62 @@ use super::{Departure, Escrow};
 use crate::bounded::ineligibility::NoShareReason;
 use crate::replica::ReplicaId;
 
-/// Everything that an operator may ask about.
+/// The bounded mode state of a node, for operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EscrowStatus {
-    /// Some rule is bounded, or was since this node started; else all else is empty.
+    /// Whether any rule has used bounded mode since this node started. If not, all other fields are empty.
     pub involved: bool,
-    /// Everybody known, this node included.
+    /// All known members, including this node.
     pub members: Vec<MemberStatus>,
-    /// Each period in use, with the window in progress.
+    /// The current window of each bounded period.
     pub periods: Vec<PeriodStatus>,
-    /// Those whose rights this node owns.
+    /// The replicas whose tokens this node has received through handoffs.
     pub inherited: Vec<ReplicaId>,
-    /// The will of this node, and of those that named it heir.
+    /// This node's own handoff, and those that name it as the successor.
     pub wills: Vec<HandoffStatus>,
 }
 
-/// The window in progress of one period.
+/// The status of this node's share in the current window of one period.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeriodStatus {
-    /// The period.
+    /// The rate limit period.
     pub period: Period,
-    /// Its window in progress.
+    /// The current window.
     pub window: Window,
-    /// Among how many members this node shares it; `None` while it has no share.
+    /// The number of members among which this node divides the limit; `None` while it has no share.
     pub divisor: Option<usize>,
-    /// Why it has none.
+    /// The reason why this node has no share.
     pub blocked: Option<NoShareReason>,
 }
 
-/// One will.
+/// The status of one token handoff.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HandoffStatus {
-    /// Who leaves.
+    /// The departing replica.
     pub leaver: ReplicaId,
-    /// Who inherits.
+    /// The successor, which receives the tokens.
     pub heir: ReplicaId,
-    /// Whether the heir has said that it owns everything.
+    /// Whether the successor has acknowledged the handoff.
     pub executed: bool,
 }
 
-/// Numbers for metrics.
+/// The bounded mode statistics that are exported as metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EscrowStats {
-    /// Members that did not depart, this node included.
+    /// The number of members that have not departed, including this node.
     pub members: u64,
-    /// Of them, those that are dead or do not list this node.
+    /// The number of those members that are dead or do not list this node.
     pub members_missing: u64,
-    /// Shares taken since the start.
+    /// The number of shares taken since startup.
     pub shares_decided: u64,
-    /// Windows in progress of which this node has no share.
+    /// The number of current windows of which this node has no share.
     pub shares_blocked: u64,
-    /// Replicas whose rights this node owns.
+    /// The number of replicas whose tokens this node has received through handoffs.
     pub inherited: u64,
 }
 
 impl Escrow {
-    /// Everything that an operator may ask about.
+    /// Returns the status of the roster, the shares and the handoffs.
     #[must_use]
     pub fn status(&self) -> EscrowStatus {
         if !self.is_active {
@@ -87,7 +87,7 @@ impl Escrow {
         }
     }
 
-    /// Numbers for metrics.
+    /// Returns the statistics for metrics.
     #[must_use]
     pub fn reading(&self) -> EscrowStats {
         if !self.is_active {

@@ -44,7 +44,7 @@ fn config(min_roster: usize, skew: u64) -> RosterConfig {
     }
 }
 
-/// Logs that are held up to a version, and rows that are gone or not.
+/// Fake replication progress that is the same for every replica.
 struct FixedLogs {
     version: u64,
     has_rows: bool,
@@ -65,12 +65,12 @@ const ALL_RECEIVED: FixedLogs = FixedLogs {
     has_rows: false,
 };
 
-/// What one node of a [`Simulation`] holds of rows and logs.
+/// The rows and log versions that one node of a [`Simulation`] stores.
 #[derive(Default)]
 struct NodeLogs {
-    /// What each replica consumed of the window that starts then.
+    /// The consumed tokens, by replica and window start.
     rows: BTreeMap<(ReplicaId, u64), u64>,
-    /// Up to where its log is held.
+    /// The received log version of each replica.
     logs: BTreeMap<ReplicaId, u64>,
 }
 
@@ -90,11 +90,11 @@ struct Node {
     mode: AnnouncedMode,
     live: bool,
     has_left: bool,
-    /// Of its gossip socket.
+    /// The port of its gossip address.
     port: u16,
-    /// Milliseconds that its clock is ahead.
+    /// The offset of its clock, in milliseconds.
     ahead_ms: u64,
-    /// What it has heard of the others, by their index.
+    /// The last received state of each peer, by node index.
     peers: BTreeMap<usize, MemberInfo>,
     storage: NodeLogs,
 }
@@ -125,7 +125,7 @@ impl Node {
         }
     }
 
-    /// Rules of ten seconds are bounded.
+    /// Enables a bounded rule with a period of ten seconds.
     fn bounded(mut self, now: u64) -> Self {
         self.set_rules(now, self.mode);
         self
@@ -156,13 +156,13 @@ impl Node {
         self.escrow.blocked.get(&UnixMillis(start))
     }
 
-    /// Its share of the window that starts then: as it took or inherited it.
+    /// Returns the node's own and inherited share of the window that starts at `start`.
     fn share(&self, start: u64) -> u64 {
         self.table.share_of(|_| true, LIMIT, KEY, window(start))
     }
 }
 
-/// All hear all, several times over, and go on.
+/// Runs three rounds in which every live node receives all states and advances.
 fn gossip(nodes: &mut [Node], now: u64) {
     for _ in 0..3 {
         let members: Vec<MemberInfo> = nodes.iter().map(Node::info).collect();
@@ -178,7 +178,7 @@ fn three_nodes(boot: u64) -> Vec<Node> {
     ["a", "b", "c"].map(node).into_iter().collect()
 }
 
-/// Three nodes that share the window which starts at 20 s.
+/// Returns three nodes that share the window that starts at 20 s.
 fn sharing_nodes() -> Vec<Node> {
     let mut nodes = three_nodes(12_000);
     gossip(&mut nodes, 13_000);
@@ -439,7 +439,7 @@ fn a_leaver_waits_a_moment_for_an_heir_that_nobody_has_called_alive_yet() {
     }
 }
 
-/// An update of every node within one window: in the end nobody is left who took a share of it.
+/// A rolling update replaces every node within one window, so no node that took a share of it remains.
 #[test]
 fn the_limit_of_a_window_outlives_everybody_who_took_a_share_of_it() {
     let mut nodes = sharing_nodes();
@@ -579,10 +579,10 @@ fn a_node_that_is_gone_blocks_joiners_until_it_is_forgotten_and_a_live_one_is_no
     assert_eq!(total(&nodes, 40_000), LIMIT, "{:?}", shares(&nodes, 40_000));
 }
 
-/// A cluster under random news, restarts, leaves and crashes. Rights are summed over everybody who may spend
-/// them: the dead may have spent all they had; a leaver whose will is executed has passed everything on. And
-/// they are spent: rows and logs are told of as replication does, forgotten with the grace of their windows, and
-/// a log is nobody's concern once its owner is gone and no row of it is left.
+/// A cluster with random gossip, restarts, departures and crashes. Tokens are summed over all nodes that may have spent them: a
+/// dead node may have spent all of its own, and a completed handoff has transferred all of them. Nodes also spend tokens, and
+/// replicate rows and logs. Rows expire after the grace period, and a log is dropped once its owner is gone and none of its
+/// rows remain.
 struct Simulation {
     nodes: Vec<Node>,
     rng: SmallRng,
@@ -632,7 +632,7 @@ impl Simulation {
             .collect()
     }
 
-    /// One hears all that another says and has heard.
+    /// Sends the state of `sender`, and all states that it has received, to `receiver`.
     fn gossip_once(&mut self, receiver: usize, sender: usize) {
         let mut received = self.nodes[sender].peers.clone();
         received.insert(sender, self.nodes[sender].info());
@@ -660,7 +660,7 @@ impl Simulation {
         node.escrow.handle_members(members, UnixMillis(now + node.ahead_ms));
     }
 
-    /// One takes in all rows and logs that another holds.
+    /// Merges the rows and logs of `sender` into those of `receiver`.
     fn replicate(&mut self, receiver: usize, sender: usize) {
         self.forget_rows(sender);
         let storage = &self.nodes[sender].storage;
@@ -693,7 +693,7 @@ impl Simulation {
         logs.retain(|log, _| alive.contains(log) || rows.keys().any(|(of, _)| of == log));
     }
 
-    /// Admits some of what a node may admit of the window in progress by its clock.
+    /// Spends a random part of a node's remaining tokens in its current window.
     fn spend(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         let clock = self.now + node.ahead_ms;
@@ -770,7 +770,7 @@ impl Simulation {
         }
     }
 
-    /// All hear all, until nothing more comes of it.
+    /// Runs ten rounds of full gossip and replication, so that the cluster converges.
     fn converge(&mut self) {
         for _ in 0..10 {
             self.now += 10;
@@ -805,7 +805,7 @@ impl Simulation {
         }
     }
 
-    /// Who leaves waits for nobody who lives.
+    /// Asserts that no departing node is still waiting for a live successor.
     fn check_settled(&self, seed: u64) {
         for node in self
             .nodes

@@ -1,9 +1,9 @@
-//! The handoff of the tokens of a replica that leaves.
+//! The handoff of a departing replica's tokens to a successor.
 //!
-//! Rights are implicit for every key, so a leaver cannot grant them key by key: it publishes one will.
-//! Its heir owns, in every open window, the shares, the grants and the consumption of the leaver and of
-//! whomever that had inherited from, once it holds all of their rows. Owning is a matter of whose rows
-//! one adds up: the rows themselves stay as they are.
+//! Tokens exist implicitly for every key, so they cannot be granted key by key: the departing replica publishes one handoff.
+//! Once the successor has received all the rows involved, it owns the shares, grants and consumption of that replica, and of
+//! those that it had inherited from, in every open window. Ownership only determines which rows a replica sums; the rows
+//! themselves do not change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,69 +17,69 @@ use super::share::{Membership, rendezvous_hash};
 use super::tokens::allowance;
 use crate::replica::ReplicaId;
 
-/// What a replica publishes of wills: its own, and whose it has executed. One atomic versioned record.
+/// The atomic, versioned record in which a replica publishes its own handoff and acknowledges those of others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HandoffRecord {
-    /// Rises with every change within one generation of the owner.
+    /// Increases with every change within one incarnation of the owner.
     pub version: u64,
-    /// The owner's will: it spends and grants nothing from now on, and inherits nothing more.
+    /// The owner's handoff. Once it is set, the owner no longer spends, grants or inherits tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub will: Option<Handoff>,
-    /// Leavers whose wills the owner has executed: the acknowledgement that they wait for.
+    /// The departing replicas whose handoffs the owner has accepted. They wait for this acknowledgement.
     #[serde(default)]
     pub executed: BTreeSet<ReplicaId>,
 }
 
-/// Everything one leaver leaves to one heir.
+/// The transfer of all tokens of a departing replica to one successor.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Handoff {
-    /// Who inherits.
+    /// The successor, which receives the tokens.
     pub heir: ReplicaId,
-    /// The leaver itself, and whomever it inherited from.
+    /// One entry for the departing replica, and one for each replica that it inherited from.
     pub estate: Vec<HandoffEntry>,
-    /// The memberships that the bequests' shares are of, each once.
+    /// The distinct member lists that the shares of the entries refer to by index.
     pub memberships: Vec<Vec<ReplicaId>>,
 }
 
-/// What one replica had.
+/// The shares and the final log version of one replica in a handoff.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HandoffEntry {
-    /// Whose rows count.
+    /// The replica whose rows the successor takes over.
     pub replica: ReplicaId,
-    /// The last version of its log: everything it ever consumed or granted is in the log up to there.
+    /// The last version of its log, which covers all tokens that it consumed or granted.
     pub final_version: u64,
-    /// The window starts of which it took a share, and the index of the membership it took it under.
+    /// Its shares, each as a window start and an index into [`Handoff::memberships`].
     pub shares: Vec<(UnixMillis, usize)>,
 }
 
-/// Why a will was not executed, written or replaced. Nothing changed.
+/// The error from accepting, publishing or redirecting a handoff. The state is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum HandoffError {
-    /// The record holds no will for this replica.
+    /// The record has no handoff for this replica.
     #[error("no handoff names this node as its successor")]
     NoWill,
-    /// Rows are missing that the leaver may have consumed in.
+    /// Rows in which the departing replica may have consumed tokens have not all been received.
     #[error("counters of {replica} are replicated only up to version {held} of {needed}")]
     Incomplete {
-        /// Whose rows.
+        /// The replica whose rows are missing.
         replica: ReplicaId,
-        /// The highest version below which none is missing.
+        /// The log version received without gaps.
         held: u64,
-        /// The final version.
+        /// The final version of the log.
         needed: u64,
     },
-    /// This replica has published its own will, so what it inherited now would be lost.
+    /// This replica has already published its own handoff, so tokens that it inherited now would be lost.
     #[error("this node has already published its own handoff")]
     Bequeathed,
-    /// The heir may still execute the will, or has done so.
+    /// The successor may still accept the handoff, or has done so.
     #[error("the successor may still complete the handoff")]
     Pending,
-    /// The will contradicts itself, or is larger than any that a node writes.
+    /// The handoff is inconsistent, or exceeds the maximum size.
     #[error("malformed handoff record")]
     Malformed,
 }
 
-/// What one replica owns beside its own rows, and to whom it leaves everything.
+/// One replica's handoff state: the shares that it has inherited, and the record that it publishes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HandoffState {
     me: ReplicaId,
@@ -95,20 +95,20 @@ struct InheritedShares {
 }
 
 impl HandoffRecord {
-    /// Longest text. With it a record fits one membership datagram; a larger will is not written, and
-    /// what it would have saved is lost until its windows end.
+    /// The maximum serialized size, at which a record fits in one membership datagram. A larger handoff is not published, and
+    /// its tokens are lost until their windows end.
     pub const BYTES_MAX: usize = 48 * 1024;
 
-    /// The record as text, for a membership key-value.
+    /// Serializes the record as JSON, for a membership key-value pair.
     #[must_use]
     pub fn to_text(&self) -> String {
         serde_json::to_string(self).expect("a record has no maps, so no key can fail to serialise")
     }
 
-    /// Reads a record; fields it does not know are ignored.
+    /// Parses a record, ignoring unknown fields.
     ///
     /// # Errors
-    /// [`HandoffError::Malformed`] when it is too long or not of the expected form.
+    /// [`HandoffError::Malformed`] if the text is too long or not of the expected form.
     pub fn from_text(text: &str) -> Result<Self, HandoffError> {
         if text.len() > Self::BYTES_MAX {
             return Err(HandoffError::Malformed);
@@ -118,7 +118,7 @@ impl HandoffRecord {
 }
 
 impl HandoffState {
-    /// Nothing inherited, no will.
+    /// Creates the state of `me`, with no inherited shares and no handoff.
     #[must_use]
     pub fn new(me: ReplicaId) -> Self {
         Self {
@@ -132,18 +132,18 @@ impl HandoffState {
         }
     }
 
-    /// The record to publish: its version has risen if it changed.
+    /// Returns the record to publish. Its version increases with every change.
     #[must_use]
     pub fn record(&self) -> &HandoffRecord {
         &self.local
     }
 
-    /// Executes the will in the record of `leaver`. `held` gives the version of a replica's log below which
-    /// nothing is missing. True when something was inherited: every row's allowance is to be computed anew
-    /// ([`HandoffState::allowance`]) before its part is spent. Executing a will again changes nothing.
+    /// Accepts the handoff in the record of `leaver`. `held` returns the version up to which a replica's log was received
+    /// without gaps. Returns whether anything was inherited; if so, each row must recompute its [`HandoffState::allowance`]
+    /// before it spends the inherited tokens. Accepting a handoff again has no effect.
     ///
     /// # Errors
-    /// [`HandoffError`]; `Incomplete` passes as the rows come in.
+    /// An [`HandoffError`]. `Incomplete` clears once the missing rows arrive.
     pub fn execute(
         &mut self,
         leaver: &ReplicaId,
@@ -183,18 +183,17 @@ impl HandoffState {
         Ok(true)
     }
 
-    /// Leaves everything to `choose_successor`. From now on this replica must neither admit nor grant in bounded rows,
-    /// and `final_version` must be the end of its log with every such row released. `taken` are the
-    /// memberships that it took shares under.
+    /// Publishes a handoff of all tokens to `successor`. From now on this replica must neither admit nor grant in bounded rows,
+    /// and `final_version` must be the end of its log with every such row released. `taken` has the memberships under which it
+    /// took shares.
     ///
-    /// A share is passed on while windows that start then are open, by `is_open`, which must say so as long as
-    /// any heir may spend in them, and rows must be held for as long. Of whom this replica inherited and
-    /// `has_rows` of no more, nothing was consumed in those: the heir need not hold that log, which nobody may
-    /// remember any more.
+    /// A share is included if `is_open` is true for its window start. That must hold, and rows must be retained, for as long as
+    /// any successor can spend in the window. If `has_rows` is false for a replica that this one inherited from, it consumed
+    /// nothing in the open windows. The successor then does not need its log, which may no longer exist.
     ///
     /// # Errors
-    /// [`HandoffError::Bequeathed`] when there is a will already, [`HandoffError::Malformed`] when it would be
-    /// too large to publish.
+    /// [`HandoffError::Bequeathed`] if there is a handoff already, [`HandoffError::Malformed`] if it would be too large to
+    /// publish.
     pub fn bequeath<'a>(
         &mut self,
         successor: &ReplicaId,
@@ -237,8 +236,8 @@ impl HandoffState {
         Ok(())
     }
 
-    /// Rows of those whom the will names may end while the heir still waits for their logs: once this replica
-    /// `has_rows` of one no more, the heir need not hold that log.
+    /// Stops requiring the log of each inherited replica for which `has_rows` is now false. Its rows may expire while the
+    /// successor is still waiting for that log.
     pub fn ease(&mut self, has_rows: impl Fn(&ReplicaId) -> bool) {
         let Some(handoff) = &mut self.local.will else {
             return;
@@ -253,11 +252,12 @@ impl HandoffState {
         self.local.version += u64::from(is_changed);
     }
 
-    /// Names another heir, because the first, by its own record, leaves without having executed this will
-    /// and so never can. An heir that is only silent may have executed it: then the will stands.
+    /// Redirects the handoff to `successor`, if the record `first` of the first successor shows that it is leaving without
+    /// having accepted the handoff, and so never can. A successor that is only unreachable may have accepted it, and is not
+    /// replaced.
     ///
     /// # Errors
-    /// [`HandoffError::NoWill`] without one, [`HandoffError::Pending`] while the first heir may own it.
+    /// [`HandoffError::NoWill`] if there is no handoff, [`HandoffError::Pending`] while the first successor may own the tokens.
     pub fn revise(&mut self, first: &HandoffRecord, successor: &ReplicaId) -> Result<(), HandoffError> {
         let is_safe = first.will.is_some() && !first.executed.contains(&self.me);
         let is_safe = is_safe || !self.rules.get().safe_redirect;
@@ -270,26 +270,26 @@ impl HandoffState {
         Ok(())
     }
 
-    /// Whether the leaver may stop: its heir's record acknowledges the will. Until then only the leaver is
-    /// sure to hold its own rows.
+    /// Returns whether the successor's record acknowledges the handoff, so that this replica may stop. Until then, no other
+    /// node is certain to have its rows.
     #[must_use]
     pub fn is_executed(&self, successor: &HandoffRecord) -> bool {
         successor.executed.contains(&self.me) || !self.rules.get().wait_for_ack
     }
 
-    /// The memberships whose shares were inherited.
+    /// Returns the memberships of the inherited shares.
     pub fn memberships(&self) -> impl Iterator<Item = &Arc<Membership>> {
         self.inherited.values().flat_map(|part| &part.shares)
     }
 
-    /// The replicas whose rows count as this one's own: grants to them are grants to this replica.
+    /// Returns the replicas whose rows this one has taken over. Grants to them count as grants to this replica.
     pub fn inherited(&self) -> impl Iterator<Item = &ReplicaId> {
         self.inherited.keys()
     }
 
-    /// What this replica may consume of one row in all, in its own name: the shares it took or inherited,
-    /// and the grants to all whose rows are its own, less what the others of them consumed. `taken` is its
-    /// own membership, `received` and `consumed` give what the rows held say of a replica.
+    /// Returns the total tokens that this replica may consume for one key and window: its own and inherited shares, plus the
+    /// grants to itself and to the inherited replicas, minus the consumption of those replicas. `taken` is its own membership.
+    /// `received` and `consumed` return a replica's totals in the stored rows.
     #[must_use]
     pub fn allowance(
         &self,
@@ -308,9 +308,8 @@ impl HandoffState {
         )
     }
 
-    /// Forgets the inherited shares of all windows but those that start at one of `open` or after `clock`, as
-    /// those of a leaver whose clock was ahead, and the replicas that have neither a share nor, by `has_rows`,
-    /// any row left.
+    /// Drops the inherited shares of expired windows, and the replicas that then have neither shares nor rows. A share is kept
+    /// if its window start is in `open`, or is after `clock` because the departed replica's clock was ahead.
     pub fn retain(&mut self, open: &[UnixMillis], clock: UnixMillis, has_rows: impl Fn(&ReplicaId) -> bool) {
         self.inherited.retain(|replica, part| {
             part.shares
@@ -319,8 +318,8 @@ impl HandoffState {
         });
     }
 
-    /// Forgets the acknowledgements of leavers that are not `known` any more and of whom nothing inherited is
-    /// left: nobody waits for them, and if such a will came back, it would give nothing.
+    /// Drops the acknowledgements for departed replicas that are no longer `known` and have nothing inherited left. No node
+    /// waits for them, and accepting such a handoff again would add no tokens.
     pub fn forget_executed(&mut self, known: impl Fn(&ReplicaId) -> bool) {
         let before = self.local.executed.len();
         let inherited = &self.inherited;
@@ -361,8 +360,8 @@ impl Handoff {
         });
     }
 
-    /// The estate by replica; `None` where an index points nowhere, a holder is no member of what it took
-    /// a share of, or somebody is named twice.
+    /// Validates the entries and indexes them by replica. Returns `None` if a membership index is out of range, a replica is
+    /// not a member of its share's membership, or a replica is listed twice.
     fn entries(&self) -> Option<BTreeMap<ReplicaId, InheritedShares>> {
         let mut entries = BTreeMap::new();
         for entry in &self.estate {
@@ -383,8 +382,8 @@ impl Handoff {
     }
 }
 
-/// Who inherits from `leaver`: of the candidates (live, without a will, not leaving) the one of
-/// highest rendezvous hash, so that leavers spread over the others.
+/// Chooses the successor of `leaver` by rendezvous hashing, which spreads handoffs over the nodes. The `candidates` must be
+/// alive, not leaving, and without a handoff of their own.
 pub fn choose_successor<'a>(
     leaver: &ReplicaId,
     candidates: impl IntoIterator<Item = &'a ReplicaId>,

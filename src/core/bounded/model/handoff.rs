@@ -1,5 +1,5 @@
-//! Who inherits: the real [`HandoffState`] of three or four replicas that share one row, with leaves, chained
-//! wills, revised wills and crashes.
+//! Model checks handoffs: the real [`HandoffState`] of three or four replicas that share one row, with departures, chained and
+//! redirected handoffs, and crashes.
 
 use std::sync::Arc;
 
@@ -43,9 +43,9 @@ struct State {
 struct Replica {
     handoff: HandoffState,
     phase: Phase,
-    /// Hits admitted: one row, so also the version of its log.
+    /// The admitted hits. With only one row, this is also the version of the replica's log.
     consumed: u64,
-    /// Up to where it holds each replica's log.
+    /// The received log version of each replica.
     log_versions: Vec<u64>,
     /// Every record it published.
     published: Vec<HandoffRecord>,
@@ -61,7 +61,7 @@ enum Phase {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Action {
     Admit(usize),
-    /// Rows of a log, up to a version, from whoever holds them.
+    /// Delivers the rows of a log up to a version, from any replica that has them.
     Replicate {
         to: usize,
         log: usize,

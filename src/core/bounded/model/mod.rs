@@ -1,13 +1,12 @@
-//! The bounded mode's rules under a model checker (stateright): every interleaving of a small cluster.
+//! Checks the rules of bounded mode with the stateright model checker, over every interleaving of a small cluster.
 //!
-//! The models drive the very code that production runs; only the network, the clocks and the requests are
-//! the checker's. Messages are never removed: whatever was once sent may arrive at any later time, in any
-//! order, again, or never, which covers loss, delay, reordering, duplication and partitions of any shape.
+//! The models run the production code; only the network, the clocks and the requests are simulated. Messages are never removed:
+//! a sent message may arrive at any later time, in any order, repeatedly, or never. This covers loss, delay, reordering,
+//! duplication and partitions of any shape.
 //!
-//! For each rule there is a test that breaks it and expects the violation. Exploration is complete where it
-//! fits the bound on states; else it is breadth first up to the bound and continues in random walks, which
-//! reach the depths that breadth does not. `WEIR_MODEL_STATES` raises the bound, and `--nocapture` prints
-//! the counts.
+//! Each rule has a test that disables it and expects a violation. Exploration is exhaustive if it fits the state limit.
+//! Otherwise it is breadth first up to the limit, followed by random walks, which reach deeper states. `WEIR_MODEL_STATES`
+//! raises the limit, and `--nocapture` prints the counts.
 
 #[cfg(test)]
 mod handoff;
@@ -23,13 +22,13 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
-/// States generated per scenario in an ordinary test run.
+/// The default maximum number of states generated per scenario.
 const STATES_MAX: usize = 80_000;
 
 /// Longest random walk, in steps.
 const WALK_STEPS_MAX: usize = 400;
 
-/// A part of a state that most steps share: cloned by reference, and hashed once.
+/// A copy-on-write part of a model state, with a cached hash. Most steps leave it unchanged.
 #[derive(Clone, Debug)]
 struct Shared<T> {
     value: Arc<T>,
@@ -84,7 +83,7 @@ fn states_max() -> usize {
         .unwrap_or(STATES_MAX)
 }
 
-/// Explores with all rules: nothing forbidden is reachable, and everything that should be possible is.
+/// Asserts that no forbidden state of `model` is reachable and, if exploration is exhaustive, that every expected state is.
 pub(crate) fn assert_holds<M>(name: &str, model: &M)
 where
     M: Model + Clone + Send + Sync + 'static,
@@ -119,7 +118,7 @@ where
     random_walks(name, model, |_| {});
 }
 
-/// Explores in random walks from a fixed seed, and hands the last state of each walk to `at_end`.
+/// Explores random walks from a fixed seed, and passes the last state of each to `at_end`.
 fn random_walks<M>(name: &str, model: &M, mut at_end: impl FnMut(M::State))
 where
     M: Model,
@@ -173,7 +172,7 @@ where
     );
 }
 
-/// Explores with a rule broken: the violation of `property` is found.
+/// Asserts that the checker finds a violation of `property` in `model`, which has a rule disabled.
 pub(crate) fn assert_violates<M>(name: &str, property: &'static str, model: M)
 where
     M: Model + Send + Sync + 'static,

@@ -1,5 +1,5 @@
-//! How rights move: the real [`TokenExchange`] of one row at three replicas, with every ask and grant that was
-//! ever sent able to arrive at any time.
+//! Model checks token transfers: the real [`TokenExchange`] of one row at three replicas. Every request and grant that was ever
+//! sent can arrive at any time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,9 +16,9 @@ const CONSERVED: &str = "no right is lost or made";
 #[derive(Clone, Debug)]
 struct TransferModel {
     shares: Vec<u64>,
-    /// Sizes of the requests that arrive.
+    /// The costs of the arriving requests, in hits.
     hits: Vec<u64>,
-    /// How often each replica may look for rights.
+    /// The number of times that each replica may poll for tokens.
     polls: usize,
     rules: SafetyRules,
 }
@@ -26,9 +26,9 @@ struct TransferModel {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
     rows: Vec<Shared<Row>>,
-    /// (asker, giver, ask): what was sent.
+    /// Every token request sent, as (requester, grantor, request).
     requests: BTreeSet<(usize, usize, TokenRequest)>,
-    /// (giver, taker, cumulative): what rows have ever said.
+    /// Every grant published, as (grantor, recipient, cumulative tokens).
     grants: BTreeSet<(usize, usize, u64)>,
 }
 
@@ -47,7 +47,7 @@ enum Action {
         at: usize,
         hits: u64,
     },
-    /// A request of these hits finds too little and waits; 0: it gave up.
+    /// A request for `hits` finds too few tokens and waits; 0 means that it gave up.
     Wait {
         at: usize,
         hits: u64,
@@ -223,7 +223,7 @@ fn total_admitted(state: &State) -> u64 {
         .sum()
 }
 
-/// Granted, and not yet heard of by who was granted.
+/// Returns the tokens that were granted, but that their recipients have not received yet.
 fn in_flight(state: &State) -> u64 {
     let per_grantor = |(grantor, row): (usize, &Shared<Row>)| -> u64 {
         let undelivered = |(recipient, hits): (usize, u64)| hits - state.rows[recipient].received[grantor];

@@ -1,4 +1,4 @@
-//! Changes of a roster: joins, departures, and the memory of former members.
+//! Changes to a roster: joins, departures, and the retention of departed members.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,10 +39,11 @@ impl Roster {
         }
     }
 
-    /// Where there is no room for the mark, the replica stays a member, which is the careful side.
+    /// Records that `replica` takes no share of windows that start after `until`. If the list of departed replicas is full, it
+    /// stays a member, which is the safe choice.
     pub(super) fn depart(&mut self, replica: &ReplicaId, until: UnixMillis) {
         if *replica == self.me {
-            // Others learn of a leaving from its record; who hears of its own any other way was declared gone.
+            // A replica announces its own departure only through `leaving_at`, so another node must have removed this one.
             return self.end(StopReason::Forgotten);
         }
         if let Some(known) = self.local.departed.get_mut(replica) {
@@ -59,15 +60,16 @@ impl Roster {
         self.depart(replica, self.clock.plus(self.config.skew));
     }
 
-    /// The first end stands. Every end is published as a leaving, so that nobody waits for this replica.
+    /// Stops taking shares, keeping the first reason. Every reason is published as a departure, so that no member waits for
+    /// this replica.
     pub(super) fn end(&mut self, end: StopReason) {
         self.stop_reason = self.stop_reason.or(Some(end));
         let clock = self.clock;
         self.local.leaving_at.get_or_insert(clock);
     }
 
-    /// Former generations have stopped by the time that their successor booted, which by any member's
-    /// clock is at most S later than the successor's own says.
+    /// Retires the older incarnations of each node. They had stopped when the newest one started, which by any member's clock
+    /// is at most the maximum skew after its own start time.
     fn retire_superseded(&mut self) {
         let known = || self.local.members.keys().chain(self.local.departed.keys());
         let mut newest: BTreeMap<&NodeId, Generation> = BTreeMap::new();
@@ -88,7 +90,7 @@ impl Roster {
         for (replica, until) in superseded.collect::<Vec<_>>() {
             if replica == self.me {
                 self.end(StopReason::Superseded);
-                // Its successor's appearance is also how others came to let it go.
+                // The newer incarnation is also why other nodes removed this one.
                 self.stop_reason = self
                     .stop_reason
                     .filter(|end| *end != StopReason::Forgotten)
@@ -115,8 +117,8 @@ impl Roster {
         });
     }
 
-    /// Forgets who departed first, if no window needs to know any more: a node that restarts again and again would
-    /// else fill the list within [`DEPARTED_RETENTION`], and its lives count on as members.
+    /// Evicts the earliest departed replica that no window still needs, and returns whether there was one. Otherwise a node in
+    /// a restart loop would fill the list within [`DEPARTED_RETENTION`], and its incarnations would stay members.
     fn evict_departed(&mut self) -> bool {
         let earliest = self.earliest_undecided();
         let departed = self.local.departed.iter();
@@ -132,13 +134,13 @@ impl Roster {
         self.records.remove(departed);
     }
 
-    /// The start of the first window whose members are not settled.
+    /// Returns the start of the earliest open window whose membership is not decided, or the current time.
     fn earliest_undecided(&self) -> UnixMillis {
         let undecided = self.open.iter().filter(|start| !self.decided.contains_key(start));
         undecided.min().copied().unwrap_or(self.clock).min(self.clock)
     }
 
-    /// Whether a member still counts `replica`, as far as is known here.
+    /// Returns whether the newest record received from any member still lists `replica`.
     fn is_listed(&self, replica: &ReplicaId) -> bool {
         let members = self.local.members.keys();
         let mut records = members.filter_map(|member| self.records.get(member));

@@ -1,7 +1,7 @@
 //! The replicas that take a share of each window, decided without consensus.
 //!
-//! Two replicas that both take a share of a window have counted each other: that is all the state machine
-//! has to ensure, and each of its rules is needed for it (`docs/internals/bounded.md`, and the model in `model`).
+//! The state machine ensures one invariant: if two replicas both take a share of a window, each has counted the other as a
+//! member. Each of its rules is needed for that (`docs/internals/bounded.md`, and the model in `model`).
 
 mod change;
 mod permit;
@@ -21,49 +21,49 @@ use super::safety_rules::ActiveRules;
 use super::share::Membership;
 use crate::replica::{Generation, NodeId, ReplicaId};
 
-/// How long a departed replica is remembered beyond need, so that a record which was on its way when it
-/// left cannot list it as a member again: longer than membership remembers the dead and what they said. Every life of a
-/// node that restarts again and again is told on for as long.
+/// How long a departed replica is retained after no window needs it, so that a delayed record cannot add it as a member again.
+/// This is longer than membership retains dead nodes and their records. Each incarnation of a node in a restart loop is
+/// gossiped for this long.
 const DEPARTED_RETENTION: Duration = Duration::from_secs(20 * 60);
 
-/// Most window starts held at once: a handful per period in use, and there are few periods.
+/// The maximum number of window starts tracked at once. Each period needs only a few, and there are few periods.
 const WINDOW_STARTS_MAX: usize = 1024;
 
-/// What the operator decides about the roster.
+/// The operator's settings for the roster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RosterConfig {
-    /// S: how far two members' clocks may differ.
+    /// The maximum difference between two members' clocks (S in `docs/internals/bounded.md`).
     pub skew: Duration,
-    /// Node ids that must have gathered before a first share, where nobody is known to have taken one.
+    /// The number of distinct nodes required for a first share, if no member is known to have taken one.
     pub min_roster: usize,
-    /// How long after its boot a replica that has heard of nobody listens before it founds alone: its former
-    /// life may have had peers, who will find it again.
+    /// How long after startup a replica without known peers waits before it starts a roster alone. Peers of its previous
+    /// incarnation may still find it.
     pub listen: Duration,
-    /// A founder of one waits for a window that starts after its boot, as everybody else does.
+    /// Whether a replica that starts a roster alone also waits for a window that begins after its startup, like all others.
     pub strict_start: bool,
-    /// A node's new generation shows that the old process has stopped.
+    /// Whether a new incarnation of a node proves that the old process has stopped.
     pub retire_on_restart: bool,
-    /// When a dead member is given up without an operator. Then the promise assumes that no partition
-    /// lasts longer.
+    /// The time after which a dead member is removed automatically. If set, the limit is guaranteed only if no partition lasts
+    /// longer.
     pub forget_after: Option<Duration>,
 }
 
-/// The roster as one replica sees it. Takes in what it hears, gives the record to publish and, once per
-/// window start, the membership under which it takes its share.
+/// One replica's view of the roster. It merges received records, and produces the record to publish and, once per window start,
+/// the membership under which the replica takes its share.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Roster {
     me: ReplicaId,
     config: RosterConfig,
     local: RosterRecord,
-    /// The newest record held of each other replica.
+    /// The newest record received from each other replica.
     records: BTreeMap<ReplicaId, RosterRecord>,
-    /// Members that membership calls dead, and since when.
+    /// The members that the failure detector considers dead, and since when.
     dead: BTreeMap<ReplicaId, UnixMillis>,
     decided: BTreeMap<UnixMillis, Arc<Membership>>,
-    /// Starts not after `retained_at` that may still be decided; later ones all may.
+    /// The window starts up to `retained_at` that can still be decided. All later starts can be, too.
     open: BTreeSet<UnixMillis>,
     retained_at: UnixMillis,
-    /// The highest reading of the wall clock: what was added after a decision is never dated before it.
+    /// The latest wall-clock time seen. It never decreases, so a member added after a decision is never dated before it.
     clock: UnixMillis,
     stop_reason: Option<StopReason>,
     full: bool,
@@ -78,25 +78,25 @@ enum StopReason {
     Forgotten,
 }
 
-/// One member as the operator sees it.
+/// The status of one roster member, for operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// The member.
+    /// The member's replica ID.
     pub replica: ReplicaId,
-    /// Since when this replica counts it, by this replica's clock.
+    /// The time at which this replica added the member, by the local clock.
     pub from: UnixMillis,
-    /// Until when it may have taken shares, if it departed.
+    /// For a departed member, the time until which it may have taken shares.
     pub departed_until: Option<UnixMillis>,
-    /// Since when membership calls it dead, if it does.
+    /// The time since which the member has been considered dead, if it is.
     pub dead_since: Option<UnixMillis>,
-    /// Whether the newest record held of it lists this replica.
+    /// Whether the member's newest record lists this replica.
     pub lists_me: bool,
-    /// Whether the newest record held of it says that it has taken a share.
+    /// Whether the member has ever taken a share, according to its newest record.
     pub active: bool,
 }
 
 impl Roster {
-    /// A roster of one: `me`, whose generation is the instant it booted.
+    /// Creates a roster with only `me`, whose generation is its start time.
     #[must_use]
     pub fn new(me: ReplicaId, config: RosterConfig) -> Self {
         let boot = boot_time(me.generation);
@@ -121,34 +121,33 @@ impl Roster {
         }
     }
 
-    /// Sets how many node ids must have gathered before a first share, where nobody is known to have taken one.
+    /// Sets the number of distinct nodes required for a first share, if no member is known to have taken one.
     pub fn set_min_roster(&mut self, min_roster: usize) {
         self.config.min_roster = min_roster;
     }
 
-    /// The record to publish: its version has risen if it changed. It may reach others at any time, or
-    /// not at all.
+    /// Returns the record to publish. Its version increases with every change. Peers may receive it at any time, or never.
     #[must_use]
     pub fn record(&self) -> &RosterRecord {
         &self.local
     }
 
-    /// Membership names `peer`: it is counted from now on.
+    /// Adds `peer`, which membership has discovered, unless it is already known.
     pub fn handle_peer(&mut self, peer: &ReplicaId, now: UnixMillis) {
         if !self.is_known(peer) {
             self.update(now, |roster| roster.add(peer));
         }
     }
 
-    /// `peer` said goodbye without a record that says so: it counts nothing any more.
+    /// Marks `peer` as departed after it announced its shutdown without a roster record that says so. It counts no more hits.
     pub fn handle_goodbye(&mut self, peer: &ReplicaId, now: UnixMillis) {
         if *peer != self.me && self.local.members.contains_key(peer) {
             self.update(now, |roster| roster.depart_now(peer));
         }
     }
 
-    /// The record of `owner` as it was published at some time. Older versions than the one held change
-    /// nothing, so records may be lost, repeated and reordered.
+    /// Merges a record that `owner` published. Versions no newer than the stored one are ignored, so records may be lost,
+    /// duplicated and reordered.
     pub fn handle_record(&mut self, owner: &ReplicaId, record: &RosterRecord, now: UnixMillis) {
         let held = self.records.get(owner).map_or(0, |held| held.version);
         if *owner == self.me || record.version <= held {
@@ -171,8 +170,7 @@ impl Roster {
         });
     }
 
-    /// Membership calls `peer` alive or dead. A dead member stays one; this is what the operator sees, and
-    /// what `forget_after` goes by.
+    /// Records whether `peer` is alive. A dead member stays in the roster: liveness affects only its status and `forget_after`.
     pub fn handle_liveness(&mut self, peer: &ReplicaId, alive: bool, now: UnixMillis) {
         self.advance_clock(now);
         if alive {
@@ -182,14 +180,14 @@ impl Roster {
         }
     }
 
-    /// Where members that are dead were reached. They are told to those who join later.
+    /// Sets the last addresses of the dead members, which are published for nodes that join later.
     pub fn handle_addresses(&mut self, addresses: BTreeMap<ReplicaId, SocketAddr>, now: UnixMillis) {
         if addresses != self.local.addresses {
             self.update(now, |roster| roster.local.addresses = addresses);
         }
     }
 
-    /// Time has passed: forgets whom the configuration says to forget.
+    /// Advances the clock, and removes the members that have been dead for `forget_after`.
     pub fn handle_tick(&mut self, now: UnixMillis) {
         self.advance_clock(now);
         let Some(timeout) = self.config.forget_after else {
@@ -209,11 +207,11 @@ impl Roster {
         }
     }
 
-    /// The membership under which this replica takes its share of windows that start at `start`. Decided
-    /// once; until then asking again may succeed.
+    /// Returns the membership under which this replica takes its share of windows that start at `start`. It is fixed by the
+    /// first success; until then a later call may succeed.
     ///
     /// # Errors
-    /// Why there is no share: [`NoShareReason`].
+    /// The reason why there is no share: [`NoShareReason`].
     pub fn take(&mut self, start: UnixMillis, now: UnixMillis) -> Result<Arc<Membership>, NoShareReason> {
         self.advance_clock(now);
         if let Some(decided) = self.decided.get(&start) {
@@ -240,14 +238,14 @@ impl Roster {
         Ok(membership)
     }
 
-    /// Marks the leaving: no share is taken from now on, and the record says so.
+    /// Stops taking shares, and announces the departure in the record.
     pub fn leave(&mut self, now: UnixMillis) {
         self.update(now, |roster| roster.end(StopReason::Leaving));
     }
 
-    /// The operator says that `node` is gone for good and that its process has stopped. Of several
-    /// generations the newest stays, unless it is dead too. Gives those that depart: none where there is no room to
-    /// name them. If one still lives, up to one more limit may be admitted.
+    /// Removes `node`, on the operator's word that its process has stopped for good. If it has several incarnations, the newest
+    /// stays unless it is dead too. Returns the removed replicas: none if the list of departed ones is full. If one is still
+    /// running, up to one extra limit may be admitted.
     pub fn forget(&mut self, node: &NodeId, now: UnixMillis) -> Vec<ReplicaId> {
         let of_node = |id: &&ReplicaId| id.node == *node && **id != self.me;
         let generations: Vec<_> = self.local.members.keys().filter(of_node).cloned().collect();
@@ -266,8 +264,8 @@ impl Roster {
         gone.into_iter().filter(has_departed).collect()
     }
 
-    /// Forgets the decisions of all windows but those that start at one of `open`, and whoever departed
-    /// before every window that can still be decided. What was once given up stays given up.
+    /// Drops the memberships of past windows whose start is not in `open`, and the replicas that departed before every window
+    /// that can still be decided. A dropped window cannot be reopened.
     pub fn retain(&mut self, open: &[UnixMillis], now: UnixMillis) {
         let is_open = |start: &&UnixMillis| {
             **start > self.retained_at || self.open.contains(start) || self.decided.contains_key(start)
@@ -281,17 +279,17 @@ impl Roster {
         self.forget_departed();
     }
 
-    /// Members that membership calls dead.
+    /// Returns the members that the failure detector considers dead.
     pub fn dead(&self) -> impl Iterator<Item = &ReplicaId> {
         self.dead.keys()
     }
 
-    /// The memberships taken, by window start.
+    /// Returns the memberships under which this replica has taken shares, ordered by window start.
     pub fn decided(&self) -> impl Iterator<Item = &Arc<Membership>> {
         self.decided.values()
     }
 
-    /// Everybody known, the departed who still matter included, for the operator.
+    /// Returns the status of all members, including the departed ones that are still retained.
     pub fn members(&self) -> impl Iterator<Item = MemberStatus> {
         let departed = self
             .local
@@ -341,7 +339,7 @@ impl Roster {
     }
 }
 
-/// The boot instant that a generation carries, rounded up to a millisecond.
+/// Returns the start time encoded in `generation`, rounded up to a millisecond.
 fn boot_time(generation: Generation) -> UnixMillis {
     UnixMillis(generation.0.div_ceil(1000))
 }

@@ -9,7 +9,7 @@ use super::{StopReason, Roster, WINDOW_STARTS_MAX, boot_time};
 use crate::bounded::ineligibility::NoShareReason;
 use crate::replica::ReplicaId;
 
-/// In the order in which it is told.
+/// The checks, in the order in which their errors are reported.
 impl Roster {
     pub(super) fn check_open(&self, start: UnixMillis) -> Result<(), NoShareReason> {
         match self.stop_reason.filter(|_| self.rules.get().stop_on_leave) {
@@ -28,7 +28,8 @@ impl Roster {
         if self.full { Err(NoShareReason::Full) } else { Ok(()) }
     }
 
-    /// Whoever spent before this replica booted did so in windows that started by boot + S.
+    /// Checks that the window starts after this replica's start time plus the maximum skew. Any replica that spent tokens
+    /// before this one started did so in earlier windows.
     pub(super) fn check_boot_time(&self, start: UnixMillis) -> Result<(), NoShareReason> {
         let skew = if self.rules.get().wait_for_skew {
             self.config.skew
@@ -43,8 +44,8 @@ impl Roster {
         }
     }
 
-    /// The newest record of every other member lists this replica from before the window: that member's
-    /// own decision for the window, made or to be made, counts it.
+    /// Checks that the newest record of every other member has listed this replica since before the window. That member's own
+    /// share of the window, whether taken yet or not, then accounts for this replica.
     pub(super) fn check_listed(&self, members: &[&ReplicaId], start: UnixMillis) -> Result<(), NoShareReason> {
         for member in members.iter().copied().filter(|member| **member != self.me) {
             let since = self.dead.get(member).copied();
@@ -73,7 +74,8 @@ impl Roster {
         Ok(())
     }
 
-    /// A first share needs enough nodes, or a member that has taken one: then the group exists already.
+    /// Checks that enough nodes have joined for a first share, unless a member has already taken one. A lone replica must also
+    /// wait for the discovery period.
     pub(super) fn check_min_roster(&self, members: &[&ReplicaId]) -> Result<(), NoShareReason> {
         let active = |member: &&ReplicaId| self.records.get(*member).is_some_and(|record| record.active);
         if self.local.active || members.iter().any(active) || !self.rules.get().min_roster {
@@ -95,18 +97,18 @@ impl Roster {
         Ok(())
     }
 
-    /// A first founder of one may use the windows in progress: once it has listened in vain, it can only
-    /// repeat what a crash forgot.
+    /// Returns whether this replica may take a share of windows already in progress, as the only member. After discovery has
+    /// found no peer, it can only re-admit hits whose counts were lost in a crash.
     pub(super) fn can_start_alone(&self, members: &[&ReplicaId]) -> bool {
         self.is_alone(members) && self.config.min_roster <= 1 && !self.config.strict_start
     }
 
-    /// Nobody else was ever heard of.
+    /// Returns whether this replica knows of no other member, current or departed.
     fn is_alone(&self, members: &[&ReplicaId]) -> bool {
         members.len() == 1 && self.local.departed.is_empty()
     }
 
-    /// Everyone who may take a share of windows that start at `start`, as far as is known.
+    /// Returns all known replicas that may take a share of windows that start at `start`.
     pub(in crate::bounded) fn members_at(&self, start: UnixMillis) -> Vec<&ReplicaId> {
         let late = |(_, until): &(&ReplicaId, &UnixMillis)| self.rules.get().count_departed && **until >= start;
         let departed = self.local.departed.iter().filter(late).map(|(replica, _)| replica);

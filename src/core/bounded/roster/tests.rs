@@ -29,7 +29,7 @@ fn at(millis: u64) -> UnixMillis {
     UnixMillis(millis)
 }
 
-/// Both hear each other's newest record.
+/// Exchanges the newest records of two rosters.
 fn exchange(a: &mut Roster, b: &mut Roster, ids: (&ReplicaId, &ReplicaId), now: u64) {
     for _ in 0..2 {
         a.handle_record(ids.1, &b.record().clone(), at(now));

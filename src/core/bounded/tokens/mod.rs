@@ -1,8 +1,8 @@
-//! The rules by which the tokens (rights) of one row move between replicas: requests, grants and final denials.
+//! The rules for transferring the tokens of one row between replicas: requests, grants and final denials.
 //!
-//! A bounded counter (Balegas et al. 2015). A replica's rights are its share plus what it was granted, less
-//! what it consumed; to grant is to consume. The giver deducts first, in the same account that decisions
-//! spend from, so whatever the network does with asks and grants, rights can be late but never double.
+//! This is a bounded counter (Balegas et al. 2015). A replica's tokens are its share plus the grants that it received, less
+//! what it consumed. Granting counts as consuming. The grantor deducts first, from the same account that decisions spend from,
+//! so network faults can delay tokens but never duplicate them.
 
 use std::time::Duration;
 
@@ -10,20 +10,21 @@ use smallvec::SmallVec;
 
 use super::safety_rules::ActiveRules;
 
-/// Most peers asked at a time: a grant of each is enough, and more would only scatter what is left.
+/// The most peers with an outstanding token request. One grant from each is enough, and more would scatter the remaining
+/// tokens.
 const REQUESTS_MAX: usize = 3;
 
-/// First and longest wait before an unanswered ask is repeated: some round trips of one data centre, and
-/// short enough for several tries within a waiting request's patience.
+/// The first and the longest timeout before an unanswered token request is repeated: a few round trips in one data centre, and
+/// short enough for several attempts before a waiting request times out.
 pub(super) const RETRY_MIN: Duration = Duration::from_millis(5);
 pub(super) const RETRY_MAX: Duration = Duration::from_millis(80);
 
-/// How long after it said that it was empty a peer is asked again: that it gained since may have got lost on the
-/// way, and once a second is little beside the requests that are denied meanwhile.
+/// The delay before a peer that reported having no tokens is asked again, because the notice that it gained some may have been
+/// lost. One message per second is cheap compared to the requests that are denied meanwhile.
 pub(super) const EMPTY_RETRY: Duration = Duration::from_secs(1);
 
-/// What a replica may consume of one row in all, in its own name: the shares it took or inherited, and the
-/// grants to all whose rows are its own, less what the others of them `consumed`.
+/// Returns the total that a replica may consume in one row: its own and inherited shares, plus the grants to it and to the
+/// replicas that it succeeded, less what those replicas `consumed`.
 pub fn allowance(
     shares: u64,
     grants: impl IntoIterator<Item = u64>,
@@ -33,37 +34,37 @@ pub fn allowance(
     consumed.into_iter().fold(all, u64::saturating_sub)
 }
 
-/// The rights of one row that decisions spend, as the transfer rules see them.
+/// The token balance of one row, shared by decisions and transfers.
 pub trait TokenAccount {
-    /// Hits that could still be admitted here.
+    /// Returns the hits that this replica can still admit.
     fn left(&self) -> u64;
-    /// Consumes up to `hits` in one atomic step with concurrent decisions, and says how many it was.
+    /// Consumes up to `hits`, atomically with respect to concurrent decisions. Returns the number consumed.
     fn deduct(&mut self, hits: u64) -> u64;
 }
 
-/// A request for rights of one row. Served once: a giver moves nothing for an ask whose sender does not
-/// yet hold all that it granted to it before.
+/// A request for tokens of one row. It is idempotent: the grantor grants nothing until the requester has received all earlier
+/// grants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TokenRequest {
-    /// What the asker holds of this giver's grants to it, cumulative.
+    /// The cumulative tokens that the requester has received from this grantor.
     pub held: u64,
-    /// Up to where the asker would have that sum raised.
+    /// The value to which the requester wants `held` raised.
     pub target: u64,
-    /// Hits that the asker's largest waiting request lacks; 0 when it only looks ahead.
+    /// The tokens that the requester's largest waiting request lacks; 0 for a request ahead of demand.
     pub need: u64,
 }
 
-/// What a giver answers.
+/// The reply to a token request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TokenReply {
-    /// All that the giver ever granted to the asker in this row; it is also part of the giver's row.
+    /// The cumulative tokens granted to the requester in this row. The grantor's replicated row also carries this value.
     pub granted: u64,
-    /// The giver has nothing left.
+    /// Whether the grantor has no tokens left.
     pub empty: bool,
 }
 
-/// The transfers of one row, at one replica. Exists only for rows that asked or were asked. `P` names a
-/// peer: the index that the replication core gives it.
+/// One replica's token requests and grants for one row. It exists only for rows that sent or received a request. `P` identifies
+/// a peer: its index in the replication core.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TokenExchange<P> {
     received: SmallVec<[(P, u64); 2]>,
@@ -73,19 +74,19 @@ pub struct TokenExchange<P> {
     safety_rules: ActiveRules,
 }
 
-/// What came of asking one peer.
+/// The state of the token requests to one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct RequestState {
-    /// Not before.
+    /// The earliest time of the next request.
     retry_at: Option<Duration>,
-    /// Asks without an answer.
+    /// The number of unanswered requests.
     attempts: u8,
-    /// The last answer said so, and nothing was heard since.
+    /// Whether the peer's last reply said that it has no tokens, and no gain has been reported since.
     is_empty: bool,
 }
 
 impl<P: Copy + Ord> TokenExchange<P> {
-    /// A row without transfers.
+    /// Creates the state of a row without transfers.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -97,7 +98,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
         }
     }
 
-    /// What may be consumed in all: the share and every grant received.
+    /// Returns the total that may be consumed: `share` plus all received grants.
     #[must_use]
     pub fn allowance(&self, share: u64) -> u64 {
         self.received
@@ -105,12 +106,12 @@ impl<P: Copy + Ord> TokenExchange<P> {
             .fold(share, |sum, (_, hits)| sum.saturating_add(*hits))
     }
 
-    /// The grants to publish with the row: taker and cumulative hits, each only ever rising.
+    /// Returns the grants to publish with the row, as recipient and cumulative tokens. The amounts only increase.
     pub fn granted(&self) -> impl Iterator<Item = (P, u64)> {
         self.granted.iter().copied().filter(|(_, hits)| *hits > 0)
     }
 
-    /// Of what was consumed, the hits that were admitted here rather than granted away.
+    /// Returns the part of `consumed` that this replica admitted rather than granted to peers.
     #[must_use]
     pub fn admitted(&self, consumed: u64) -> u64 {
         self.granted
@@ -118,7 +119,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
             .fold(consumed, |rest, (_, hits)| rest.saturating_sub(*hits))
     }
 
-    /// What this replica has granted to `taker`.
+    /// Returns the tokens that this replica has granted to `recipient`.
     #[must_use]
     pub fn granted_to(&self, recipient: P) -> u64 {
         let mut granted = self.granted.iter();
@@ -127,26 +128,26 @@ impl<P: Copy + Ord> TokenExchange<P> {
             .map_or(0, |(_, hits)| *hits)
     }
 
-    /// Counts `hits` more as granted to `taker`, who had them before this replica could give them. The caller consumes
-    /// as many.
+    /// Records a retroactive grant of `hits` to `recipient`, which spent them before this replica held them. The caller must
+    /// consume the same amount.
     pub fn grant_in_arrears(&mut self, recipient: P, hits: u64) {
         let granted = entry_or_default(&mut self.granted, recipient);
         *granted = granted.saturating_add(hits);
     }
 
-    /// The hits of the largest request that waits for rights; 0 when none does.
+    /// Sets the cost of the largest request that waits for tokens; 0 if none waits.
     pub fn set_largest_waiter(&mut self, hits: u64) {
         self.largest_waiter = hits;
     }
 
-    /// Below how many rights left a replica asks before it runs dry: an eighth of its share.
+    /// Returns the balance below which a replica requests tokens ahead of demand: an eighth of its share.
     #[must_use]
     pub fn low_water(share: u64) -> u64 {
         (share / 8).max(1)
     }
 
-    /// The row of `giver` says that it has granted `cumulative` to this replica. Gives the hits gained:
-    /// the allowance has risen by that much. Lost, repeated and reordered news are all the same.
+    /// Records that `grantor` has granted this replica `cumulative` tokens in total. Returns the increase of the allowance.
+    /// Tolerates lost, duplicated and reordered updates.
     pub fn handle_grant(&mut self, grantor: P, cumulative: u64) -> u64 {
         let known = entry_or_default(&mut self.received, grantor);
         let gained = cumulative.saturating_sub(*known);
@@ -157,7 +158,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
         gained
     }
 
-    /// A peer answered an ask. Gives the hits gained.
+    /// Handles a peer's reply to a token request. Returns the tokens gained.
     pub fn handle_answer(&mut self, grantor: P, reply: TokenReply, now: Duration) -> u64 {
         let gained = self.handle_grant(grantor, reply.granted);
         if reply.empty {
@@ -172,7 +173,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
         gained
     }
 
-    /// `peer` was granted something, or inherited, or was out of reach: that it was empty proves nothing any more.
+    /// Stops treating `peer` as out of tokens, because it received a grant or a handoff, or was unreachable.
     pub fn handle_gain_of(&mut self, peer: P) {
         let mut state = self.requests.iter_mut();
         if let Some((_, state)) = state.find(|(other, state)| *other == peer && state.is_empty) {
@@ -180,8 +181,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
         }
     }
 
-    /// A peer asks. `asker_first` says that the asker's [`super::priority`] for this row is the higher.
-    /// What the answer grants was deducted from the account before this returns.
+    /// Handles a peer's token request. `has_priority` is true if the requester has the higher [`super::priority`] for this row.
+    /// The grant is deducted from `account` before this returns.
     pub fn handle_ask(
         &mut self,
         requester: P,
@@ -203,10 +204,9 @@ impl<P: Copy + Ord> TokenExchange<P> {
         }
     }
 
-    /// Half of what is left, and at least what the asker needs if that is there. Who only looks ahead does not
-    /// get the odd one: the last right stays where it is until somebody needs it. Of two that both lack
-    /// rights for a waiting request, one yields all and the other nothing: halves would go back and forth
-    /// for ever.
+    /// Returns the most tokens to grant: half of `left`, and at least `need` if available. A request ahead of demand rounds
+    /// down, so the last token moves only when it is needed. If both replicas lack tokens for a waiting request, one grants all
+    /// and the other none, because halves would move back and forth forever.
     fn grantable(&self, left: u64, need: u64, has_priority: bool) -> u64 {
         let is_short = self.largest_waiter > left;
         match (is_short, need > 0 && has_priority) {
@@ -217,10 +217,10 @@ impl<P: Copy + Ord> TokenExchange<P> {
         }
     }
 
-    /// Whom to ask now, and for what; nothing while enough is left or every ask is still in flight.
+    /// Returns the token requests to send now. There are none while enough tokens are left or all requests are in flight.
     ///
-    /// `batch` is how much an ask is for where no waiter needs more: an even part of the limit. `peers` are
-    /// the live ones, with what each may have left by all that was heard of it.
+    /// `batch` is the amount to request unless a waiter needs more: an even part of the limit. `peers` are the live peers, each
+    /// with an estimate of its remaining tokens.
     pub fn poll_asks(
         &mut self,
         now: Duration,
@@ -250,15 +250,16 @@ impl<P: Copy + Ord> TokenExchange<P> {
             .collect()
     }
 
-    /// When the first of the asks that are in flight at `now` is due again, or a peer that was empty.
+    /// Returns the next time after `now` at which an unanswered request is repeated, or a peer without tokens may be asked
+    /// again.
     #[must_use]
     pub fn poll_timeout(&self, now: Duration) -> Option<Duration> {
         let retries = self.requests.iter().filter_map(|(_, state)| state.retry_at);
         retries.filter(|at| *at > now).min()
     }
 
-    /// Every live peer has answered that it has nothing, and nothing was heard since: what is lacking here
-    /// is nowhere else, so who waits can be denied at once.
+    /// Returns whether every live peer has replied that it has no tokens, with no gain reported since. Waiting requests can
+    /// then be denied at once.
     pub fn is_exhausted(&self, live: impl IntoIterator<Item = P>) -> bool {
         let empty = |peer: P| {
             self.requests
@@ -279,7 +280,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
 
     fn new_request(&mut self, peer: P, now: Duration, need: u64, batch: u64) -> TokenRequest {
         let state = entry_or_default(&mut self.requests, peer);
-        // Of one that was empty no news is expected, and nobody waits for its answer.
+        // A peer without tokens is unlikely to have gained any, and no request waits for its reply.
         let timeout = if state.is_empty {
             EMPTY_RETRY
         } else {
@@ -310,7 +311,7 @@ impl<P: Copy + Ord> Default for TokenExchange<P> {
     }
 }
 
-/// The value of `peer`, made if absent.
+/// Returns the value for `peer`, inserting the default if it is absent.
 fn entry_or_default<const N: usize, P: Copy + PartialEq, V: Default>(
     map: &mut SmallVec<[(P, V); N]>,
     peer: P,

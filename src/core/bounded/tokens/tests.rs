@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::{EMPTY_RETRY, RETRY_MAX, RETRY_MIN};
 use crate::bounded::*;
 
-/// An account of a fixed allowance.
+/// An account with a fixed allowance.
 struct FixedAccount {
     allowance: u64,
     consumed: u64,
@@ -102,7 +102,7 @@ fn of_two_that_lack_rights_the_lower_yields_all_and_the_higher_nothing() {
     assert_eq!(giver.handle_ask(2, ask(0, 9, 1), false, &mut account).granted, 3);
 }
 
-/// Serves the waiter of `hits` if the account can.
+/// Serves a waiting request of `hits` if the account has enough tokens.
 fn serve(exchange: &mut TokenExchange<u8>, account: &mut FixedAccount, hits: u64) -> bool {
     let served = account.left() >= hits;
     if served {

@@ -4,7 +4,7 @@ use crate::bounded::tokens::TokenAccount;
 use crate::counters::Counters;
 use crate::table::RowRef;
 
-/// See the module.
+/// The token balance of one row in the counter table.
 pub(crate) struct RowAccount<'a> {
     pub(super) counters: &'a Counters,
     pub(super) row: RowRef,

@@ -14,7 +14,7 @@ use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
 
 impl TokenTransfers {
-    /// Answers `asker`. What is granted was deducted before this returns.
+    /// Handles a token request from `requester`. The grant is deducted before this returns.
     pub(crate) fn handle_request(
         &mut self,
         context: KnownState<'_>,
@@ -29,7 +29,7 @@ impl TokenTransfers {
         };
         self.raise_allowance(context, row, &view);
         let reply = self.grant(context, requester, row, &view, request);
-        // Windows that were not decided in time have no rights to give, and are soon decided.
+        // A window whose share is not decided yet has no tokens, but will have some soon.
         let may_grow = self.holdings.is_share_pending(view.key.window.start, now);
         let empty = reply.empty && (self.is_leaving || !may_grow);
         if let Some(transfers) = self.rows.get_mut(&row) {
@@ -64,8 +64,8 @@ impl TokenTransfers {
         reply
     }
 
-    /// Tells those who were told that there is nothing here that there is now: `left`. Where that is too little for
-    /// a request that waits here, only those to whom this replica would yield it.
+    /// Notifies the peers that last got an empty reply that `left` tokens are now available. If that is too few for a local
+    /// waiting request, notifies only the peers with a higher priority.
     pub(crate) fn notify_requesters(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView, left: u64) {
         if self.is_leaving || !self.holdings.has_shares() {
             return;
@@ -99,7 +99,7 @@ impl TokenTransfers {
     }
 }
 
-/// Of two that both lack rights of a row, whether it is `asker` that gets what the other has.
+/// Returns whether `requester` has priority over `me` when both lack tokens for a row.
 fn outranks(requester: &ReplicaId, me: &ReplicaId, view: &RowView) -> bool {
     let rank = |id| (priority(id, view.key.key, view.key.window), id);
     rank(requester) > rank(me)

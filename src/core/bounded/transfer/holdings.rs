@@ -14,38 +14,38 @@ use crate::gossip::rows::origin::Origins;
 use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
 
-/// A replica that has no share of a window yet decides within so long of its start, or not soon: what it needs
-/// to hear takes a round of gossip. Until then its lack of rights proves nothing.
+/// How long after the start of a window a replica can still expect its share: the decision takes one round of gossip. Until
+/// then, having no tokens is not final.
 const DECISION_GRACE: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// The shares of this replica, and the departed replicas that it succeeded.
 #[derive(Default)]
 pub(super) struct Holdings {
-    /// Without it nothing moves.
+    /// The share table. Without one, no tokens are transferred.
     shares: Option<Arc<ShareTable>>,
-    /// Whose rows are this replica's own beside its own, and their hashes.
+    /// The departed replicas whose rows this replica has taken over, with their hashes.
     predecessors: Vec<(ReplicaId, u64)>,
 }
 
 impl Holdings {
-    /// Lets rights move: `shares` says what this replica holds.
+    /// Sets the shares that this replica holds, which enables transfers.
     pub(super) fn set_shares(&mut self, shares: Arc<ShareTable>) {
         self.shares = Some(shares);
     }
 
-    /// Whether this replica takes shares at all.
+    /// Returns whether a share table has been set.
     pub(super) fn has_shares(&self) -> bool {
         self.shares.is_some()
     }
 
-    /// The rows of `replica` are this one's own from now on.
+    /// Takes over the rows of the departed `replica`.
     pub(super) fn inherit(&mut self, replica: &ReplicaId) {
         if self.predecessors.iter().all(|(id, _)| id != replica) {
             self.predecessors.push((replica.clone(), replica_hash(replica)));
         }
     }
 
-    /// Forgets those of whom nothing is left that could be spent.
+    /// Forgets the predecessors that have no spendable tokens left.
     pub(super) fn prune_predecessors(&mut self, origins: &Origins) {
         let shares = self.shares.as_ref();
         self.predecessors.retain(|(id, _)| {
@@ -53,24 +53,25 @@ impl Holdings {
         });
     }
 
-    /// Whether this replica may yet take a share of windows that start at `start`.
+    /// Returns whether this replica may still take a share of the windows that begin at `start`.
     pub(super) fn is_share_pending(&self, start: UnixMillis, now: Now) -> bool {
         let is_undecided = |shares: &Arc<ShareTable>| !shares.is_decided(start);
         self.shares.as_ref().is_some_and(is_undecided) && now.wall < start.plus(DECISION_GRACE)
     }
 
-    /// Whether this replica goes on alone with windows that start at `start`, which others may have spent from before.
+    /// Returns whether this replica alone resumes the windows that begin at `start`, in which others may already have spent
+    /// tokens.
     pub(super) fn resumes_alone(&self, start: UnixMillis) -> bool {
         self.shares.as_ref().is_some_and(|shares| shares.resumes(start))
     }
 
-    /// The share of a row that `peer` would have if it went by the same members.
+    /// Estimates the share of `peer` in a row, assuming that it uses the same roster.
     pub(super) fn estimate_share(&self, peer: &ReplicaId, limit: u64, row: &RowView) -> Option<u64> {
         let shares = self.shares.as_ref()?;
         shares.estimate(peer, limit, row.key.key, row.key.window)
     }
 
-    /// What this replica may consume of a row in all, given its `transfers`: docs/internals/bounded.md, §5.
+    /// Returns the total that this replica may consume in a row, given its `transfers` (docs/internals/bounded.md, §5).
     pub(super) fn allowance(
         &self,
         context: KnownState<'_>,

@@ -1,12 +1,11 @@
 //! The protocol that transfers tokens of bounded rows between replicas.
 //!
-//! Owns what is known of each row's transfers ([`RowTransfers`]) and who is asked when; the rules that say how much
-//! moves are [`super::tokens::Rights`]. Promises that an allowance is raised only to what is this replica's
-//! own, whatever arrives in whatever order: shares that it took or inherited, and grants that a giver deducted
-//! before it told of them, less what those it inherited from consumed.
+//! It owns the transfer state of each row ([`RowTransfers`]) and schedules the token requests; [`super::tokens::Rights`]
+//! decides the amounts. In any order of messages, an allowance rises only to the tokens that this replica owns: its own and
+//! inherited shares, plus grants that were deducted before they were sent, less what its predecessors consumed.
 //!
-//! In reading order: `holdings` (what this replica may spend by itself), `row_transfers` (what is known of one row),
-//! `requester` (asks for tokens), `donor` and `account` (grants them). This file applies the results to the counter table.
+//! In reading order: `holdings` (the tokens held without transfers), `row_transfers` (the state of one row), `requester`
+//! (requests tokens), `donor` and `account` (grant them). This file applies the results to the counter table.
 
 mod account;
 mod donor;
@@ -35,35 +34,35 @@ use crate::table::{RowRef, RowView};
 use holdings::Holdings;
 use row_transfers::RowTransfers;
 
-/// Totals of transfers since start, and what is under way.
+/// Token transfer counters since startup, and current gauges.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransferStats {
-    /// Asks sent, repeated ones included.
+    /// Token requests sent, including retries.
     pub asks: u64,
-    /// Hits granted to others.
+    /// Tokens granted to peers.
     pub granted: u64,
-    /// Hits received in grants.
+    /// Tokens received in grants.
     pub received: u64,
-    /// Answers to asks of this replica that said their sender is empty.
+    /// Replies received that said the peer has no tokens.
     pub answers_empty: u64,
-    /// Rows with transfers now: those that asked, were asked, or of which a peer granted something.
+    /// Rows that currently have transfer state: they sent or received a token request, or a peer reported a grant.
     pub rows: u64,
-    /// Of them, those of which every live peer has said that it is empty.
+    /// Rows for which every live peer has replied that it has no tokens.
     pub exhausted: u64,
 }
 
-/// The transfers of all rows.
+/// The token transfer state of all rows on this replica.
 pub(crate) struct TokenTransfers {
     holdings: Holdings,
-    /// Every live peer understands frames that move rights.
+    /// Whether every live peer supports transfer frames.
     is_supported: bool,
-    /// Nothing is asked for or granted any more.
+    /// Whether this replica is leaving, and so neither requests nor grants tokens.
     is_leaving: bool,
-    /// Gone through in the order of the rows, so that a simulation can be repeated.
+    /// The state of each row. Always processed in sorted order, so that simulations are reproducible.
     rows: HashMap<RowRef, RowTransfers>,
-    /// When rows look again for rights that somebody waits for.
+    /// The times at which rows with waiting requests retry their token requests.
     retries: BTreeSet<(Duration, RowRef)>,
-    /// What is to be sent, by peer.
+    /// The messages to send, by peer.
     outgoing: BTreeMap<OriginIndex, Vec<Transfer>>,
     stats: TransferStats,
 }
@@ -81,33 +80,33 @@ impl TokenTransfers {
         }
     }
 
-    /// Lets rights move: `shares` says what this replica holds.
+    /// Sets the shares that this replica holds, which enables transfers.
     pub(crate) fn set_shares(&mut self, shares: Arc<ShareTable>) {
         self.holdings.set_shares(shares);
     }
 
-    /// Whether every live peer understands frames that move rights.
+    /// Sets whether every live peer supports transfer frames.
     pub(crate) fn set_supported(&mut self, is_supported: bool) {
         self.is_supported = is_supported;
     }
 
-    /// This replica leaves: it asks nobody, since what it were granted would be lost to the others until its heir has
-    /// it, and grants nothing.
+    /// Stops requesting and granting tokens because this replica is leaving. Tokens granted to it would be unusable until its
+    /// successor has them.
     pub(crate) fn handle_leave(&mut self) {
         self.is_leaving = true;
     }
 
-    /// Whether requests of this replica may lack rights at all.
+    /// Returns whether this replica has a share table, so that its requests can be short of tokens.
     pub(crate) fn has_shares(&self) -> bool {
         self.holdings.has_shares()
     }
 
-    /// Whether asks and answers of peers are heeded.
+    /// Returns whether token requests and replies from peers are processed.
     pub(crate) fn is_enabled(&self) -> bool {
         self.holdings.has_shares() && self.is_supported
     }
 
-    /// When the next row looks again, or something is to be sent.
+    /// Returns the time of the next retry, or zero if there are messages to send.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         if !self.outgoing.is_empty() {
             return Some(Duration::ZERO);
@@ -115,12 +114,12 @@ impl TokenTransfers {
         self.retries.first().map(|(at, _)| *at)
     }
 
-    /// All that was asked and answered since the last call, by peer.
+    /// Takes the token requests and replies queued since the last call, by peer.
     pub(crate) fn take_outgoing(&mut self) -> BTreeMap<OriginIndex, Vec<Transfer>> {
         std::mem::take(&mut self.outgoing)
     }
 
-    /// Totals for metrics.
+    /// Returns the totals for metrics.
     pub(crate) fn stats(&self) -> TransferStats {
         TransferStats {
             rows: self.rows.len() as u64,
@@ -128,19 +127,19 @@ impl TokenTransfers {
         }
     }
 
-    /// What `subject` granted of `row`, as it goes over the wire.
+    /// Returns the grants of `subject` for `row`, as they are sent to peers.
     pub(crate) fn grants_of(&self, row: RowRef, subject: OriginIndex) -> Vec<Grant> {
         self.rows
             .get(&row)
             .map_or_else(Vec::new, |transfers| transfers.grants_of(subject))
     }
 
-    /// Whether this replica has granted something of `row`.
+    /// Returns whether this replica has granted any tokens of `row`.
     pub(crate) fn has_granted(&self, row: RowRef) -> bool {
         self.rows.get(&row).is_some_and(RowTransfers::has_granted)
     }
 
-    /// The row is gone.
+    /// Removes the transfer state of a deleted row.
     pub(crate) fn drop_row(&mut self, row: RowRef) {
         let Some(transfers) = self.rows.remove(&row) else {
             return;
@@ -151,21 +150,21 @@ impl TokenTransfers {
         }
     }
 
-    // What the roster decides.
+    // Roster decisions.
 
-    /// A share of the windows that start at `start` was decided: rows that were made before get theirs, and
-    /// whoever was told that there is nothing here hears that there is.
+    /// Applies a newly decided share to the existing rows of the windows that begin at `start`, and notifies the peers that got
+    /// an empty reply.
     pub(crate) fn apply_share(&mut self, context: KnownState<'_>, start: UnixMillis) {
         context.counters.reassess(start, |row, view| {
-            // First: from the moment that it has its rights, requests spend them.
+            // This comes first, because requests spend tokens as soon as the row has them.
             self.charge_departed(context, row, view);
             self.allowance(context, row, view)
         });
         self.refresh_rows(context, |window_start| window_start == start);
     }
 
-    /// Of a window that this replica resumes alone, all rights are its own: those too that replicas which are gone had
-    /// spent. Whatever they consumed and no grant covers is taken off, as if this replica had granted it to them.
+    /// Deducts the hits of departed replicas in a window that this replica resumes alone, where it holds all tokens, including
+    /// those already spent. Hits that no grant covers are recorded as grants from this replica.
     pub(crate) fn charge_departed(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView) {
         if !view.bounded || !self.holdings.resumes_alone(view.key.window.start) {
             return;
@@ -176,7 +175,7 @@ impl TokenTransfers {
             (!origin.is_live()).then(|| (peer.count(), origin.hash()))
         });
         let mut gone: SmallVec<[(u64, u64); 8]> = gone.collect();
-        // A row names so many takers and no more: those who spent most come first.
+        // A row lists a limited number of recipients, so those that spent the most come first.
         gone.sort_unstable_by(|one, other| other.cmp(one));
         let transfers = self.rows.entry(row).or_default();
         let covered = gone
@@ -189,7 +188,7 @@ impl TokenTransfers {
         }
     }
 
-    /// From now on the rows of these replicas are this one's own.
+    /// Takes over the rows of the departed `replicas`.
     pub(crate) fn inherit(&mut self, context: KnownState<'_>, replicas: &[ReplicaId]) {
         for replica in replicas.iter().filter(|replica| *replica != context.origins.me()) {
             self.holdings.inherit(replica);
@@ -197,12 +196,12 @@ impl TokenTransfers {
         self.refresh_rows(context, |_| true);
     }
 
-    /// Forgets those whom this replica inherited from and of whom nothing is left that could be spent.
+    /// Forgets the predecessors that have no spendable tokens left.
     pub(crate) fn prune_predecessors(&mut self, origins: &Origins) {
         self.holdings.prune_predecessors(origins);
     }
 
-    /// These replicas have inherited: that they were empty proves nothing any more.
+    /// Records that `successors` have received a handoff, so their earlier empty replies no longer count.
     pub(crate) fn record_successors(&mut self, context: KnownState<'_>, successors: &[ReplicaId]) {
         let hashes: Vec<u64> = successors.iter().map(replica_hash).collect();
         for row in self.rows_where(|_, _| true) {
@@ -213,8 +212,8 @@ impl TokenTransfers {
         }
     }
 
-    /// Looks anew at the rows with transfers whose windows start at one of `starts`: this replica's rights may
-    /// have risen, and those who asked in vain are told.
+    /// Recomputes the allowance of the rows with transfers whose window start satisfies `starts`, and notifies the peers that
+    /// got an empty reply.
     fn refresh_rows(&mut self, context: KnownState<'_>, starts: impl Fn(UnixMillis) -> bool) {
         let of_start = |row: &RowRef, _: &RowTransfers| {
             let window = context.counters.window_of(*row);
@@ -226,14 +225,14 @@ impl TokenTransfers {
             };
             self.clear_exhausted(context, row);
             let left = self.raise_allowance(context, row, &view);
-            // Its allowance may have been raised before: rows that were made without a share are told first.
+            // The allowance may already have been raised: rows that were created without a share are updated first.
             self.notify_requesters(context, row, &view, left);
         }
     }
 
-    // What membership shows.
+    // Membership changes.
 
-    /// These peers were out of reach: what they said before, and what they did not hear since, is of no use.
+    /// Discards the empty replies of `peers`, which were unreachable and may have missed updates.
     pub(crate) fn reset_peers(&mut self, origins: &Origins, peers: &[OriginIndex]) {
         let peers = peers.iter().filter_map(|peer| origins.get(*peer));
         let hashes: SmallVec<[u64; 4]> = peers.map(Origin::hash).collect();
@@ -242,15 +241,15 @@ impl TokenTransfers {
         }
     }
 
-    /// Has `peer` told something of a row, with all else that it is told.
+    /// Queues a transfer message about the row `key` for `peer`.
     pub(crate) fn send(&mut self, peer: OriginIndex, key: RowKey, kind: TransferKind) {
         let outgoing = self.outgoing.entry(peer).or_default();
         outgoing.push(Transfer { key, kind });
     }
 
-    // What is known of a row has changed: decisions see it, and those who wait hear of it.
+    // Applying changes of a row to the counter table and to waiting requests.
 
-    /// Takes in what the row of `giver` says that it granted, and to whom.
+    /// Merges the `grants` in a replicated row of `grantor`.
     pub(crate) fn merge_grants(
         &mut self,
         context: KnownState<'_>,
@@ -287,8 +286,8 @@ impl TokenTransfers {
         }
     }
 
-    /// Lets decisions see that a peer's count of `row` has risen by `hits`. Outside of bounded mode that is an addition,
-    /// which keeps an inherited count and takes the same time for any number of replicas.
+    /// Applies an increase of a peer's count of `row` by `hits` to the counter table. Outside of bounded mode this is an
+    /// addition, which preserves an inherited count and takes constant time for any number of replicas.
     pub(crate) fn add_peer_count(&self, context: KnownState<'_>, row: RowRef, hits: u64) {
         if self.rows.contains_key(&row) || !context.counters.is_plain_sum(row) {
             self.update_peer_count(context, row);
@@ -297,10 +296,9 @@ impl TokenTransfers {
         }
     }
 
-    /// Stores what decisions see of the peers of `row`: what they admitted, as far as it is known. `own` has what
-    /// this replica gave away in it, so what the takers admitted of that is not added again; together they are
-    /// what the cluster admitted. Of a row whose rights are exhausted, so much that all that is not left here
-    /// counts as admitted: nobody waits for what cannot come.
+    /// Stores the hits that peers are known to have admitted in `row`, for decisions to read. Granted tokens are subtracted,
+    /// because the local count already includes them; the two counts add up to the cluster's total. If the row is exhausted,
+    /// all tokens that are not held here count as admitted, so that no request waits in vain.
     pub(crate) fn update_peer_count(&self, context: KnownState<'_>, row: RowRef) {
         let Some(state) = context.rows.get(row) else { return };
         if context.counters.is_register(row) {
@@ -321,12 +319,12 @@ impl TokenTransfers {
             let shown = sum.saturating_sub(given).max(gone);
             context.counters.replace_peers(row, shown);
         } else {
-            // What was given and is not known to be spent may come back: it stops nobody.
+            // Granted tokens that are not known to be spent may come back, so they must not cause a denial.
             context.counters.replace_peers_less(row, sum, given);
         }
     }
 
-    /// Raises the allowance of `row` to what it has come to, and wakes who waits for it. Returns the rights left.
+    /// Raises the allowance of `row` to its current value, and wakes the waiting requests. Returns the remaining tokens.
     fn raise_allowance(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView) -> u64 {
         let to = self.allowance(context, row, view);
         if to <= view.allowance {
@@ -342,7 +340,7 @@ impl TokenTransfers {
         self.holdings.allowance(context, row, view, self.rows.get(&row))
     }
 
-    /// Something was gained, here or elsewhere: who lacks rights of `row` may look for them again.
+    /// Clears the exhausted state of `row` after any replica gained tokens, so that tokens are requested again.
     fn clear_exhausted(&mut self, context: KnownState<'_>, row: RowRef) {
         if self.rows.get_mut(&row).is_some_and(RowTransfers::clear_exhausted) {
             self.stats.exhausted -= 1;
@@ -350,7 +348,7 @@ impl TokenTransfers {
         }
     }
 
-    /// The rows with transfers that are `concerned`, in their order: what is done for them can be repeated.
+    /// Returns the rows with transfers that satisfy `is_selected`, sorted for determinism.
     fn rows_where(&self, is_selected: impl Fn(&RowRef, &RowTransfers) -> bool) -> Vec<RowRef> {
         let selected = self
             .rows
@@ -362,7 +360,7 @@ impl TokenTransfers {
     }
 }
 
-/// The answer of one that has nothing to give: never, if it is `empty`.
+/// Returns a reply that grants nothing. `empty` tells the requester not to expect tokens later.
 pub(crate) fn zero_grant(empty: bool) -> TokenReply {
     TokenReply { granted: 0, empty }
 }

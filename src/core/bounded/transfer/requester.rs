@@ -14,40 +14,40 @@ use crate::gossip::rows::origin::Origin;
 use crate::table::tokens::Shortfall;
 use crate::table::{RowRef, RowView};
 
-/// A replica without a share of a window that has just begun first waits so long for its own: the roster decides
-/// when the window starts, and until then others' rights are not needed.
+/// How long a replica waits for its own share of a new window before it requests tokens. The roster decides shares when the
+/// window starts.
 const SHARE_WAIT: Duration = Duration::from_millis(10);
 
-/// So long a denied request counts as one that rights are looked for, whether it waits or comes again.
+/// How long a denied request counts as demand for tokens, whether it waits or its client retries.
 const DEMAND_TTL: Duration = Duration::from_millis(100);
 
-/// Rights on their way from one peer to another are with neither of them. That all are empty has to stand for so
-/// long, some round trips of one data centre, where a request wants several hits: parts of them may be anywhere. A
-/// single right is soon spent where it went.
+/// How long all peers must stay out of tokens before a request of several hits is denied: a few round trips in one data centre.
+/// Tokens in transit between two peers are reported by neither. A single token is soon spent by its recipient, so a request of
+/// one hit does not wait.
 const EMPTY_SETTLE_TIME: Duration = Duration::from_millis(5);
 
-/// Rows that look again in one go, so that frames from peers are not kept waiting.
+/// The most rows that are retried in one call, so that frames from peers are not delayed.
 const RETRIES_MAX: usize = 1 << 12;
 
-/// Why a row is looked at.
+/// The reason to request tokens for a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestReason {
-    /// It admitted something: it asks before it runs dry.
+    /// The row has admitted hits, and requests tokens before it runs out.
     Prefetch,
-    /// Somebody wants more than there is.
+    /// A request needs more tokens than the row has.
     Demand,
 }
 
-/// A peer that may be asked.
+/// A peer from which tokens can be requested.
 struct Candidate {
     index: OriginIndex,
     hash: u64,
-    /// What it may have left by all that was heard of it.
+    /// An estimate of the peer's remaining tokens.
     estimated_tokens: u64,
 }
 
 impl TokenTransfers {
-    /// Membership changed: what was certain may not be any more, and what was not may be.
+    /// Re-evaluates which rows are exhausted after a membership change.
     pub(crate) fn recheck_exhaustion(&mut self, context: KnownState<'_>, now: Now) {
         let live: SmallVec<[u64; 16]> = context.origins.live().map(|(_, origin)| origin.hash()).collect();
         let is_selected = |_: &RowRef, transfers: &RowTransfers| {
@@ -63,7 +63,7 @@ impl TokenTransfers {
         }
     }
 
-    /// A bounded row has admitted hits: asks for more where it runs low.
+    /// Requests more tokens for a bounded row that has admitted hits, if it is running low.
     pub(crate) fn prefetch_tokens(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView, now: Now) {
         let low = view
             .limit
@@ -77,19 +77,19 @@ impl TokenTransfers {
         }
     }
 
-    /// A request found too few rights of a row.
+    /// Records that a request found too few tokens in a row.
     pub(crate) fn record_demand(&mut self, shortfall: Shortfall, now: Now) {
         let transfers = self.rows.entry(shortfall.row).or_default();
         transfers.record_demand(shortfall.hits, now.monotonic + DEMAND_TTL);
     }
 
-    /// Looks for rights of a row of which more are wanted than there are.
+    /// Requests tokens for a row whose demand exceeds its balance.
     pub(crate) fn request_for_demand(&mut self, context: KnownState<'_>, row: RowRef, now: Now) {
         self.request_tokens(context, row, RequestReason::Demand, now);
     }
 
-    /// Repeats what was not answered, where somebody still waits; where all were empty a while ago, the next who
-    /// wants rights has them asked once more.
+    /// Repeats the unanswered token requests of rows that still have demand. Also clears expired exhausted states, so that the
+    /// next demand queries the peers again.
     pub(crate) fn retry(&mut self, context: KnownState<'_>, now: Now) {
         for _ in 0..RETRIES_MAX {
             let first = self.retries.first().copied();
@@ -102,7 +102,7 @@ impl TokenTransfers {
         }
     }
 
-    /// What a peer answered.
+    /// Handles a peer's reply to a token request.
     pub(crate) fn handle_reply(
         &mut self,
         context: KnownState<'_>,
@@ -129,7 +129,7 @@ impl TokenTransfers {
         self.request_tokens(context, row, RequestReason::Demand, now);
     }
 
-    /// Asks for what `row` lacks, and denies those who wait once it is certain that nobody has it.
+    /// Requests the tokens that `row` lacks, and denies its waiting requests once it is certain that no peer has any.
     pub(crate) fn request_tokens(&mut self, context: KnownState<'_>, row: RowRef, reason: RequestReason, now: Now) {
         let view = context.counters.view(row).filter(|view| view.bounded);
         let Some((view, limit)) = view.and_then(|view| Some((view, view.limit?))) else {
@@ -190,8 +190,8 @@ impl TokenTransfers {
         }
     }
 
-    /// The live peers, and what each may have left: the share that this replica would give it (a `batch` where it
-    /// has none to go by), and its grants, less what it is known to have consumed.
+    /// Returns the live peers with an estimate of their remaining tokens: the expected share (`batch` if that is unknown), plus
+    /// received grants, less known consumption.
     fn candidates(
         &self,
         context: KnownState<'_>,
@@ -219,8 +219,8 @@ impl TokenTransfers {
         context.origins.live().map(candidate).collect()
     }
 
-    /// Rights are lacking, and whoever could be asked was: those who wait are denied if nobody has any, and else
-    /// the row looks again when the next ask is overdue. Of what was certain once it is certain for a while only.
+    /// Denies the waiting requests of a row that lacks tokens if no peer has any. Otherwise schedules a retry for when the next
+    /// token request times out. The exhausted state also expires.
     fn deny_or_retry(&mut self, context: KnownState<'_>, row: RowRef, start: UnixMillis, need: u64, now: Now) {
         let may_request = self.may_request(context);
         let is_pending = self.holdings.is_share_pending(start, now);
@@ -251,7 +251,7 @@ impl TokenTransfers {
         context.counters.waiting().exhausted(row);
     }
 
-    /// Whether peers can be asked at all.
+    /// Returns whether this replica can request tokens from peers.
     fn may_request(&self, context: KnownState<'_>) -> bool {
         self.is_enabled() && !self.is_leaving && context.origins.has_peers()
     }
@@ -269,7 +269,7 @@ impl TokenTransfers {
     }
 }
 
-/// How much an ask is for where nobody needs more: an even part of the limit.
+/// Returns the default size of a token request: an even part of the limit.
 fn batch(context: KnownState<'_>, limit: u64) -> u64 {
     (limit / u64::from(context.origins.replicas())).max(1)
 }

@@ -9,47 +9,47 @@ use crate::gossip::codec::{GRANTS_MAX, Grant};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
 
-/// What is left of a row here, and what is looked for.
+/// The local token balance of a row and the demand for it, from which token requests are computed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TokenDemand {
-    /// Rights left.
+    /// The tokens that this replica has left.
     pub(super) remaining: u64,
-    /// Hits of the largest request that rights are looked for.
+    /// The cost of the largest request that needs tokens, waiting or recently denied.
     pub(super) largest_cost: u64,
-    /// Hits of the largest request that waits.
+    /// The cost of the largest waiting request.
     pub(super) largest_waiter: u64,
-    /// Below so many rights left peers are asked, even if nobody needs more.
+    /// The balance below which tokens are requested even without demand.
     pub(super) low_water: u64,
-    /// How much an ask is for where nobody needs more.
+    /// The number of tokens to request unless more are needed.
     pub(super) batch_size: u64,
 }
 
-/// The transfers of one row: this replica's, and what the rows of others say of theirs. Replicas are named by
-/// their hash, which is theirs for good, where an index is another's after its owner was forgotten.
+/// The transfer state of one row: this replica's own, and the grants that peers have reported. Replicas are identified by their
+/// hash, because the index of a forgotten replica is reused.
 #[derive(Debug, Default)]
 pub(super) struct RowTransfers {
-    /// What this replica asked, received and granted.
+    /// This replica's token requests, and the grants that it received and made.
     exchange: TokenExchange<u64>,
-    /// Every live peer has said that it is empty, and nothing was heard since.
+    /// Whether every live peer has replied that it has no tokens, with no gain reported since.
     is_exhausted: bool,
-    /// Since when every live peer is known to be empty.
+    /// The time since which every live peer is known to have no tokens.
     empty_since: Option<Duration>,
-    /// When the row looks again for rights that somebody waits for.
+    /// The time of the next attempt to get tokens for waiting requests.
     retry_at: Option<Duration>,
-    /// Hits of the largest request that was denied for want of rights.
+    /// The cost of the largest request that was denied for lack of tokens.
     demand: u64,
-    /// Until when that is believed to be of use: its client waits no longer, or comes again.
+    /// The time at which `demand` expires. By then its client has stopped waiting, or has retried.
     demand_until: Duration,
-    /// Hits admitted here when rights were last looked for ahead of need.
+    /// The hits admitted here at the last request ahead of demand.
     admitted_at_prefetch: u64,
-    /// Who asked this replica and was told that it is empty.
+    /// The peers whose last reply from this replica said that it has no tokens.
     replied_empty_to: SmallVec<[u64; 2]>,
-    /// What the rows of peers say that they granted. Each peer has a count in the row, so its index is its own.
+    /// The grants in the rows of peers. Each of these peers has a count in the row, so its index is not reused.
     peer_grants: SmallVec<[(OriginIndex, Grant); 2]>,
 }
 
 impl RowTransfers {
-    /// Takes in what the row of `giver` says. True when it is news.
+    /// Merges a grant from the row of `grantor`. Returns whether anything changed.
     pub(super) fn merge_grant(&mut self, grantor: OriginIndex, grant: Grant) -> bool {
         let of_giver =
             |(other, known): &&mut (OriginIndex, Grant)| *other == grantor && known.taker == grant.taker;
@@ -58,7 +58,7 @@ impl RowTransfers {
             known.hits = known.hits.max(grant.hits);
             return rises;
         }
-        // No giver has more takers; one that says so is not believed.
+        // No valid grantor has more recipients, so further ones are ignored.
         let recipients = self.peer_grants.iter().filter(|(other, _)| *other == grantor).count();
         let has_room = recipients < GRANTS_MAX;
         if has_room {
@@ -67,27 +67,27 @@ impl RowTransfers {
         has_room
     }
 
-    /// A row of `giver` says that it granted `hits` in all to this replica. Returns what that gained.
+    /// Records that `grantor` has granted this replica `hits` in total. Returns the tokens gained.
     pub(super) fn receive_grant(&mut self, grantor: u64, hits: u64) -> u64 {
         self.exchange.handle_grant(grantor, hits)
     }
 
-    /// `giver` answered. Returns the hits gained.
+    /// Handles a reply from `grantor`. Returns the tokens gained.
     pub(super) fn handle_reply(&mut self, grantor: u64, reply: TokenReply, now: Duration) -> u64 {
         self.exchange.handle_answer(grantor, reply, now)
     }
 
-    /// `peer` may have gained rights: that it was empty proves nothing any more.
+    /// Records that `peer` may have gained tokens, so its last empty reply no longer counts.
     pub(super) fn record_gain(&mut self, peer: u64) {
         self.exchange.handle_gain_of(peer);
     }
 
-    /// All that was granted to this replica.
+    /// Returns the total tokens granted to this replica.
     pub(super) fn received(&self) -> u64 {
         self.exchange.allowance(0)
     }
 
-    /// Whom to ask for what.
+    /// Returns the token requests to send now, each with the hash of its peer.
     pub(super) fn poll_requests(
         &mut self,
         demand: &TokenDemand,
@@ -101,17 +101,17 @@ impl RowTransfers {
         requests
     }
 
-    /// When whoever was asked is to be asked again.
+    /// Returns the time at which the next token request may be repeated.
     pub(super) fn next_request_at(&self, now: Duration) -> Option<Duration> {
         self.exchange.poll_timeout(now)
     }
 
-    /// Whether all of `peers` have said that they are empty, and nothing was heard since.
+    /// Returns whether all `peers` have replied that they have no tokens, with no gain reported since.
     pub(super) fn are_peers_empty(&self, peers: impl Iterator<Item = u64>) -> bool {
         self.exchange.is_exhausted(peers)
     }
 
-    /// Answers `asker` out of `account`, while the largest request that waits here is for `largest_waiter` hits.
+    /// Serves a token request from `account`. `largest_waiter` is the cost of the largest local waiting request.
     pub(super) fn handle_request(
         &mut self,
         (requester, request): (u64, TokenRequest),
@@ -123,17 +123,17 @@ impl RowTransfers {
         self.exchange.handle_ask(requester, request, has_priority, account)
     }
 
-    /// Whether this replica has granted something.
+    /// Returns whether this replica has granted any tokens.
     pub(super) fn has_granted(&self) -> bool {
         self.exchange.granted().next().is_some()
     }
 
-    /// What this replica itself has granted to `taker`.
+    /// Returns the tokens that this replica has granted to `recipient`.
     pub(super) fn granted_locally_to(&self, recipient: u64) -> u64 {
         self.exchange.granted_to(recipient)
     }
 
-    /// What `subject` granted of the row, sorted by taker.
+    /// Returns the grants of `subject`, sorted by recipient.
     pub(super) fn grants_of(&self, subject: OriginIndex) -> Vec<Grant> {
         let mut grants: Vec<Grant> = if subject == LOCAL {
             let granted = self.exchange.granted();
@@ -146,7 +146,7 @@ impl RowTransfers {
         grants
     }
 
-    /// Notes what `asker` was told.
+    /// Records whether the last reply to `requester` said that this replica has no tokens.
     pub(super) fn record_reply(&mut self, requester: u64, empty: bool) {
         self.replied_empty_to.retain(|peer| *peer != requester);
         if empty {
@@ -154,20 +154,20 @@ impl RowTransfers {
         }
     }
 
-    /// Those who believe that this replica is empty and can be told otherwise now.
+    /// Removes and returns the live peers whose last reply said that this replica has no tokens.
     pub(super) fn take_peers_to_notify(&mut self, is_live: impl Fn(u64) -> bool) -> SmallVec<[u64; 2]> {
         let (live, others) = self.replied_empty_to.drain(..).partition(|requester| is_live(*requester));
         self.replied_empty_to = others;
         live
     }
 
-    /// Whether this replica may grant to `taker`: a row names so many takers and no more.
+    /// Returns whether this replica may grant to `recipient`. A row lists at most [`GRANTS_MAX`] recipients.
     pub(super) fn may_grant_to(&self, recipient: u64) -> bool {
         let others = self.exchange.granted().filter(|(other, _)| *other != recipient);
         others.count() < GRANTS_MAX
     }
 
-    /// All that anybody, this replica included, is known to have granted to `taker`.
+    /// Returns the known grants to `recipient` from all replicas, including this one.
     pub(super) fn granted_to(&self, recipient: u64) -> u64 {
         let reported = self.peer_grants.iter().filter(|(_, grant)| grant.taker == recipient);
         reported
@@ -175,8 +175,8 @@ impl RowTransfers {
             .fold(self.exchange.granted_to(recipient), u64::saturating_add)
     }
 
-    /// `taker` is gone, and consumed so much before this replica had the rights to it: grants it in arrears what no
-    /// grant covers, and returns that. Nothing where the row names as many takers as it can.
+    /// Grants the departed `recipient` the part of `consumed` that no known grant covers, and returns that amount. Returns 0 if
+    /// the row cannot list another recipient.
     pub(super) fn grant_retroactively(&mut self, recipient: u64, consumed: u64) -> u64 {
         let uncovered = consumed.saturating_sub(self.granted_to(recipient));
         if uncovered == 0 || !self.may_grant_to(recipient) {
@@ -186,20 +186,20 @@ impl RowTransfers {
         uncovered
     }
 
-    /// All grants known, this replica's included.
+    /// Returns the sum of all known grants, including this replica's.
     pub(super) fn total_granted(&self) -> u64 {
         let own = self.exchange.granted().map(|(_, hits)| hits);
         let reported = self.peer_grants.iter().map(|(_, grant)| grant.hits);
         own.chain(reported).fold(0, u64::saturating_add)
     }
 
-    /// A request of `hits` was denied for want of rights.
+    /// Records that a request of `hits` was denied for lack of tokens.
     pub(super) fn record_demand(&mut self, hits: u64, until: Duration) {
         self.demand = self.demand.max(hits);
         self.demand_until = until;
     }
 
-    /// Every live peer `is_empty`, or not, at `now`: from when on that will have stood for `patience`.
+    /// Records whether all live peers are out of tokens at `now`. If so, returns when that will have lasted for `settle_time`.
     pub(super) fn empty_settles_at(
         &mut self,
         is_empty: bool,
@@ -210,33 +210,34 @@ impl RowTransfers {
         self.empty_since.map(|since| since + settle_time)
     }
 
-    /// Somebody gained rights: what is lacking may be found again. True if that was held to be certain not to be.
+    /// Clears the exhausted state after a replica gained tokens. Returns whether it was set.
     pub(super) fn clear_exhausted(&mut self) -> bool {
         self.empty_since = None;
         std::mem::take(&mut self.is_exhausted)
     }
 
-    /// It is certain that nobody has anything left. True if that is news.
+    /// Records that no replica has tokens left. Returns whether that is a change.
     pub(super) fn mark_exhausted(&mut self) -> bool {
         !std::mem::replace(&mut self.is_exhausted, true)
     }
 
-    /// Whether it is certain that nobody has anything left.
+    /// Returns whether it is certain that no replica has tokens left.
     pub(super) fn is_exhausted(&self) -> bool {
         self.is_exhausted
     }
 
-    /// Has the row look for rights again at `at`, and returns when it would have.
+    /// Sets the time of the next retry, and returns the previous one.
     pub(super) fn set_retry(&mut self, at: Option<Duration>) -> Option<Duration> {
         std::mem::replace(&mut self.retry_at, at)
     }
 
-    /// When the row looks for rights again.
+    /// Returns the time of the next retry.
     pub(super) fn retry_at(&self) -> Option<Duration> {
         self.retry_at
     }
 
-    /// The hits that rights are looked for, where `largest_waiter` is the largest request that waits.
+    /// Returns the tokens needed: the larger of the unexpired demand and `largest_waiter`, the cost of the largest waiting
+    /// request.
     pub(super) fn current_demand(&mut self, waiting: u64, left: u64, now: Duration) -> u64 {
         if self.demand <= left || self.demand_until <= now {
             self.demand = 0;
@@ -244,8 +245,8 @@ impl RowTransfers {
         self.demand.max(waiting)
     }
 
-    /// Whether more was admitted here since rights were last looked for ahead of need. Each admission looks once,
-    /// and a grant to a peer does not: or two that run low would pass the last rights to and fro.
+    /// Returns whether this replica has admitted more hits since the last call. Grants to peers do not count, or two replicas
+    /// that run low would pass the last tokens back and forth.
     pub(super) fn has_new_admissions(&mut self, own: u64) -> bool {
         let admitted = self.exchange.admitted(own);
         let rose = admitted > self.admitted_at_prefetch;

@@ -19,7 +19,7 @@ use crate::replica::ReplicaId;
 
 /// The start of each message, with the version of the format. Messages of chitchat start differently.
 const MAGIC: &[u8; 4] = b"wcl1";
-/// The most memory that decoding a message may claim.
+/// The most memory that decoding a message may allocate.
 const DECODED_BYTES_MAX: usize = 128 << 10;
 /// The bytes of a message besides its records.
 const OVERHEAD_BYTES: usize = 48;
@@ -27,11 +27,11 @@ const OVERHEAD_BYTES: usize = 48;
 const IN_FLIGHT_MAX: usize = 16;
 /// The most reads of one log in one poll.
 const READS_MAX: usize = 4 * IN_FLIGHT_MAX;
-/// The least time before a message is repeated: above the round-trip time between regions.
+/// The shortest retransmission timeout: above the round-trip time between regions.
 const RESEND_AFTER: Duration = Duration::from_millis(400);
-/// The most. It is below [`STALL_TIMEOUT`], so that one lost window does not end a catch-up.
+/// The longest retransmission timeout. It is below [`STALL_TIMEOUT`], so that one lost send window does not end a catch-up.
 const RESEND_AFTER_MAX: Duration = Duration::from_secs(2);
-/// Fewer new names than [`IN_FLIGHT_MAX`] wait this long for more, to fill a datagram.
+/// How long fewer than [`IN_FLIGHT_MAX`] new names wait for more, to fill a datagram.
 const COALESCE_DELAY: Duration = Duration::from_millis(50);
 /// A joining node stops waiting for records after this time without any.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,7 +41,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Encode, Decode)]
 struct Message {
     from: u64,
-    /// Another incarnation at the same address must not acknowledge it.
+    /// The hash of the recipient replica, so that another incarnation at the same address does not acknowledge the message.
     to: u64,
     body: MessageBody,
 }
@@ -57,7 +57,7 @@ enum MessageBody {
         stream: u8,
         after: u64,
     },
-    /// The receiver has all records that the sender had when they met.
+    /// Tells the receiver that it has all records that the sender had when it became a follower.
     Synced {
         is_ready: bool,
     },
@@ -72,7 +72,7 @@ enum MessageBody {
     },
 }
 
-/// The other end of a message.
+/// The ID and address of a peer that sends or receives client records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncPeer {
     id: u64,
@@ -89,44 +89,44 @@ impl SyncPeer {
         }
     }
 
-    /// Returns whether it belongs to `replica`.
+    /// Returns whether this peer is `replica`.
     #[must_use]
     pub fn is_replica(self, replica: &ReplicaId) -> bool {
         self.id == replica_hash(replica)
     }
 }
 
-/// A part of a survey, which the caller handles.
+/// A query or reply of a survey, which the caller handles.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SurveyMessage {
     /// The sender of a received message, or the recipient of one to send.
     pub peer: SyncPeer,
-    /// Chosen by the node that asks.
+    /// The survey's ID, chosen by the querying node.
     pub id: u64,
-    /// Otherwise it is the question.
+    /// Whether this is a reply rather than a query.
     pub is_reply: bool,
-    /// The encoded question or answer.
+    /// The encoded query or reply.
     pub bytes: Vec<u8>,
 }
 
 /// The state of the local node that a poll depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncContext {
-    /// Names are sent only if this is true.
+    /// Whether gossip is encrypted. Names are sent only if it is.
     pub is_encrypted: bool,
-    /// The node has caught up with its cluster.
+    /// Whether the node has caught up with its cluster.
     pub is_ready: bool,
-    /// It waits for [`ClientSync::is_acknowledged`].
+    /// Whether the node is leaving, and waits for [`ClientSync::is_acknowledged`].
     pub is_leaving: bool,
 }
 
-/// See the module.
+/// The state machine that sends the change logs of client records to followers, and merges the batches from peers.
 pub struct ClientSync {
     local_id: u64,
     limiter: Arc<Limiter>,
     batch_bytes_max: usize,
     followers: Vec<Follower>,
-    /// The peers whose follower this node is.
+    /// The peers that send their logs to this node.
     sources: Vec<u64>,
     /// The peers that have sent [`MessageBody::Synced`].
     synced_by: BTreeSet<u64>,
@@ -150,9 +150,9 @@ struct Cursor {
     sent_version: u64,
     /// The head of the log when the follower was added.
     initial_head: u64,
-    /// The unacknowledged batches, by the version in front of each.
+    /// The unacknowledged batches, by the version that precedes each.
     in_flight: BTreeMap<u64, SentBatch>,
-    /// Follows the round-trip time, so that duplicates do not overload a busy follower.
+    /// The retransmission timeout. It follows the round-trip time, so that duplicates do not overload a busy follower.
     resend_after: Duration,
     coalesces_until: Duration,
 }
@@ -161,7 +161,7 @@ struct SentBatch {
     /// The last version of the batch.
     last_version: u64,
     sent_at: Duration,
-    /// Its acknowledgment says nothing about the round-trip time (Karn's algorithm).
+    /// Whether the batch was retransmitted, so that its acknowledgment is no round-trip sample (Karn's algorithm).
     is_resent: bool,
 }
 
@@ -170,7 +170,7 @@ struct SentBatch {
 enum SendPace {
     Urgent,
     Coalesced,
-    /// A joining node passes on the names that it receives only once it is ready.
+    /// Only records up to the initial head: a joining node forwards the names that it receives only once it is ready.
     InitialOnly,
 }
 
@@ -246,7 +246,7 @@ impl ClientSync {
             } => {
                 let clients = self.limiter.clients();
                 let streams = clients.store().streams();
-                // A batch that cannot be read would not improve by being repeated.
+                // A malformed batch is acknowledged too, because resending it would not help.
                 streams
                     .get(usize::from(stream))?
                     .merge_encoded(&records, peer.id, now.wall);
@@ -275,7 +275,7 @@ impl ClientSync {
         None
     }
 
-    /// Queues a question or an answer. It is not repeated.
+    /// Queues a query or a reply. It is not retransmitted.
     pub fn send_survey(&mut self, message: SurveyMessage) {
         let (id, bytes) = (message.id, message.bytes);
         let body = match message.is_reply {
@@ -381,7 +381,7 @@ impl Cursor {
         self.sent_version >= version && self.in_flight.range(..version).next().is_none()
     }
 
-    /// Sends overdue and new batches. Returns whether there are more, and room for them.
+    /// Sends overdue and new batches. Returns whether more can be sent at once.
     fn poll(
         &mut self,
         stream: &dyn RecordStream,
@@ -403,7 +403,7 @@ impl Cursor {
             .iter_mut()
             .filter(|(_, batch)| batch.sent_at + self.resend_after <= now);
         for (after, batch) in overdue {
-            // Records only leave an interval. One that grows gets a newer version, so it is sent in any case.
+            // Records can only leave a version interval. A record that grows gets a newer version, so it is sent in any case.
             let whole = ReadOptions {
                 bytes_max: usize::MAX,
                 ..options

@@ -1,4 +1,4 @@
-//! Ended state makes room and has no effect, over a year on a virtual clock.
+//! Checks, over a year on a virtual clock, that ended records are evicted and have no effect.
 
 use std::collections::HashMap;
 use std::sync::Arc;

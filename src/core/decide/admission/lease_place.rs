@@ -1,8 +1,8 @@
-//! The place of a request in the leases of its client's windows, while it waits for a pool.
+//! A request's position in the lease queues of its client's windows, held while it waits for a pool.
 //!
 //! Windows are counted last, because counts cannot be taken back. Without this step, all requests of a client that its own
-//! window is about to deny would first take slots or tokens from the other clients. Likewise, its costly requests would
-//! empty its own larger bucket, which would then deny the cheap ones that fit the window.
+//! window is about to deny would first take slots or tokens from the other clients. Likewise, its costly requests would empty
+//! its own larger bucket, which would then deny the cheap ones that fit the window.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -16,7 +16,7 @@ use crate::decide::rules::non_window::PoolEntry;
 use crate::decide::waiting::{WaitHandle, WakeReason};
 use crate::table::tokens::Shortfall;
 
-/// A request's tentative place in the queues for its leases.
+/// A request's tentative position in the queues for its leases.
 #[derive(Debug, Default)]
 pub(super) struct LeaseTicket {
     pub(super) handle: Option<WaitHandle<'static>>,
@@ -61,7 +61,7 @@ impl LeaseTicket {
             if decision.outcome != Outcome::Admitted {
                 return Poll::Ready(Some(decision));
             }
-            // A lease that arrived before it entered is noticed by the next report.
+            // A lease that arrived before the request was queued is noticed by the next report.
             handle.announce_demand();
             match std::task::ready!(Pin::new(&mut *handle).poll(&mut Context::from_waker(request.waker))) {
                 WakeReason::Retry => {}
@@ -74,7 +74,8 @@ impl LeaseTicket {
 }
 
 impl RequestContext<'_> {
-    /// Returns whether the request could cause denials by `pool` with slots or tokens that it returns when a window denies it.
+    /// Returns whether the request must get its leases before it uses `pool`. Otherwise it could cause denials by holding slots
+    /// or tokens that it returns when a window denies it.
     pub(super) fn needs_leases_before(self, charge: &Charge, pool: PoolEntry) -> bool {
         // The sizes give all nodes the same order, unlike the remaining hits.
         let is_window_smaller = || {

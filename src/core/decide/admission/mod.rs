@@ -1,14 +1,14 @@
 //! The admission state machine: a request that waits for a lease, for tokens, for a slot or in a queue.
 //!
 //! The proxy, the rate limit service and the simulator all drive [`Admission`]. It does no I/O: the driver supplies the time
-//! and a waker, polls again at [`Admission::deadline`], and wakes replication when asked to. Dropping it cancels the wait
-//! and counts nothing. In reading order:
+//! and a waker, polls again at [`Admission::deadline`], and wakes replication when asked to. Dropping it cancels the wait and
+//! counts nothing. In reading order:
 //!
 //! - `stage`: the stages, with the data and the deadline of each.
 //! - `state`: the wait limits and the results, which all stages share.
 //! - `windows`: the wait for a lease or tokens. A request under windows alone has no other stage.
 //! - `transitions`: the stages for bans, queues, token buckets and concurrency limits.
-//! - `lease_ticket`: a place in the leases, which a request holds while it waits for a pool.
+//! - `lease_ticket`: a position in the lease queues, which a request holds while it waits for a pool.
 
 mod lease_place;
 mod stage;
@@ -36,16 +36,16 @@ pub use self::state::{AdmissionEnd, WaitLimits};
 /// After a stall, waiting requests check this often whether the node has caught up.
 const STALL_RETRY: Duration = Duration::from_millis(5);
 
-/// A request whose first decision listed rows in [`Decision::short`].
+/// The state machine of a request whose first decision was not final, because it listed rows in [`Decision::short`].
 #[derive(Debug)]
 pub struct Admission {
     stage: AdmissionStage,
-    /// `None` if windows alone decide the request.
+    /// The pools that the request needs and holds; `None` if windows alone decide it.
     plan: Option<Box<PoolPlan>>,
     state: AdmissionState,
-    /// A stall of the node suspends any stage.
+    /// The wait after a stall of the node, which suspends any stage.
     stall: Option<StallWait>,
-    /// The rules at the first poll.
+    /// The rule table at the first poll.
     first_table: Option<Arc<RuleTable>>,
 }
 
@@ -53,7 +53,7 @@ pub struct Admission {
 #[derive(Debug)]
 struct StallWait {
     until: Duration,
-    /// `None` once the wait has run out.
+    /// The time of the next check; `None` once the wait has timed out.
     retry_at: Option<Duration>,
 }
 
@@ -130,7 +130,7 @@ impl Admission {
         stalled.or_else(|| self.stage.deadline())
     }
 
-    /// Returns whether replication must be woken, and resets that.
+    /// Returns whether replication must be woken, and clears that flag.
     pub fn take_wake(&mut self) -> bool {
         std::mem::take(&mut self.state.wakes_replication)
     }
@@ -159,7 +159,7 @@ impl Admission {
         self.state.waited.in_rule_queue
     }
 
-    /// Takes the concurrency slots of an admitted request. They are released with this admission otherwise.
+    /// Takes the concurrency slots of an admitted request. If they are not taken, dropping the admission releases them.
     pub fn take_permit(&mut self) -> Permit {
         let plan = self.plan.as_mut();
         plan.map_or_else(Permit::default, |plan| std::mem::take(&mut plan.permit))
@@ -173,7 +173,7 @@ impl Admission {
 }
 
 impl Limiter {
-    /// [`Limiter::check`], which also returns the concurrency slots of an admitted request.
+    /// Like [`Limiter::check`], but also returns the concurrency slots of an admitted request.
     #[must_use]
     pub fn acquire(&self, charges: &[Charge], now: UnixMillis) -> (Decision, Permit) {
         let request = RequestContext {

@@ -11,20 +11,20 @@ use crate::decide::decision::{Charge, WindowState};
 use crate::decide::rules::non_window::PoolEntry;
 use crate::lease::pool::{PoolRequest, Permit, QueueLimit};
 
-/// The stages in their order. Times are monotonic.
+/// The stages of an admission, in order. Times are monotonic.
 #[derive(Debug)]
 pub(super) enum AdmissionStage {
     /// Checks the bans, and plans the pools.
     Start,
     /// Waits behind other requests for a window of a rule with a queue.
     Queued(Box<QueueWait>),
-    /// Is the first in that queue, and waits for the window to have room.
+    /// Waits at the head of the rule's queue for the window to have room.
     Sleep {
         until: Duration,
     },
-    /// Asks the pools, and then the windows.
+    /// Tries the pools, and then the windows.
     Attempt,
-    /// Waits for the leases of the client's windows, before a pool that needs them.
+    /// Waits for the leases of the client's windows, before using a pool that requires them.
     AwaitLeases {
         until: Duration,
     },
@@ -48,7 +48,7 @@ impl AdmissionStage {
     }
 }
 
-/// A place in the queue of the rule of `charge`.
+/// A request's wait in the queue of the rule of `charge`.
 #[derive(Debug)]
 pub(super) struct QueueWait {
     pub(super) charge: Charge,
@@ -56,14 +56,14 @@ pub(super) struct QueueWait {
     pub(super) until: Duration,
 }
 
-/// A claim on a pool that is neither granted nor denied.
+/// A pending claim on a pool.
 #[derive(Debug)]
 pub(super) struct PoolWait {
     pub(super) claim: PoolRequest,
-    /// It waits in the rule's queue, and not for the arbiter.
+    /// Whether the request waits in the rule's queue, rather than for the arbiter.
     pub(super) is_queued: bool,
     pub(super) until: Duration,
-    /// At most `until`.
+    /// The time of the next poll; at most `until`.
     pub(super) retry_at: Duration,
 }
 
@@ -72,16 +72,16 @@ pub(super) struct PoolWait {
 pub(super) struct PoolPlan {
     /// The time of [`AdmissionStage::Start`].
     pub(super) started: Duration,
-    /// The pools to ask, in order.
+    /// The pools to claim from, in order.
     pub(super) pools: SmallVec<[PlannedPool; 2]>,
-    /// The states of the pools that have granted it.
+    /// The states of the pools that have granted the request.
     pub(super) granted: SmallVec<[WindowState; 2]>,
     pub(super) permit: Permit,
-    /// Held while it is the first in the queue of the rule at this place.
+    /// The rule index and the claim that the request holds while it is at the head of that rule's queue.
     pub(super) queue_head: Option<(usize, PoolRequest)>,
-    /// Failed attempts as the first in that queue.
+    /// The failed attempts at the head of the queue.
     pub(super) attempts: u32,
-    /// Held from before the first pool that needs it until the windows are decided.
+    /// The position in the lease queues, held from before the first pool that requires it until the windows are decided.
     pub(super) lease_ticket: Option<LeaseTicket>,
 }
 

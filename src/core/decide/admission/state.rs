@@ -12,7 +12,8 @@ use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size::peer_timeout;
 use crate::table::RowRef;
 
-/// A request outlasts the timeout of an arbiter, the next arbiter's timeout of the same node, and the round trips.
+/// The wait for a lease, in peer timeouts. It covers the timeout of an arbiter, the next arbiter's timeout of the same node,
+/// and the round trips.
 const LEASE_WAIT_TIMEOUTS: u32 = 3;
 
 /// The longest waits of a request. Zero disables a wait.
@@ -34,7 +35,8 @@ impl WaitLimits {
         has_queues: false,
     };
 
-    /// Waits up to `tokens` in bounded mode. The wait for a lease follows the round-trip time, up to `lease`.
+    /// Creates limits with a wait of up to `tokens` in bounded mode. The wait for a lease follows the round-trip time, up to
+    /// `lease`.
     #[must_use]
     pub fn new(tokens: Duration, lease: Duration) -> Self {
         Self {
@@ -68,19 +70,20 @@ pub enum AdmissionEnd {
     Served,
     /// Denied because the limit is reached.
     Exhausted,
-    /// The wait ran out. Without tokens the request was denied; without a lease the replicated counts decided it.
+    /// The wait timed out. A request that lacked tokens was denied; one that lacked a lease was decided by the replicated
+    /// counts.
     TimedOut,
     /// Denied because too many requests wait for tokens.
     QueueFull,
 }
 
-/// Whether the request is still bound by leases. It only moves down this list.
+/// Whether leases still apply to the request. The status only advances to later variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LeaseStatus {
     Enforced,
-    /// A wait for an arbiter has run out.
+    /// A wait for an arbiter has timed out.
     TimedOut,
-    /// The replicated counts alone decide its windows.
+    /// The replicated counts alone decide the request's windows.
     Ignored,
 }
 
@@ -90,14 +93,14 @@ pub(super) struct WaitFlags {
     pub(super) for_tokens: bool,
     pub(super) for_lease: bool,
     pub(super) in_rule_queue: bool,
-    /// It has had its one extension after a stall.
+    /// Whether the request has used its one deadline extension after a stall.
     was_extended: bool,
 }
 
 /// The limits and the results of an admission.
 #[derive(Debug)]
 pub(super) struct AdmissionState {
-    /// `None` if the request cannot wait at all.
+    /// The wait limits; `None` if the request cannot wait at all.
     pub(super) limits: Option<WaitLimits>,
     /// The latest decision.
     pub(super) decision: Decision,
@@ -126,7 +129,7 @@ impl AdmissionState {
         self.decision = Decision { created, ..decision };
     }
 
-    /// Returns how the admission of an admitted request ends.
+    /// Returns the [`AdmissionEnd`] to report if the request is admitted.
     pub(super) fn end_if_admitted(&self) -> AdmissionEnd {
         match self.leases {
             LeaseStatus::Enforced => AdmissionEnd::Served,
@@ -139,13 +142,14 @@ impl AdmissionState {
         (peer_timeout(limiter.counters().round_trip()) * LEASE_WAIT_TIMEOUTS).min(self.wait_limits().lease)
     }
 
-    /// Returns whether a healthy arbiter answers within its wait. A shorter one, which is configured, often runs out.
+    /// Returns whether the lease wait is long enough for a healthy arbiter to reply. A shorter, configured wait often times
+    /// out.
     pub(super) fn has_full_lease_wait(&self, limiter: &Limiter) -> bool {
         self.wait_limits().lease >= peer_timeout(limiter.counters().round_trip())
     }
 
-    /// Handles a wait for an arbiter that has run out. Returns a later deadline if that is because this node stalled: a
-    /// request gets one such extension. Otherwise records the timeout.
+    /// Handles an expired wait for an arbiter. If this node stalled, returns a later deadline, at most once per request.
+    /// Otherwise records the timeout.
     pub(super) fn extend_or_time_out(
         &mut self,
         RequestContext { limiter, now, .. }: RequestContext<'_>,
@@ -161,7 +165,7 @@ impl AdmissionState {
     }
 }
 
-/// The arguments of one poll.
+/// The request and its environment during one poll.
 #[derive(Clone, Copy)]
 pub(super) struct RequestContext<'a> {
     pub(super) limiter: &'a Limiter,

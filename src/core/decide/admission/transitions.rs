@@ -19,15 +19,16 @@ use crate::lease::window::participants::LeaseScope;
 
 /// A queued request retries at least this often while a window's room depends on other requests or nodes.
 const TRANSIENT_RETRY: Duration = Duration::from_millis(20);
-/// It retries at least this often, to notice a reset or a raised limit.
+/// The longest sleep of a queued request, so that it notices a reset or a raised limit.
 const SLEEP_MAX: Duration = Duration::from_millis(250);
-/// Queued requests retry at a random time within this many round trips. Otherwise the arbiter's own would always win.
+/// Queued requests retry at a random time within this many round trips. Otherwise the requests on the arbiter's node would
+/// always win.
 const JITTER_ROUND_TRIPS: u32 = 4;
 
 /// The next stage, and whether the current poll continues with it.
 type NextStage = ControlFlow<AdmissionStage, AdmissionStage>;
 
-/// One poll of such a request.
+/// Advances a request with extra limits through its stages during one poll.
 pub(super) struct StageRunner<'a> {
     pub(super) state: &'a mut AdmissionState,
     pub(super) plan: &'a mut PoolPlan,
@@ -99,12 +100,12 @@ impl StageRunner<'_> {
 
     // The queues of windows.
 
-    /// Returns the queue of the rule at `place` with the wait that is left, if this request may use it.
+    /// Returns the queue of the rule at `index` with the remaining wait, if this request may use it.
     fn queue_of(&self, index: usize) -> Option<QueueLimit> {
         self.with_remaining_wait(self.request.table.extra_limits(index)?.queue)
     }
 
-    /// Like [`StageRunner::queue_of`], but prefers the longer queue for requests that wait for the responses to others.
+    /// Like [`StageRunner::queue_of`], but prefers the longer queue for requests that wait for the responses to other requests.
     fn longest_queue_of(&self, index: usize) -> Option<QueueLimit> {
         let extra = self.request.table.extra_limits(index)?;
         self.with_remaining_wait(extra.response_queue)
@@ -150,7 +151,7 @@ impl StageRunner<'_> {
         }
     }
 
-    /// Denies a request that has found no place, or no end, in the queue for the windows of `charge`.
+    /// Denies a request because the queue for the windows of `charge` is full, or its wait has timed out.
     fn deny_queued(&mut self, charge: &Charge) -> NextStage {
         let (counters, now) = (self.request.limiter.counters(), self.request.now.wall);
         let mut decision = self.request.peek_windows();
@@ -166,7 +167,7 @@ impl StageRunner<'_> {
         if decision.outcome == Outcome::Admitted
             && let Some(window) = decision.windows.iter().position(is_own)
         {
-            // The room is for the requests in the queue.
+            // The remaining hits are reserved for the queued requests.
             decision.outcome = Outcome::Denied { window };
             if extra.is_some_and(|extra| extra.response_queue.is_some()) {
                 decision.reason = DenialReason::InFlight;
@@ -190,7 +191,7 @@ impl StageRunner<'_> {
         self.claim_next_pool()
     }
 
-    /// Asks the next pool, and after the last one the windows.
+    /// Claims from the next pool, or checks the windows after the last one.
     fn claim_next_pool(&mut self) -> NextStage {
         let at = self.plan.granted.len();
         let Some(&PlannedPool { charge, pool, .. }) = self.plan.pools.get(at) else {
@@ -226,7 +227,7 @@ impl StageRunner<'_> {
         self.poll_pool(claim, now.monotonic + time, queue.is_some())
     }
 
-    /// Returns the pool that the rule of `charge` now has in place of `planned`.
+    /// Returns the pool that replaces `planned` in the current version of the rule of `charge`.
     fn current_pool(&self, charge: &Charge, planned: PoolEntry) -> Option<PoolEntry> {
         let extra = self.request.table.extra_limits(charge.rule)?;
         let mut pools = extra.pools_of(self.request.limiter.counters(), charge.key, self.request.now.wall);
@@ -249,7 +250,7 @@ impl StageRunner<'_> {
         let RequestContext { limiter, now, .. } = self.request;
         let PlannedPool { charge, pool, .. } = self.plan.pools[self.plan.granted.len()];
         if self.current_pool(&charge, pool).is_some_and(|it| it.id != pool.id) {
-            // The bucket has been rewritten in other units.
+            // The bucket has been reconfigured in other units.
             drop(claim);
             return self.claim_next_pool();
         }
@@ -281,7 +282,7 @@ impl StageRunner<'_> {
                 self.claim_next_pool()
             }
             RequestState::Denied => {
-                // Under a rule that refunds most holds, the request waits for those that have taken its tokens.
+                // Under a rule that refunds most holds, the request waits for the in-flight requests that hold the tokens.
                 let extra = self.request.table.extra_limits(charge.rule);
                 let awaits_refunds = extra.is_some_and(|extra| extra.response_queue.is_some());
                 let reason = if awaits_refunds && claim.status().fits_without_holds {
@@ -340,7 +341,7 @@ impl StageRunner<'_> {
         self.queue_or_finish(AdmissionEnd::Exhausted)
     }
 
-    /// Queues a request that a window has denied, if that window has room again in time.
+    /// Queues a request that a window has denied, if that window has room again before the wait ends. Otherwise finishes.
     fn queue_or_finish(&mut self, end: AdmissionEnd) -> NextStage {
         let Some((charge, wait)) = self.next_attempt() else {
             return self.finish(end);

@@ -10,8 +10,8 @@ use crate::decide::limiter::Limiter;
 use crate::decide::waiting::{WaitHandle, WakeReason};
 use crate::lease::window::participants::LeaseScope;
 
-/// A request changes queues with a new window. In a full table its rows can evict each other forever, so after this many
-/// changes it is decided without a lease.
+/// The most queue changes before a request is decided without a lease. It changes queues with each new window, and in a full
+/// table its rows can evict each other forever.
 const REQUEUES_MAX: u32 = 8;
 
 /// The resource that a request lacks.
@@ -28,20 +28,20 @@ enum WaitStep {
     End(AdmissionEnd),
 }
 
-/// A request's wait for the rows that its latest decision lists as short.
+/// A request's wait for the rows in [`Decision::short`](crate::decide::Decision::short) of its latest decision.
 #[derive(Debug, Default)]
 pub(super) struct WindowWait {
     queued: Option<(AwaitedResource, WaitHandle<'static>)>,
     lease_deadline: Option<Duration>,
     token_deadline: Option<Duration>,
-    /// No more tokens will come: the next decision that lacks some is final.
+    /// Set once no more tokens will arrive: the next decision that lacks tokens is final, with this result.
     token_outcome: Option<AdmissionEnd>,
     requeues: u32,
 }
 
 impl WindowWait {
-    /// Decides the windows, and returns the wait that follows. A request with a `reserved` place in the leases precedes
-    /// later ones.
+    /// Decides the windows, and returns the wait that follows. A request with a `reserved` position in the lease queues
+    /// precedes later ones.
     pub(super) fn start(state: &mut AdmissionState, request: RequestContext<'_>, reserved: Option<&WaitHandle<'_>>) -> Self {
         decide(state, request, reserved);
         Self::default()
@@ -54,7 +54,7 @@ impl WindowWait {
         }
     }
 
-    /// Once this is ready, the caller drops the wait to leave the queues.
+    /// Advances the wait. Once it is ready, the caller drops it to leave the queues.
     pub(super) fn poll(&mut self, state: &mut AdmissionState, request: RequestContext<'_>) -> Poll<AdmissionEnd> {
         let RequestContext { limiter, now, .. } = request;
         let mut has_decided = false;
@@ -105,8 +105,8 @@ impl WindowWait {
         }
     }
 
-    /// Ends the wait for a lease. If the arbiter is overloaded, all nodes get here, so each denies the requests
-    /// that wait now, except for a key's first request on that node.
+    /// Ends the wait for a lease. If the arbiter is overloaded, all nodes time out, so each denies its waiting requests, except
+    /// for a key's first request on that node.
     fn give_up_lease(&mut self, state: &mut AdmissionState, request: RequestContext<'_>) -> WaitStep {
         let RequestContext { limiter, now, .. } = request;
         if let Some(later) = state.extend_or_time_out(request) {
@@ -147,7 +147,7 @@ impl WindowWait {
             return self.enqueue(resource, state, request);
         };
         if !handle.is_for(&state.decision.short) {
-            // It keeps its place however full the queues are.
+            // The request stays queued however full the queues are.
             handle.turn_to(&state.decision.short);
             self.record_requeue(state, request.limiter);
             if resource == AwaitedResource::Tokens {
@@ -188,7 +188,7 @@ impl WindowWait {
                 return WaitStep::End(AdmissionEnd::Exhausted);
             }
             AwaitedResource::Lease => queues.enter_shared_briefly(shortfall),
-            // Queued first, so that the tokens find the request.
+            // The request is queued first, so that arriving tokens wake it.
             AwaitedResource::Tokens => queues.enter_shared(shortfall).filter(|_| request_tokens(state, limiter)),
         };
         match (resource, &handle) {
@@ -210,13 +210,13 @@ impl WindowWait {
     }
 }
 
-/// Returns false if replication has too many rows to ask for.
+/// Asks replication for tokens. Returns false if it has too many pending rows.
 fn request_tokens(state: &mut AdmissionState, limiter: &Limiter) -> bool {
     state.wakes_replication = true;
     limiter.want(&state.decision.short)
 }
 
-/// Decides the windows again, for a request that has this place in the queues.
+/// Decides the windows again. `handle` is the request's position in the queues, if it has one.
 fn decide(state: &mut AdmissionState, request: RequestContext<'_>, handle: Option<&WaitHandle<'_>>) {
     let counters = request.limiter.counters();
     let scope = if state.leases == LeaseStatus::Ignored {

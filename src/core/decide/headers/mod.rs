@@ -1,9 +1,9 @@
-//! Response headers that tell a client how its limits stand.
+//! The rate limit headers of responses.
 //!
-//! Kong's, exactly as its `rate-limiting` plugins send them: `X-RateLimit-Limit-Minute` and
-//! `X-RateLimit-Remaining-Minute` for each window (a window of another length is named by its seconds:
-//! `X-RateLimit-Limit-10`), and `RateLimit-Limit`, `RateLimit-Remaining` and `RateLimit-Reset` of the tightest. The
-//! IETF's, if asked for: see `structured.rs`. On denial, `Retry-After` (RFC 9110, section 10.2.3).
+//! Kong style, exactly as its `rate-limiting` plugins send them: `X-RateLimit-Limit-Minute` and `X-RateLimit-Remaining-Minute`
+//! for each window (a window of another length is named by its seconds: `X-RateLimit-Limit-10`), and `RateLimit-Limit`,
+//! `RateLimit-Remaining` and `RateLimit-Reset` for the tightest one. IETF style, if configured: see `structured.rs`. On denial,
+//! `Retry-After` (RFC 9110, section 10.2.3).
 
 mod structured;
 
@@ -21,18 +21,18 @@ pub use weir_rules::{HeaderSettings, HeaderStyle};
 static LIMIT: HeaderName = HeaderName::from_static("ratelimit-limit");
 static REMAINING: HeaderName = HeaderName::from_static("ratelimit-remaining");
 static RESET: HeaderName = HeaderName::from_static("ratelimit-reset");
-/// Says which rule and window denied a request, and why.
+/// The header that says which rule and window denied a request, and why.
 pub const X_WEIR_DENIED: HeaderName = HeaderName::from_static("x-weir-denied");
 
-/// Where header fields are put, each in the place of those of its name.
+/// A destination for headers. Setting a header replaces any others of the same name.
 pub trait HeaderSink {
-    /// Any value.
+    /// Sets a header to `value`.
     fn set(&mut self, name: &HeaderName, value: &HeaderValue);
 
-    /// A number.
+    /// Sets a header to a number.
     fn set_number(&mut self, name: &HeaderName, number: u64);
 
-    /// A number that is another in the next message, so that nothing is gained by remembering it.
+    /// Sets a header to a number that changes with every message, so it is not worth caching.
     fn set_count(&mut self, name: &HeaderName, count: u64) {
         self.set_number(name, count);
     }
@@ -48,11 +48,11 @@ impl HeaderSink for HeaderMap {
     }
 }
 
-/// What headers need of a set of rules, worked out once.
+/// The precomputed header names and styles for a set of rules.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HeaderNames {
     windows: Vec<(Period, WindowNames)>,
-    /// By the places of the rules: their names, and their own styles.
+    /// The name of each rule and its style override, by rule index.
     rules: Vec<(String, Option<HeaderStyle>)>,
 }
 
@@ -63,7 +63,7 @@ struct WindowNames {
 }
 
 impl HeaderNames {
-    /// Those of `rules`.
+    /// Computes the header names for `rules`.
     #[must_use]
     pub fn new(rules: &Rules) -> Self {
         let mut windows = Vec::new();
@@ -82,8 +82,7 @@ impl HeaderNames {
         }
     }
 
-    /// The names of all of Kong's headers that tell of these rules, and of others over the usual periods, which the
-    /// running cluster may be given.
+    /// Returns the names of all Kong-style headers for these rules, and for the standard periods that a runtime change may add.
     pub fn kongs(&self) -> impl Iterator<Item = HeaderName> {
         use Period::{Day, Hour, Minute, Month, Second, Year};
         let usual = [Second, Minute, Hour, Day, Month, Year].into_iter();
@@ -102,7 +101,7 @@ impl HeaderNames {
             .map(|(_, names)| names)
     }
 
-    /// The style of the rule at `place`, where all others have `general`.
+    /// Returns the style of the rule at `index`, or `default` if it sets none.
     fn style(&self, index: usize, default: HeaderStyle) -> HeaderStyle {
         self.rules
             .get(index)
@@ -110,7 +109,7 @@ impl HeaderNames {
             .unwrap_or(default)
     }
 
-    /// The name of the rule at `place`.
+    /// Returns the name of the rule at `index`.
     pub(crate) fn rule_name(&self, index: usize) -> &str {
         self.rules.get(index).map_or("", |(name, _)| name)
     }
@@ -134,12 +133,12 @@ impl WindowNames {
     }
 }
 
-/// Adds to `headers` what `settings` let a client know of `decision`.
+/// Adds the rate limit headers for `decision` to `headers`, as far as `settings` allow.
 pub fn apply(decision: &Decision, names: &HeaderNames, settings: HeaderSettings, headers: &mut HeaderMap) {
     write_headers(decision, names, settings, headers);
 }
 
-/// The same, where fields need not go into a map.
+/// Like [`apply`], for any [`HeaderSink`].
 pub fn write_headers(
     decision: &Decision,
     names: &HeaderNames,
@@ -183,7 +182,7 @@ fn apply_styles(
     }
 }
 
-/// Why a request was denied, as an Item of RFC 9651: `"per-client";window="minute";reason="limit"`.
+/// Returns the reason for a denial as an RFC 9651 Item: `"per-client";window="minute";reason="limit"`.
 #[must_use]
 pub fn explanation(rule: &str, window: Option<Period>, reason: DenialReason) -> HeaderValue {
     explain(rule, window.map(|period| period.to_string()), reason)
@@ -199,8 +198,8 @@ fn explain(rule: &str, window: Option<String>, reason: DenialReason) -> HeaderVa
     HeaderValue::try_from(text).expect("names are written in visible ASCII")
 }
 
-/// The period whose headers tell of windows of `period`. Kong's `rate-limiting-advanced` calls 30 days a month, and 365 days
-/// a year.
+/// Returns the period that names the headers for windows of `period`. Kong's `rate-limiting-advanced` calls 30 days a month,
+/// and 365 days a year.
 fn header_period(period: Period) -> Period {
     const DAY_MILLIS: u64 = 86_400_000;
     match period {
@@ -210,14 +209,14 @@ fn header_period(period: Period) -> Period {
     }
 }
 
-/// Where several rules share a period, its headers tell of the one with the least left.
+/// Adds the Kong-style headers. If several rules share a period, its headers describe the one with the fewest remaining hits.
 fn apply_kong_style(
     decision: &Decision,
     names: &HeaderNames,
     is_reported: impl Fn(&WindowState) -> bool,
     headers: &mut impl HeaderSink,
 ) {
-    // The tightest window: the least that remains; of several, the longest.
+    // The tightest window has the fewest remaining hits. Ties go to the longest.
     let reported = decision.windows.iter().filter(|window| is_reported(window));
     let Some(tightest) = reported.min_by_key(|w| (w.remaining, Reverse(w.period.nominal()))) else {
         return;
@@ -230,7 +229,7 @@ fn apply_kong_style(
             let created;
             let names = match names.for_period(window.period) {
                 Some(names) => names,
-                // A window of a length that no rule had when the names were made: changed since, without a reload.
+                // A runtime change has added this period since the names were computed.
                 None => {
                     created = WindowNames::new(window.period);
                     &created

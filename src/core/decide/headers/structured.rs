@@ -1,7 +1,7 @@
 //! `RateLimit` and `RateLimit-Policy`, the structured fields (RFC 9651) of draft-ietf-httpapi-ratelimit-headers-12.
 //!
-//! Every window is a policy of its own, named by its rule and its period: `"per-client-minute";q=5;w=60` says what it
-//! admits, `"per-client-minute";a=4;w=48` what is available of it, and for how long no more will be.
+//! Each window is a separate policy, named by its rule and period. `"per-client-minute";q=5;w=60` states its quota, and
+//! `"per-client-minute";a=4;w=48` the available hits and the seconds until more become available.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ use crate::decide::decision::WindowState;
 const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
 const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 
-/// Adds both fields, which tell of `windows`.
+/// Sets `RateLimit` and `RateLimit-Policy` for `windows`.
 pub(crate) fn apply<'w>(
     windows: impl Iterator<Item = &'w WindowState>,
     names: &HeaderNames,
@@ -47,7 +47,7 @@ pub(crate) fn apply<'w>(
     }
 }
 
-/// `text` as a String of RFC 9651 (section 3.3.3), which holds visible ASCII and spaces.
+/// Returns `text` as an RFC 9651 String (section 3.3.3), which can contain only visible ASCII and spaces.
 pub(crate) fn quote(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
@@ -71,7 +71,7 @@ mod tests {
     use crate::decide::limiter::Limiter;
     use crate::decide::tests::{NOW, charge};
 
-    /// What a client gets after `requests` of a rule of this name.
+    /// Returns both headers after `requests` requests under a rule with this `name`.
     fn fields(name: &str, windows: &[&str], requests: usize) -> [String; 2] {
         let windows = windows.iter().map(|text| text.parse().unwrap());
         let rules = vec![Rule::new(name, windows)];
@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(policy, r#""r-minute";q=5;w=60, "r-hour";q=50;w=3600"#);
     }
 
-    /// What another implementation of RFC 9651 reads in a field: names with their parameters.
+    /// Parses a field with another implementation of RFC 9651, and returns its names with their parameters.
     fn parse_field(field: &str) -> Vec<(String, Vec<(String, i64)>)> {
         let list: sfv::List = sfv::Parser::new(field)
             .parse()

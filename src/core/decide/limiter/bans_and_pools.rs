@@ -18,7 +18,7 @@ use crate::lease::window::participants::LeaseScope;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Ban {
-    /// The place of the rule.
+    /// The index of the rule.
     pub rule: usize,
     /// The banned key.
     pub key: KeyHash,
@@ -30,7 +30,7 @@ pub struct Ban {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyLoad {
-    /// The place of the rule.
+    /// The index of the rule.
     pub rule: usize,
     /// The key.
     pub key: KeyHash,
@@ -46,7 +46,7 @@ pub struct KeyLoad {
 pub struct BanStats {
     /// Bans that took effect.
     pub issued: u64,
-    /// Attempts that found no room in the counter table.
+    /// Bans that were dropped because the counter table was full.
     pub dropped: u64,
 }
 

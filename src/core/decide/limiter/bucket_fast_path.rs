@@ -1,4 +1,4 @@
-//! The short path for the most common request under a token bucket: one rule, no other quota, and enough tokens on this node.
+//! The fast path for the most common request under a token bucket: one rule, no other quota, and enough tokens on this node.
 
 use weir_rules::UnixMillis;
 

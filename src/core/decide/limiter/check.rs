@@ -1,7 +1,7 @@
 //! Decides a request against the windows of its rules.
 //!
-//! A decision over one window is one compare-and-swap. One over several reserves in each, then counts in all or gives back,
-//! so replication and other decisions see a request in every window or in none.
+//! A decision over one window is one compare-and-swap. A decision over several reserves its hits in each, then commits or
+//! releases all of them, so replication and other decisions see a request in every window or in none.
 
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
@@ -20,13 +20,13 @@ use crate::lease::window::size;
 use crate::table::Backoff;
 use crate::table::storage::slot::{Counts, CountMode};
 
-/// Times that a decision gives way to others that reserved before it. Those need a microsecond unless
-/// the scheduler takes them off their core; beyond this, it denies: early, never late.
+/// The most retries of a decision that yields to earlier reservations. Those take a microsecond unless their thread is
+/// preempted. After this many, the request is denied, which can under-admit but never over-admit.
 const CONTENTION_ROUNDS_MAX: u32 = 1_000;
 
 impl Limiter {
-    /// Begins to fetch from memory what [`Limiter::check`] of the same charges will read. For a caller that has
-    /// other work to do in between: with a million keys, that wait is most of a decision. Changes nothing.
+    /// Prefetches the memory that [`Limiter::check`] will read for the same charges. Useful if the caller has other work to do
+    /// in between: with a million keys, cache misses are most of a decision's time. Changes nothing.
     #[inline]
     pub fn prefetch(&self, charges: &[Charge], now: UnixMillis) {
         let table = self.table.load();
@@ -38,11 +38,10 @@ impl Limiter {
         }
     }
 
-    /// Decides one request: all of `charges` are counted, or none. A charge of a rule that is not in
-    /// force counts nothing.
+    /// Decides one request: all of `charges` are counted, or none. A charge for an inactive rule counts nothing.
     ///
-    /// Exact under concurrency: however many threads call it, no window admits more than its limit on
-    /// this node. Takes no lock for rules with only windows. Never queues, and keeps no concurrency slot.
+    /// It is exact under concurrency: however many threads call it, no window admits more than its limit on this node. Takes no
+    /// lock for rules with only windows. Never queues, and keeps no concurrency slot.
     #[must_use]
     pub fn check(&self, charges: &[Charge], now: UnixMillis) -> Decision {
         let mut decision = Decision::default();
@@ -60,7 +59,7 @@ impl Limiter {
         decision
     }
 
-    /// Fills in an admission of nothing: a decision is too large to be moved on its way to the caller.
+    /// Writes the result into `decision`, which must be the default value. A decision is too large to return cheaply.
     #[inline(never)]
     fn decide<const CAN_WAIT: bool>(
         &self,
@@ -83,7 +82,7 @@ impl Limiter {
         }
     }
 
-    /// The common case: one rule with one window.
+    /// Decides the common case: one rule with one window.
     #[inline(always)]
     fn check_one(
         &self,
@@ -135,7 +134,7 @@ impl Limiter {
         *decision = build_denial(&[check], &self.counters, ReserveFailure::Contended(0), false, now);
     }
 
-    /// Reserves in every window; then counts in all, or gives back and denies.
+    /// Reserves the hits in every window, then commits all of them, or releases them and denies.
     #[inline(never)]
     pub(crate) fn check_all(
         &self,
@@ -165,7 +164,7 @@ impl Limiter {
         build_denial(&checks, &self.counters, stop, created_any, now)
     }
 
-    /// Reserves the hits of all `steps`, or of none.
+    /// Reserves the hits of all `checks`, or of none.
     fn reserve(&self, checks: &[WindowCheck<'_>], now: UnixMillis, created_any: &mut bool) -> Result<ReservedHits, ReserveFailure> {
         let mut held = ReservedHits::new();
         for (at, check) in checks.iter().enumerate() {
@@ -236,7 +235,7 @@ impl Limiter {
         }
     }
 
-    /// Hands a row that was counted in by `terms` to replication.
+    /// Marks a row that was just counted for replication, and returns how urgent that is.
     #[inline(always)]
     pub(super) fn mark_counted(
         &self,
@@ -247,7 +246,7 @@ impl Limiter {
         counts: Counts,
     ) -> SyncAction {
         if quota.mode == SyncMode::Local {
-            // The mode may have changed meanwhile, or stand in for bounded.
+            // The mode may have changed meanwhile, or may be the fallback for bounded mode.
             if self.counters.audits_local()
                 || check.entry.schedule.report_period.is_some()
                 || self.generation.load(SeqCst) != table.generation
@@ -272,7 +271,7 @@ impl Limiter {
         }
     }
 
-    /// What replication has to do with a row that was counted in by `terms`, and stands at `counts` now.
+    /// Returns the action that replication must take for a row that has reached `counts` under `quota`.
     #[inline]
     pub(super) fn sync_action(&self, check: &WindowCheck<'_>, quota: Quota, counts: Counts) -> SyncAction {
         if quota.mode == SyncMode::Local {
@@ -297,8 +296,8 @@ impl Limiter {
         }
     }
 
-    /// What [`Limiter::check`] would decide by what is known here. Counts nothing, and asks no peer for rights: a
-    /// window of bounded mode is only full when its limit is known to be reached.
+    /// Returns what [`Limiter::check`] would decide from local state, without counting or requesting tokens. A bounded window
+    /// is full only if its limit is known to be reached.
     #[must_use]
     pub fn peek(&self, charges: &[Charge], now: UnixMillis) -> Decision {
         let table = self.table.load();
@@ -338,7 +337,7 @@ impl Limiter {
     }
 }
 
-/// Whether the row holds no other hits of this node: peers may have made it, and do not know the name.
+/// Returns whether `charge` is this node's first hit in the row. A peer may have created the row, so its name may be unknown.
 fn is_first_local_hit(counts: Counts, charge: &Charge) -> bool {
     counts.own == u64::from(charge.hits.get())
 }

@@ -14,33 +14,33 @@ use crate::decide::rules::amendment::{RuleInputs, Amendment};
 use crate::decide::rules::compiled::RuleTable;
 
 impl Limiter {
-    /// The rules in force, by their places.
+    /// Returns the active rules, by index.
     #[must_use]
     pub fn rules(&self) -> Rules {
         self.table.load().rules.clone()
     }
 
-    /// The header names of the rules in force, for [`crate::decide::headers::apply`].
+    /// Returns the header names of the active rules, for [`crate::decide::headers::apply`].
     #[must_use]
     pub fn header_names(&self) -> Arc<HeaderNames> {
         Arc::clone(&self.table.load().header_names)
     }
 
-    /// The rule `name` as it is configured, whatever was changed of it since.
+    /// Returns the rule `name` as configured, without runtime changes.
     #[must_use]
     pub fn configured_rule(&self, name: &str) -> Option<Rule> {
         self.lock_source().configured_rule(name).cloned()
     }
 
-    /// The windows that rules have been given live, by the names of the rules.
+    /// Returns the windows that were set at runtime, by rule name.
     #[must_use]
     pub fn live_windows(&self) -> Vec<(String, Windows)> {
         self.lock_source().live_windows()
     }
 
-    /// Puts other rules in force: at once, but where the old or the new mode of a window is bounded, as
-    /// [`Limiter::set_mode`] has it. What [`Limiter::amend`] says of them goes on to hold. Counts stay with the rules
-    /// that keep their name, what they count by and their periods. The caller then wakes replication.
+    /// Replaces the active rules. The change is immediate, except for windows whose old or new mode is bounded, which change as
+    /// in [`Limiter::set_mode`]. Changes made by [`Limiter::amend`] still apply. A rule keeps its counts if its name, its key
+    /// and its periods are unchanged. The caller then wakes replication.
     pub fn set_rules(&self, rules: Vec<Rule>, from: UnixMillis) {
         self.update_table(|source, table| {
             let (rules, starts) = source.configure(rules, from);
@@ -48,8 +48,8 @@ impl Limiter {
         });
     }
 
-    /// Changes rules by name, in place of all that was changed before: at once, but where bounded mode is involved.
-    /// A name without a rule waits for one. The caller then wakes replication.
+    /// Replaces all runtime changes of rules, by rule name. They apply at once, except in bounded mode. An amendment for an
+    /// unknown rule applies once that rule exists. The caller then wakes replication.
     pub fn amend(&self, amendments: BTreeMap<String, Amendment>) {
         self.update_table(|source, table| {
             let (rules, starts) = source.amend(amendments);
@@ -57,35 +57,35 @@ impl Limiter {
         });
     }
 
-    /// The cluster-wide mode as last set.
+    /// Returns the cluster-wide mode that was last set.
     #[must_use]
     pub fn mode(&self) -> SyncMode {
         self.table.load().mode
     }
 
-    /// Changes the cluster-wide mode: at once, but where the old or the new one is bounded. There, windows that
-    /// start at or before `from` keep the mode they have, and later ones have the new one, those that have begun
-    /// too: what was admitted in them stays, and a bounded one has no rights but by shares and grants. The caller
-    /// then wakes replication, which finds every row in [`crate::counters::Counters::take_changed`].
+    /// Changes the cluster-wide mode. The change is immediate unless the old or the new mode is bounded. In that case, windows
+    /// that start at or before `from` keep their mode, and later ones get the new mode even if they have begun: they keep their
+    /// admitted hits, and a bounded one gets tokens only from shares and grants. The caller then wakes replication, which finds
+    /// every row in [`crate::counters::Counters::take_changed`].
     pub fn set_mode(&self, mode: SyncMode, from: UnixMillis) {
         self.update_table(|_, table| table.with_mode(mode, from));
     }
 
-    /// The periods of which a window that has not ended by `now`, or one that is to come, is in bounded mode:
-    /// those that a share may be taken of. Each once, in rising order.
+    /// Returns the periods that have a current or future window in bounded mode, and so can need a share. They are sorted and
+    /// unique.
     #[must_use]
     pub fn bounded_periods(&self, now: UnixMillis) -> Vec<Period> {
         self.table.load().bounded_periods(now)
     }
 
-    /// Says what becomes of a request under a bounded rule that finds no room to count in, where the rule does not: it
-    /// is denied, until this is called.
+    /// Sets the handling of requests under a bounded rule when the counter table is full, unless the rule overrides it. The
+    /// default denies them.
     pub fn set_overflow(&self, overflow: OverflowPolicy) {
         self.set_failure_modes(|modes| FailureModes { overflow, ..modes });
     }
 
-    /// Says what becomes of a request under a bounded rule while this replica has taken no share of its window, where
-    /// the rule does not: it is denied unless peers grant rights, until this is called.
+    /// Sets the handling of requests under a bounded rule while this replica has no share of the window, unless the rule
+    /// overrides it. The default denies them unless peers grant tokens.
     pub fn set_without_share(&self, without_share: NoSharePolicy) {
         self.set_failure_modes(|modes| FailureModes {
             without_share,
@@ -94,7 +94,7 @@ impl Limiter {
     }
 
     fn set_failure_modes(&self, next: impl Fn(FailureModes) -> FailureModes) {
-        // Reloads say the same again and again, and a change costs a walk over all rows.
+        // Reloads usually repeat the same value, and a change scans all rows.
         let known = self.table.load().on_failure;
         if next(known) != known {
             self.update_table(|_, table| table.with_failure_modes(next(table.on_failure)));
@@ -120,8 +120,8 @@ impl Limiter {
         pools.set_buckets(table.all_extra_limits().filter_map(|(_, extra)| extra.bucket_definition()));
         self.generation.store(table.generation, SeqCst);
         self.table.store(Arc::new(table));
-        // A decision under the former table may count a row as local after this walk passed it. It reads
-        // the generation after counting, and then hands the row to replication itself.
+        // A decision under the previous table may count a row as local after this scan has passed it. It reads the generation
+        // after counting, and then marks the row for replication itself.
         self.counters.mark_all_changed();
         pools.set_limits(|id| shapes.get(&id).copied(), &self.counters, now);
         if invalidates_leases {
@@ -130,7 +130,7 @@ impl Limiter {
     }
 
     fn lock_source(&self) -> MutexGuard<'_, RuleInputs> {
-        // A panic in a change leaves the former table in force.
+        // A panic during a change leaves the previous table active.
         self.source.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

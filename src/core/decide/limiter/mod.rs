@@ -2,7 +2,7 @@
 //!
 //! - `check`, `bucket_fast_path`: the decision of a request.
 //! - `waits`: the queries of requests that wait.
-//! - `usage`: costs that are known later, refunds and stated limits.
+//! - `usage`: costs that are known later, refunds and limits supplied by requests.
 //! - `bans_and_pools`: bans, buckets and concurrency limits outside of an admission.
 //! - `configuration`: changes of the rules and of the sync mode.
 
@@ -36,11 +36,11 @@ pub use self::usage::{Adjustment, KeyUsage};
 
 /// Decides requests against the rules, and counts what it admits.
 pub struct Limiter {
-    /// The rules in force, as decisions read them.
+    /// The active rules, compiled for decisions.
     table: ArcSwap<RuleTable>,
     /// The generation of `table`, raised before rows are marked for replication.
     generation: AtomicU64,
-    /// What the rules in force are made of. Held while those or the mode change; never by a decision.
+    /// The configured rules and their runtime changes. Locked while the rules or the mode change, never by a decision.
     source: Mutex<RuleInputs>,
     counters: Arc<Counters>,
     significance: SendThresholds,
@@ -51,12 +51,12 @@ pub struct Limiter {
     bans_dropped: AtomicU64,
 }
 
-/// Names kept for the operator: at 128 bytes each, some 3 MB.
+/// The most key names stored for operators: about 3 MB at 128 bytes each.
 const NAMES_MAX: usize = 16_384;
 
 impl Limiter {
-    /// A limiter with `rules` under the cluster-wide `mode`, holding at most `max_keys` rows (at least
-    /// 64, at most 2^30).
+    /// Creates a limiter with `rules` under the cluster-wide `mode`. It holds at most `max_keys` rows, clamped to between 64
+    /// and 2^30.
     #[must_use]
     pub fn new(rules: Vec<Rule>, mode: SyncMode, significance: SendThresholds, max_keys: u32) -> Self {
         let source = RuleInputs::new(rules.clone());
@@ -80,16 +80,16 @@ impl Limiter {
         }
     }
 
-    /// Whether a request may be decided at `now` by what is known of the peers. If not, and
-    /// [`Limiter::relies_on_peers`], it waits until this says otherwise.
+    /// Returns whether the counts of peers are current enough to decide a request at `now`. If not, a request for which
+    /// [`Limiter::relies_on_peers`] is true waits until they are.
     #[inline]
     #[must_use]
     pub fn is_in_touch(&self, now: UnixMillis) -> bool {
         self.counters.pulse().is_good(now)
     }
 
-    /// Whether what peers counted has a part in the decision of `charges`. In bounded mode rights have, and those that
-    /// this node holds stay its own however long it stands still.
+    /// Returns whether the decision of `charges` depends on the counts of peers. Bounded mode depends on tokens instead, which
+    /// stay valid however long this node stalls.
     #[must_use]
     pub fn relies_on_peers<'c>(
         &self,
@@ -112,13 +112,13 @@ impl Limiter {
         self.table.load()
     }
 
-    /// Tells how many replicas share the limits (at least 1): the divisor of [`SendThresholds`].
+    /// Sets the number of replicas that share the limits (at least 1), which is the divisor of [`SendThresholds`].
     pub fn set_replicas(&self, replicas: u32) {
         self.replicas.store(replicas.max(1), Relaxed);
     }
 
-    /// Resets the client of `key` in every window of the rule at `place` that runs at `now`, fills its bucket, lifts
-    /// its ban, and returns how its limits stand. The caller then wakes replication, and other nodes follow as soon as they hear of it.
+    /// Resets `key` in every current window of the rule at `index`, fills its bucket and lifts its ban. Returns the new state
+    /// of its limits. The caller then wakes replication, and other nodes apply the reset when they receive it.
     ///
     /// # Errors
     /// [`ResetError`]; nothing changed.
@@ -154,14 +154,14 @@ impl Limiter {
         Ok(self.peek(&[charge], now).windows)
     }
 
-    /// The names of recent keys. Whoever asked for a decision that [`Decision::created`] a row records
-    /// them.
+    /// Returns the names of recent keys. The caller of a decision records the name if [`Decision::created`] is set.
     #[must_use]
     pub fn names(&self) -> &KeyNames {
         &self.names
     }
 
-    /// Who was denied how often. Whoever refuses a request counts it: a decision may be tried again, or only shadow.
+    /// Returns the denial counts by key. The code that rejects a request records it, because a decision may be retried or
+    /// belong to a shadow rule.
     #[must_use]
     pub fn denied_keys(&self) -> &DeniedKeys {
         &self.denied_keys
@@ -184,7 +184,7 @@ impl Limiter {
         (rows >= self.counters.capacity() / 10).then(|| name.clone())
     }
 
-    /// The table of counters, shared with replication.
+    /// Returns the counter table, which is shared with replication.
     #[must_use]
     pub fn counters(&self) -> &Arc<Counters> {
         &self.counters

@@ -1,4 +1,4 @@
-//! Changes of a key's usage outside of an admission: costs that are known later, refunds, and limits that a request states.
+//! Changes of a key's usage outside of an admission: costs that are known later, refunds, and limits that a request supplies.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -21,7 +21,7 @@ use crate::table::storage::slot::Counts;
 pub enum Adjustment {
     /// Counts hits, also beyond the limit. Zero only reads the usage.
     Count(u64),
-    /// Returns hits, at most the usage that this node knows of. Does nothing in bounded mode, or unless the rule counts by
+    /// Refunds hits, up to the usage that this node knows of. Does nothing in bounded mode, or unless the rule counts by
     /// descriptor or by response.
     Refund(u64),
 }
@@ -32,11 +32,11 @@ pub enum Adjustment {
 pub struct KeyUsage {
     /// The state of each window of the rule.
     pub windows: SmallVec<[WindowState; 4]>,
-    /// The hits in each, which can exceed its limit.
+    /// The hits in each window, which can exceed its limit.
     pub used: SmallVec<[u64; 4]>,
-    /// As in [`Decision`].
+    /// How urgently the change must be replicated.
     pub due: SyncAction,
-    /// As in [`Decision`].
+    /// Whether these were the first hits of a row on this node, as in [`Decision::created`].
     pub created: bool,
 }
 
@@ -134,7 +134,8 @@ impl Limiter {
         }
     }
 
-    /// Returns how soon peers must hear of `row`, the count or the refunds of a key that has `used` so much of its `limit`.
+    /// Returns how urgently `row` must be replicated. It holds the count or the refunds of a key that has `used` hits of its
+    /// `limit`.
     fn sync_action_for(&self, row: &RowKey, mode: SyncMode, (used, limit): (u64, u64)) -> SyncAction {
         let counts = self.counters.counts_of(row);
         let unsent = counts.own.saturating_sub(counts.published);
@@ -219,7 +220,7 @@ impl Limiter {
         }
     }
 
-    /// Returns the hits of a request as [`Rule::hits_on_route`] does, but capped by the limits of its client if it has its own.
+    /// Returns the cost of a request like [`Rule::hits_on_route`], but capped by the client's runtime limits if it has any.
     #[doc(hidden)]
     #[must_use]
     pub fn hits_of(
@@ -245,8 +246,8 @@ impl Limiter {
         rule.hits_within(smallest, route, method, headers)
     }
 
-    /// Replaces the held hits by the cost of the request, as `cost` returns it for the place of a rule and those hits, and in
-    /// a window at most the limit. Updates the `windows` of its decision, and returns what replication has to do.
+    /// Replaces the held hits with the actual cost, which `cost` computes from the rule index and the held hits. In a window,
+    /// the cost is capped at the limit. Updates the decision's `windows`, and returns the action that replication must take.
     #[must_use]
     pub fn settle(
         &self,

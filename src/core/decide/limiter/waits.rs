@@ -46,8 +46,8 @@ impl Limiter {
             .max()
     }
 
-    /// Returns the table for a request that has waited since `first` was active. After two changes of the rules, a
-    /// place in its `charges` can belong to another rule.
+    /// Returns the rule table for a request that has waited since `first` was active. After two changes of the rules, an index
+    /// in its `charges` can belong to another rule.
     pub(crate) fn table_for(&self, first: Option<&Arc<RuleTable>>, charges: &[Charge]) -> Arc<RuleTable> {
         let table = self.table.load();
         let retained = first.filter(|first| !Arc::ptr_eq(first, &table) && !table.keeps_indices(first, charges));

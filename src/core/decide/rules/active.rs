@@ -1,25 +1,24 @@
-//! The rules in force, each at a place of its own for as long as it is.
+//! The active rules, each at a stable index.
 
 use std::ops::Index;
 use std::sync::Arc;
 
 use weir_rules::Rule;
 
-/// The rules in force. A rule keeps its place when others come and go, since whoever worked out the charges of a
-/// request by the former rules may yet ask for a decision: a place stands for no other rule in the change that
-/// takes its rule out of force.
+/// The active rules. A rule keeps its index when others are added or removed, because charges computed under the previous rules
+/// may still be decided. The change that removes a rule does not reuse its index.
 #[derive(Clone, Debug)]
 pub struct Rules(Arc<[Option<Rule>]>);
 
 impl Rules {
-    /// `rules`, in their order.
+    /// Creates the set with `rules` at consecutive indices.
     #[must_use]
     pub fn new(rules: Vec<Rule>) -> Self {
         Self(rules.into_iter().map(Some).collect())
     }
 
-    /// What follows when `rules` come into force instead: whoever kept its name and what it counts by keeps its
-    /// place. Others come to vacant places, or new ones: there are never more than two sets of rules need.
+    /// Returns the set that results when `rules` replace these. A rule with the same name and key keeps its index. The others
+    /// take vacant or new indices, so there are never more than two sets of rules need.
     pub(crate) fn replaced_by(&self, rules: Vec<Rule>) -> Self {
         let mut slots: Vec<Option<Rule>> = vec![None; self.0.len()];
         let mut added = Vec::new();
@@ -40,25 +39,25 @@ impl Rules {
         Self(slots.into())
     }
 
-    /// The rules in force and their places, in rising order.
+    /// Returns the active rules with their indices, in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = (usize, &Rule)> {
         let slots = self.0.iter().enumerate();
         slots.filter_map(|(index, rule)| Some((index, rule.as_ref()?)))
     }
 
-    /// The rule at `place`, if one is in force there.
+    /// Returns the active rule at `index`, if any.
     #[must_use]
     pub fn get(&self, index: usize) -> Option<&Rule> {
         self.0.get(index)?.as_ref()
     }
 
-    /// Every place with its rule, if it has one.
+    /// Returns the rule at each index, with `None` for a vacant one.
     pub(crate) fn slots(&self) -> &[Option<Rule>] {
         &self.0
     }
 }
 
-/// Panics where [`Rules::get`] has nothing.
+/// Panics if [`Rules::get`] returns `None`.
 impl Index<usize> for Rules {
     type Output = Rule;
 
@@ -67,7 +66,7 @@ impl Index<usize> for Rules {
     }
 }
 
-/// Whether both have the same counters where they have the same windows.
+/// Returns whether the two rules use the same counters for the periods that both have.
 pub(crate) fn is_same_rule(previous: &Rule, rule: &Rule) -> bool {
     previous.name == rule.name && previous.count_by == rule.count_by
 }

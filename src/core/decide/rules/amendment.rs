@@ -1,4 +1,4 @@
-//! What operators change of rules in a running cluster, over what their configuration says.
+//! Runtime changes that operators make to rules, on top of the configuration.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -6,39 +6,39 @@ use weir_rules::{Rule, RuleId, UnixMillis, Windows};
 
 use crate::table::schedule::PolicyStart;
 
-/// What was changed of one rule.
+/// A runtime change of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Amendment {
-    /// Its windows; `None`: those that the configuration gives it.
+    /// The rule's new windows; `None` restores the configured ones.
     pub windows: Option<Windows>,
-    /// Where bounded mode is involved, the change holds for windows that start after this instant.
+    /// In bounded mode, the change applies to windows that start after this time.
     pub from: UnixMillis,
-    /// Every live node knows of it. Until then a bounded window that starts has the lower of both limits.
+    /// Whether every live node knows of the change. Until then, a new bounded window has the lower of the two limits.
     pub is_agreed: bool,
 }
 
-/// When windows change with their rules, where bounded mode is involved.
+/// The times at which rule changes take effect for windows in bounded mode.
 pub(crate) struct ChangeTimes {
     amended: HashMap<RuleId, PolicyStart>,
-    /// For all that were not amended.
+    /// The time for all windows without an amendment.
     default_from: UnixMillis,
 }
 
 impl ChangeTimes {
-    /// When those of `id` do.
+    /// Returns when the change takes effect for the windows of `id`.
     pub(crate) fn for_window(&self, id: RuleId) -> PolicyStart {
         self.amended.get(&id).copied().unwrap_or(PolicyStart::at(self.default_from))
     }
 }
 
-/// The rules as configured, and what was changed of them.
+/// The configured rules and their runtime amendments.
 pub(crate) struct RuleInputs {
     configured: Vec<Rule>,
     amendments: BTreeMap<String, Amendment>,
 }
 
 impl RuleInputs {
-    /// Rules of which nothing was changed yet.
+    /// Creates the inputs without amendments.
     pub(crate) fn new(configured: Vec<Rule>) -> Self {
         Self {
             configured,
@@ -46,29 +46,28 @@ impl RuleInputs {
         }
     }
 
-    /// Takes in what the configuration says now, and returns the rules to be in force. What was changed of rules by
-    /// these names goes on to hold.
+    /// Replaces the configured rules, and returns the rules to activate. Amendments for the same names still apply.
     pub(crate) fn configure(&mut self, configured: Vec<Rule>, from: UnixMillis) -> (Vec<Rule>, ChangeTimes) {
         self.configured = configured;
         let rules = self.rules();
-        // What is not agreed yet is not so because of a reload.
+        // A reload does not turn a pending amendment into an agreed one.
         let pending = self.change_times(&rules).filter(|(_, start)| !start.is_agreed);
         let amended = pending.map(|(id, start)| (id, PolicyStart { from, ..start })).collect();
         (rules, ChangeTimes { amended, default_from: from })
     }
 
-    /// Takes in all that is changed now, in place of what was changed before, and returns the rules to be in force.
+    /// Replaces all amendments, and returns the rules to activate.
     pub(crate) fn amend(&mut self, amendments: BTreeMap<String, Amendment>) -> (Vec<Rule>, ChangeTimes) {
         let previous = self.rules();
         self.amendments = amendments;
         let rules = self.rules();
-        // Windows that come and those that go.
+        // Both added and removed windows.
         let amended = self.change_times(&previous).chain(self.change_times(&rules)).collect();
         let from = UnixMillis(0);
         (rules, ChangeTimes { amended, default_from: from })
     }
 
-    /// The windows that rules have been given live, by the names of the rules.
+    /// Returns the windows that were set at runtime, by rule name.
     pub(crate) fn live_windows(&self) -> Vec<(String, Windows)> {
         let changed = self.amendments.iter();
         changed
@@ -76,12 +75,12 @@ impl RuleInputs {
             .collect()
     }
 
-    /// The rule `name` as it is configured.
+    /// Returns the rule `name` as configured.
     pub(crate) fn configured_rule(&self, name: &str) -> Option<&Rule> {
         self.configured.iter().find(|rule| rule.name == name)
     }
 
-    /// The rules to be in force.
+    /// Returns the configured rules with their amendments applied.
     fn rules(&self) -> Vec<Rule> {
         let amended = |rule: &Rule| {
             let amendment = self.amendments.get(&rule.name);
@@ -94,7 +93,7 @@ impl RuleInputs {
         self.configured.iter().map(amended).collect()
     }
 
-    /// When the windows of those of `rules` change that were amended.
+    /// Returns when the change takes effect for each window of the amended `rules`.
     fn change_times<'a>(&'a self, rules: &'a [Rule]) -> impl Iterator<Item = (RuleId, PolicyStart)> + 'a {
         let amended = rules.iter().filter_map(|rule| {
             let amendment = self.amendments.get(&rule.name)?;
@@ -152,7 +151,7 @@ mod tests {
         ])
     }
 
-    /// The limits that a request at `now` meets.
+    /// Returns the limits that apply to a request at `now`.
     fn limits(limiter: &Limiter, now: UnixMillis) -> Vec<u64> {
         let charges = [0, 1].map(|rule| Charge {
             rule,

@@ -1,4 +1,4 @@
-//! The rules as a decision reads them: ids, limits and header names worked out beforehand.
+//! The rules in the form that decisions read, with precomputed IDs, limits and header names.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
@@ -23,13 +23,13 @@ use crate::decide::window_check::{WindowCheck, WindowChecks};
 use crate::lease::window::participants::LeaseScope;
 use crate::table::schedule::{Policy, RowRole, Schedule};
 
-/// The rules under one cluster-wide mode. Replaced as a whole.
+/// The compiled rules under one cluster-wide mode. A change replaces the whole table.
 pub(crate) struct RuleTable {
     pub(crate) rules: Rules,
     pub(crate) mode: SyncMode,
     /// The default handling of requests that a mode cannot decide. A rule can override it.
     pub(crate) on_failure: FailureModes,
-    /// Counts the tables: a decision that began under an older one can tell.
+    /// Increases with each new table, so that a decision can detect that it began under an older one.
     pub(crate) generation: u64,
     pub(crate) header_names: Arc<HeaderNames>,
     pub(crate) client_rules: Arc<ClientRules>,
@@ -42,10 +42,10 @@ pub(crate) struct RuleTable {
 struct CompiledRule {
     windows: SmallVec<[WindowEntry; 4]>,
     extra_limits: Option<Box<ExtraLimits>>,
-    /// It has one window, no gate and no operator bans.
+    /// Whether the rule has one window, no extra limits and no operator bans.
     is_single_window: bool,
     client: Option<Box<ClientSettings>>,
-    /// A vacant place keeps that of its last rule, for the requests that were charged to it before the change.
+    /// The usage meter. A vacant index keeps the meter of its last rule, for requests that were charged before the change.
     meter: Option<Arc<Meter>>,
 }
 
@@ -66,7 +66,7 @@ impl ClientSettings {
 }
 
 impl RuleTable {
-    /// The first table of a limiter: all windows have the policies of `rules`.
+    /// Creates the first table of a limiter, in which all windows have the policies of `rules`.
     pub(crate) fn new(rules: Rules, mode: SyncMode) -> Self {
         Self::build(
             (rules, Arc::default()),
@@ -77,8 +77,8 @@ impl RuleTable {
         )
     }
 
-    /// The table that follows this one under another mode. Where bounded mode is involved, windows that start at or
-    /// before `from` keep their policies: see [`Schedule::change`].
+    /// Returns the next table, with another mode. If the old or the new mode is bounded, windows that start at or before `from`
+    /// keep their policies: see [`Schedule::change`].
     pub(crate) fn with_mode(&self, mode: SyncMode, from: UnixMillis) -> Self {
         self.next_generation(
             self.definitions(),
@@ -88,8 +88,8 @@ impl RuleTable {
         )
     }
 
-    /// The table that follows this one with other rules. Where bounded mode is involved, windows that begin no later
-    /// than their start of it keep their policies, and what was planned for policies that stay, stays.
+    /// Returns the next table, with other rules. In bounded mode, windows that begin no later than their time in `starts` keep
+    /// their policies. Changes that are already scheduled for the same policy are preserved.
     pub(crate) fn with_rules(
         &self,
         rules: Vec<Rule>,
@@ -102,14 +102,14 @@ impl RuleTable {
         })
     }
 
-    /// The table that follows this one where requests that a mode cannot decide are treated in another way.
+    /// Returns the next table, with another handling of requests that a mode cannot decide.
     pub(crate) fn with_failure_modes(&self, on_failure: FailureModes) -> Self {
         self.next_generation(self.definitions(), self.mode, on_failure, |old, _, _, _| {
             old.clone()
         })
     }
 
-    /// The table that follows this one when a rule starts or stops using overrides for clients.
+    /// Returns the next table, for when a rule starts or stops using client overrides.
     pub(crate) fn with_client_rules(&self, client_rules: Arc<ClientRules>) -> Self {
         let rules = (self.rules.clone(), client_rules);
         self.next_generation(rules, self.mode, self.on_failure, |old, _, _, _| old.clone())
@@ -119,7 +119,7 @@ impl RuleTable {
         (self.rules.clone(), Arc::clone(&self.client_rules))
     }
 
-    /// The next table. `change` says what becomes of the schedules that this one has.
+    /// Builds the next table. `change` computes each new schedule from the existing one.
     fn next_generation(
         &self,
         rules: (Rules, Arc<ClientRules>),
@@ -239,7 +239,7 @@ impl RuleTable {
         }
     }
 
-    /// The windows of a rule; none where no rule is in force.
+    /// Returns the windows of a rule; empty if there is no active rule at that index.
     #[inline]
     pub(crate) fn windows(&self, rule: usize) -> &[WindowEntry] {
         self.entries.get(rule).map_or(&[], |entry| &entry.windows)
@@ -317,7 +317,7 @@ impl RuleTable {
         (0..self.entries.len()).filter_map(|rule| Some((rule, self.extra_limits(rule)?)))
     }
 
-    /// Returns whether `charges`, made for the `earlier` table, name no other rules in this one.
+    /// Returns whether no rule index in `charges`, computed for the `earlier` table, refers to a different rule in this one.
     pub(crate) fn keeps_indices(&self, earlier: &Self, charges: &[Charge]) -> bool {
         charges.iter().all(|charge| {
             let rules = self.rules.get(charge.rule).zip(earlier.rules.get(charge.rule));
@@ -325,13 +325,13 @@ impl RuleTable {
         })
     }
 
-    /// Returns one entry for each ID.
+    /// Returns all windows, with one entry for each counter ID.
     fn all_windows(&self) -> impl Iterator<Item = &WindowEntry> {
         let all = self.entries.iter().flat_map(|entry| &entry.windows);
         all.filter(|entry| !entry.shares_rows)
     }
 
-    /// Every window that `charges` are to be counted in, in their order.
+    /// Returns a check for every window that `charges` count in, in order.
     pub(crate) fn window_checks<'a>(&'a self, charges: &'a [Charge], scope: LeaseScope) -> WindowChecks<'a> {
         let checks = |charge: &'a Charge| {
             let windows = self.windows(charge.rule).iter();
@@ -373,7 +373,7 @@ impl RuleTable {
         })
     }
 
-    /// The periods with a window that has not ended by `now`, or is to come, in bounded mode; each once.
+    /// Returns the periods that have a current or future window in bounded mode, without duplicates.
     pub(crate) fn bounded_periods(&self, now: UnixMillis) -> Vec<Period> {
         let bounded = self
             .all_windows()

@@ -1,6 +1,6 @@
 //! The rules that decisions read.
 //!
-//! - `active`: the rules in force, each at a stable position.
+//! - `active`: the active rules, each at a stable index.
 //! - `compiled`: their precomputed IDs, limits and header names.
 //! - `window`, `non_window`: one window of a rule; its bucket, concurrency limit, queue and ban.
 //! - `amendment`: runtime changes on top of the configuration.

@@ -1,21 +1,21 @@
-//! Sets of addresses: a look costs a binary search, however many networks there are.
+//! Sets of IP addresses. A lookup is one binary search, however many networks there are.
 
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-/// Sorts IPv4 before IPv6, so that one never lies within a range of the other.
+/// An address as a number. IPv4 sorts before IPv6, so that neither lies within a range of the other.
 type SortKey = (bool, u128);
 
-/// The addresses of some networks.
+/// A set of IP networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Networks {
-    /// First and last of each range, in rising order; no two touch.
+    /// The first and last address of each range, in ascending order. The ranges do not overlap.
     ranges: Box<[(SortKey, SortKey)]>,
 }
 
 impl Networks {
-    /// Whether `address` is in one of them. An IPv4-mapped IPv6 address is the IPv4 one.
+    /// Returns whether `address` is in one of the networks. An IPv4-mapped IPv6 address counts as IPv4.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         let key = sort_key(address.to_canonical());

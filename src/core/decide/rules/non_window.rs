@@ -18,25 +18,25 @@ use crate::table::schedule::{Policy, RowRole, Schedule};
 
 /// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
 const SLOT_RETRY: Duration = Duration::from_secs(1);
-/// The queue of a rule that counts only some statuses, for requests that wait for the responses to others. It takes the
-/// requests of several page loads, and ends before common client timeouts.
+/// The queue of a rule that counts only some statuses, for requests that wait for the responses to other requests. It holds the
+/// requests of several page loads, and times out before common client timeouts.
 const RESPONSE_QUEUE: QueueLimit = QueueLimit {
     wait_max: Duration::from_secs(10),
     requests_max: 1_024,
 };
 
-/// See the module.
+/// The limits of a rule other than its windows: token bucket, concurrency limit, queue and ban.
 pub(crate) struct ExtraLimits {
     pub(crate) pools: SmallVec<[PoolEntry; 2]>,
     pub(crate) queue: Option<QueueLimit>,
-    /// Most holds of the rule are refunded, so requests that only they deny wait in this queue.
+    /// The queue for requests that only holds would deny. Set if most of the rule's holds are refunded.
     pub(crate) response_queue: Option<QueueLimit>,
     pub(crate) ban: Option<BanEntry>,
-    /// The rule's family ID, if clients can have limits of their own.
+    /// The rule's family ID, if clients can have runtime limits.
     override_family: Option<RuleId>,
-    /// Of the pool that orders the requests that are queued for a window.
+    /// The ID of the one-slot pool that orders the requests queued for a window.
     queue_head: RuleId,
-    /// Never bounded: a ban on a bounded rule is replicated by gossip.
+    /// The sync mode. Never bounded: a ban on a bounded rule is replicated by gossip.
     mode: SyncMode,
 }
 
@@ -44,12 +44,12 @@ pub(crate) struct ExtraLimits {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PoolEntry {
     pub(crate) id: RuleId,
-    /// Unlike the `id` of a bucket, it is the same on nodes with different units.
+    /// An ID that is the same on nodes whose buckets use different units, unlike `id`.
     pub(crate) stable_id: RuleId,
     pub(crate) shape: PoolShape,
-    /// Many clients have the same key.
+    /// Whether many clients share the same key.
     pub(crate) is_shared: bool,
-    /// The cost of a request is known only with its response.
+    /// Whether the cost of a request is known only with its response.
     has_holds: bool,
     mode: SyncMode,
 }
@@ -57,12 +57,12 @@ pub(crate) struct PoolEntry {
 pub(crate) struct BanEntry {
     pub(crate) id: RuleId,
     pub(crate) duration: Duration,
-    /// Counts the denials.
+    /// The window that counts denials toward the ban.
     pub(crate) denials: WindowEntry,
 }
 
 impl ExtraLimits {
-    /// Returns the gate of `rule` in `mode`; `None` if windows alone decide its requests.
+    /// Returns the extra limits of `rule` in `mode`; `None` if windows alone decide its requests.
     pub(crate) fn for_rule(rule: &Rule, mode: SyncMode, override_family: Option<RuleId>) -> Option<Self> {
         let counts_statuses = rule.options.hits.selects_statuses();
         if rule.has_only_windows() && !counts_statuses {
@@ -112,7 +112,7 @@ impl ExtraLimits {
                         denials,
                     });
                 }
-                // Windows are not part of the gate.
+                // Windows are not extra limits.
                 _ => {}
             }
         }
@@ -128,7 +128,7 @@ impl ExtraLimits {
         self.pools.iter().copied().find(|pool| pool.shape.is_bucket())
     }
 
-    /// Returns its pools with the runtime limits of the client `key`.
+    /// Returns the pools, with the runtime limits of the client `key` applied.
     pub(crate) fn pools_of<'a>(
         &'a self,
         counters: &'a Counters,
@@ -147,7 +147,7 @@ impl ExtraLimits {
             .find(|pool| pool.shape.is_bucket())
     }
 
-    /// Returns its bucket for all clients.
+    /// Returns the rule's bucket, without the runtime limits of any client.
     pub(crate) fn bucket_definition(&self) -> Option<Bucket> {
         self.bucket().map(|pool| Bucket {
             id: pool.id,
@@ -157,7 +157,7 @@ impl ExtraLimits {
         })
     }
 
-    /// Returns the schedules of its companion rows, which say whether those are replicated.
+    /// Returns the schedules of the companion rows, which determine whether those are replicated.
     pub(crate) fn schedules(&self) -> impl Iterator<Item = (RuleId, Schedule)> {
         let levels = self.pools.iter().map(|pool| (pool.id, CompanionKind::BucketLevel));
         let bans = self.ban.iter();
@@ -171,7 +171,7 @@ impl ExtraLimits {
         })
     }
 
-    /// Returns the single local slot that the first request in the queue for a window holds.
+    /// Returns the local one-slot pool that the request at the head of the rule's queue holds.
     pub(crate) fn queue_head(&self, key: KeyHash) -> PoolRef {
         PoolRef {
             key: PoolKey { rule: self.queue_head, key },
@@ -181,7 +181,7 @@ impl ExtraLimits {
         }
     }
 
-    /// Returns the ID and the parameters of each of its pools.
+    /// Returns the ID and the parameters of each pool.
     pub(crate) fn pool_limits(&self) -> impl Iterator<Item = (RuleId, PoolLimit)> {
         let pools = self.pools.iter().map(|pool| {
             let limit = PoolLimit {
@@ -235,7 +235,7 @@ impl PoolEntry {
         }
     }
 
-    /// A request takes one slot, whatever its cost.
+    /// Returns the amount that `charge` takes from the pool: its hits from a bucket, or one concurrency slot.
     pub(crate) fn cost(self, charge: &Charge) -> u64 {
         if self.shape.is_bucket() {
             charge.hits.get().into()
@@ -252,7 +252,7 @@ impl PoolEntry {
         }
     }
 
-    /// Returns the state for the response headers of a request under the rule at `rule`.
+    /// Returns the pool's state for response headers. `rule` is the rule index.
     pub(crate) fn state(
         self,
         rule: usize,
@@ -276,7 +276,7 @@ impl PoolEntry {
     }
 }
 
-/// Returns the state of a ban under the rule at `rule`.
+/// Returns the state of a ban. `rule` is the rule index.
 pub(crate) fn ban_state(rule: usize, duration: Duration, until: UnixMillis, now: UnixMillis) -> WindowState {
     WindowState {
         rule,

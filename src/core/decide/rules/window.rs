@@ -18,26 +18,26 @@ pub(crate) struct WindowEntry {
     pub(crate) id: RuleId,
     pub(crate) period: Period,
     pub(crate) schedule: Schedule,
-    /// The window before still counts.
+    /// Whether the window slides, so that the previous window still counts.
     pub(crate) is_sliding: bool,
-    /// Requests hold room here until their responses are known.
+    /// Whether requests hold hits in this window until their responses are known.
     pub(crate) has_holds: bool,
-    /// Hits can be refunded.
+    /// Whether hits can be refunded.
     pub(crate) has_refunds: bool,
-    /// The room of a key can differ from the limit: it `is_sliding`, `has_refunds` or `varies_by_key`.
+    /// Whether the quota of a key can differ from the limit: `is_sliding`, `has_refunds` or `varies_by_key` is set.
     pub(crate) is_adjusted: bool,
-    /// The keys of its rows have different limits, by tier or by runtime change.
+    /// Whether keys can have different limits, by tier or by runtime change.
     pub(crate) varies_by_key: bool,
-    /// The rule's family ID, if clients can have limits of their own.
+    /// The rule's family ID, if clients can have runtime limits.
     pub(crate) override_family: Option<RuleId>,
-    /// It belongs to a tier, and counts in the rows of the tier's rule.
+    /// Whether this is a tier's window that counts in the rows of its parent rule.
     pub(super) shares_rows: bool,
     pub(crate) on_failure: FailureModes,
-    /// The group of the window in progress, so that neither calendar nor registry is asked each time.
+    /// The row group of the current window, cached to avoid calendar and registry lookups.
     pub(super) current_group: ArcSwapOption<Group>,
-    /// The two things of it that a decision needs when the row exists.
+    /// The window and the salt of the current group, which are all that a decision needs if the row exists.
     pub(super) cached: CachedWindow,
-    /// The group of the window before, where that counts.
+    /// The row group of the previous window, cached for sliding windows.
     pub(super) previous: ArcSwapOption<Group>,
 }
 
@@ -71,7 +71,7 @@ impl WindowEntry {
         }
     }
 
-    /// The group of the window that contains `now`; `None` at the bound of groups.
+    /// Returns the row group of the window that contains `now`; `None` if the maximum number of groups is reached.
     #[inline]
     pub(crate) fn group_at(&self, counters: &CounterTable, now: UnixMillis) -> Guard<Option<Arc<Group>>> {
         let current = self.current_group.load();
@@ -106,7 +106,7 @@ impl WindowEntry {
         {
             return counters.usage(group, key, mode);
         }
-        // It may come to be only now: peers tell of the hits that they counted in it.
+        // The group may have been created only now, by hits that peers reported.
         let Some(group) = counters.find_group(self.id, self.period.window_before(window)) else {
             return WindowUsage::default();
         };
@@ -115,15 +115,15 @@ impl WindowEntry {
         counted
     }
 
-    /// The window that contains `now` and the salt of its group, if it was looked up before.
+    /// Returns the window that contains `now` and the salt of its group, if they are cached.
     #[inline]
     pub(crate) fn cached_window_at(&self, now: UnixMillis) -> Option<(Window, u128)> {
         self.cached.load().filter(|(window, _)| window.contains(now))
     }
 }
 
-/// A window and its salt, read without a shared write: a sequence lock whose readers and writers give up
-/// rather than wait. `version` is odd while the words change.
+/// A window and its salt, readable without a shared write: a sequence lock whose readers and writers give up rather than wait.
+/// `version` is odd during a write.
 #[derive(Default)]
 pub(super) struct CachedWindow {
     version: AtomicU64,
@@ -141,7 +141,7 @@ impl CachedWindow {
         let end = UnixMillis(self.end.load(Relaxed));
         let low = u128::from(self.salt_low.load(Relaxed));
         let salt = u128::from(self.salt_high.load(Relaxed)) << 64 | low;
-        // A word of a later change brings, by the writer's Release fence, the odd version with it.
+        // If a word is from a later write, the writer's Release fence makes its odd version visible too.
         fence(Acquire);
         let is_consistent = version.is_multiple_of(2) && self.version.load(Relaxed) == version;
         is_consistent.then_some((Window { start, end }, salt))

@@ -1,4 +1,4 @@
-//! The laws of decisions in bounded mode.
+//! Tests of decisions in bounded mode.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -330,7 +330,7 @@ fn a_replica_without_a_share_falls_back_as_configured_until_it_has_one() {
     }
 }
 
-/// Alice's row in the hour of rule b.
+/// Returns Alice's row in the hourly window of rule b.
 fn hour_row(limiter: &Limiter) -> RowRef {
     let key = RowKey {
         rule: limiter.rules()[1].id(Period::Hour),
@@ -357,7 +357,7 @@ fn a_share_that_is_decided_wakes_those_who_wait_for_it() {
     assert!(is_admitted(&limiter.check(&[charge(0)], NOW)));
 }
 
-/// What happens to one of three nodes that share a limit.
+/// An operation on one of three nodes that share a limit.
 #[derive(Clone, Debug)]
 enum Op {
     Ask { node: usize, hits: u32 },

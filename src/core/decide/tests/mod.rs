@@ -1,4 +1,4 @@
-//! The laws of the decision, and its headers, against what Kong documents.
+//! Tests of decisions, and of their headers against Kong's documentation.
 
 mod bounded;
 mod calendar;
@@ -253,7 +253,7 @@ fn hits_weigh_and_those_that_do_not_fit_leave_room_for_those_that_do() {
     assert!(!is_admitted(&limiter.check(&[weighing(4096)], NOW)));
 }
 
-/// Eight threads that check until they have been denied a few times: what was admitted.
+/// Runs eight threads that send requests until each is denied a few times. Returns the number admitted.
 fn admitted_by_eight_threads(limiter: &Limiter, charges: &[Charge]) -> u64 {
     let admitted = AtomicU64::new(0);
     let start = Barrier::new(8);

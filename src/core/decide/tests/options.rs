@@ -1,4 +1,4 @@
-//! Rules that count in their own way: windows that slide, costs known later, and what happens where a mode fails.
+//! Tests of rule options: sliding windows, costs that are known later, and failure policies.
 
 use std::sync::Barrier;
 use std::sync::atomic::AtomicU64;
@@ -29,7 +29,7 @@ fn failures(windows: &[&str]) -> Rule {
     rule
 }
 
-/// `NOW`'s minute, from its start, and seconds into it or beyond.
+/// Returns the time `seconds` after the start of the minute of `NOW`.
 fn at(seconds: u64) -> UnixMillis {
     UnixMillis(NOW.0 - NOW.0 % MINUTE + seconds * 1000)
 }

@@ -1,7 +1,7 @@
 //! The demand of waiting requests for a lease, and the denial of those that the limit has no room for.
 //!
-//! A request counts its hits before it leaves its queue. Readers take the count first and skip requests that are being
-//! decided, so no request is counted twice. One that was skipped and still waits announces itself again.
+//! A request counts its hits before it leaves its queue. Readers take the count first and skip requests that are being decided,
+//! so no request is counted twice. A skipped request that still waits announces its demand again.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -10,21 +10,21 @@ use super::{QueuesRef, WaitKind, Waiter, WaitHandle, WaitQueues, waiters};
 use crate::table::RowRef;
 use crate::table::tokens::Shortfall;
 
-/// Requests are woken from the front of a queue, one per worker thread at a time.
+/// The most requests at the front of a queue that can be deciding at once: one per worker thread.
 const DECIDING_MAX: usize = 64;
 
 /// The hits that requests wait for in one row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct LeaseDemand {
-    /// Of the requests that fit the current lease.
+    /// The hits of the requests that fit the current lease.
     pub(crate) covered: u64,
-    /// Of the others.
+    /// The hits of the requests that do not fit the current lease.
     pub(crate) uncovered: u64,
-    /// The cost of the first of the others.
+    /// The cost of the first request that does not fit.
     pub(crate) next_cost: u64,
-    /// The others have different costs.
+    /// Whether the requests that do not fit have different costs.
     pub(crate) has_mixed_costs: bool,
-    /// Some request waits for other rows too, and spends nothing if one of those denies it.
+    /// Whether any request also waits for other rows, and spends nothing if one of those denies it.
     pub(crate) is_conditional: bool,
 }
 
@@ -47,12 +47,12 @@ impl WaitQueues {
         })
     }
 
-    /// Enters a request that needs leases, and may still be denied by another limit.
+    /// Queues a request that needs leases, and may still be denied by another limit.
     pub(crate) fn enter_tentative(self: &Arc<Self>, shortfall: &[Shortfall]) -> Option<WaitHandle<'static>> {
         self.enqueue(shortfall, QueuesRef::Shared(Arc::clone(self)), WaitKind::TentativeLease)
     }
 
-    /// Denies the requests for `row`, except for the first and those that fit `hits` with it.
+    /// Denies the requests that wait for `row`, except for the first and those that fit within `hits` together with it.
     pub(crate) fn deny_all_but_first(&self, row: RowRef, hits: u64) {
         let mut ahead = 0;
         self.deny_unless(row, |waiter| {
@@ -71,7 +71,7 @@ impl WaitQueues {
         });
     }
 
-    /// Denies the requests for `row` that do not fit, in their order.
+    /// Denies the requests that wait for `row` and fail `fits`, which is called in queue order.
     fn deny_unless(&self, row: RowRef, mut fits: impl FnMut(&Waiter) -> bool) {
         let mut shard = self.shard(row);
         let Some(queue) = shard.get_mut(&row) else {
@@ -123,7 +123,7 @@ impl WaitQueues {
 }
 
 impl WaitHandle<'_> {
-    /// Lists its rows for [`WaitQueues::take_demand_change`]. The caller then wakes replication.
+    /// Lists the request's rows for [`WaitQueues::take_demand_change`]. The caller then wakes replication.
     pub(crate) fn announce_demand(&self) {
         for row in &self.rows {
             if let Some(queue) = self.queues.shard(*row).get_mut(row)
@@ -134,8 +134,8 @@ impl WaitHandle<'_> {
         }
     }
 
-    /// Returns whether the `unused` hits of a lease suffice for it after the requests in front of it. This must agree with
-    /// [`WaitQueues::demand`], or the arbiter would wait for it to spend hits that it does not take.
+    /// Returns whether the `unused` hits of a lease cover this request after those in front of it. This must agree with
+    /// [`WaitQueues::demand`], or the arbiter would wait for the request to spend hits that it does not take.
     pub(crate) fn is_covered(&self, shortfall: &Shortfall, mut unused: u64) -> bool {
         for waiter in waiters(&self.queues.shard(shortfall.row), shortfall.row) {
             if unused < shortfall.hits {
@@ -154,7 +154,7 @@ impl WaitHandle<'_> {
         self.signal.is_deciding.store(is_deciding, SeqCst);
     }
 
-    /// Returns the row for which [`WaitQueues::remain`] denied it.
+    /// Returns the row for which [`WaitQueues::remain`] denied this request.
     pub(crate) fn denied_by(&self) -> Option<RowRef> {
         self.signal.lock().denied_by
     }

@@ -1,10 +1,10 @@
-//! Requests that wait for rights: who they are, in the order they came, and how they are woken.
+//! The queues of requests that wait for tokens or leases, in order of arrival.
 //!
-//! Owns no rights: whoever is woken decides again, and may be too late. Promises that rights which came while
-//! somebody waited are tried by somebody until one finds too few of them, and that the room is bounded.
+//! The queues own no tokens: a woken request decides again, and may be too late. Tokens that arrive while requests wait are
+//! offered to one request after another, until one finds too few. The queues are bounded.
 //!
-//! The order that loses nothing is: enter the room, decide once more, and only then wait. Rights that come
-//! after the decision find the request in the room.
+//! To lose no wake-up, a request enters the queue, decides once more, and only then waits. Tokens that arrive after that
+//! decision find it queued.
 
 mod leases;
 #[cfg(test)]
@@ -26,34 +26,34 @@ use crate::table::{RowRef, RowWatcher};
 
 pub(crate) use self::leases::LeaseDemand;
 
-/// Most that wait for one row: a hot key does not fill the room, and whoever comes later than so many would
-/// hardly be served within the time that requests wait.
+/// The most requests that wait for tokens of one row. A hot key cannot fill all queues, and later requests would hardly be
+/// served before they time out.
 const ROW_WAITERS_MAX: usize = 256;
-/// Most that wait in all: of the order of the requests that a node has in flight, at some 200 bytes each.
+/// The most requests that wait for tokens in total: about the number that a node has in flight, at roughly 200 bytes each.
 const TOKEN_WAITERS_MAX: usize = 4096;
-/// Most that wait for leases, for one row or in all. That takes a few round trips, and whoever is turned away may pass
-/// a limit, so there is room for a burst of all connections that a node has.
+/// The most requests that wait for leases, per row and in total. A lease takes a few round trips, and a request that cannot
+/// queue may exceed a limit, so this fits a burst from all connections of a node.
 const LEASE_WAITERS_MAX: usize = 1 << 16;
-/// Few threads meet in one shard, and there is no more than a cache line's worth of rows to one.
+/// The number of shards: enough that few threads contend for one, and that each has at most a cache line of rows.
 const SHARDS: usize = 64;
 
-/// Where requests wait for rights that peers may grant.
+/// The per-row queues in which requests wait for tokens or leases from peers.
 #[derive(Debug)]
 pub struct WaitQueues {
     shards: Box<[Mutex<Shard>]>,
     waiter_count: AtomicUsize,
-    /// Of those who wait for leases.
+    /// The number of requests that wait for leases.
     lease_waiter_count: AtomicUsize,
     next_sequence: AtomicU64,
     rejected: AtomicU64,
-    /// Rows whose demand for a lease has changed. A queue adds its row once until that is taken.
+    /// The rows whose demand for a lease has changed. A row is listed once until it is taken.
     changed_rows: SegQueue<RowRef>,
 }
 
-/// What is waited for, and with it for how long.
+/// The resource that a request waits for, which determines the queue limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum WaitKind {
-    /// Rights that others may grant.
+    /// Tokens that peers may grant.
     Tokens,
     /// A lease.
     Lease,
@@ -70,19 +70,19 @@ impl WaitKind {
     }
 }
 
-/// Those who wait for each row.
+/// The queue of each row.
 type Shard = HashMap<RowRef, RowQueue>;
 
-/// Those who wait for one row.
+/// The requests that wait for one row.
 #[derive(Debug, Default)]
 struct RowQueue {
-    /// In the order they came.
+    /// The requests in order of arrival.
     waiters: VecDeque<Waiter>,
-    /// The hits of those that are [`Waiter::is_certain`].
+    /// The total hits of the requests with [`Waiter::is_certain`] set.
     certain_hits: u64,
-    /// The most hits that one of them has wanted.
+    /// The largest cost of any request that has entered this queue.
     largest_cost: u64,
-    /// The row is in [`WaitQueues::changed_rows`].
+    /// Whether the row is in [`WaitQueues::changed_rows`].
     is_announced: bool,
 }
 
@@ -90,23 +90,23 @@ struct RowQueue {
 struct Waiter {
     sequence: u64,
     hits: u64,
-    /// It waits for no other row, so it spends its hits as soon as it can.
+    /// Whether the request waits for no other row, so that it spends its hits as soon as it can.
     is_certain: bool,
     signal: Arc<WakeSignal>,
 }
 
-/// How one waiting request is reached.
+/// The shared state through which a waiting request is woken.
 #[derive(Debug, Default)]
 struct WakeSignal {
     state: Mutex<SignalState>,
-    /// The request is being decided, so its hits may already be in the count.
+    /// Whether the request is being decided, so that its hits may already be in the count.
     is_deciding: AtomicBool,
 }
 
 #[derive(Debug, Default)]
 struct SignalState {
     reason: Option<WakeReason>,
-    /// The row whose limit has no room for it.
+    /// The row whose limit has no room for the request.
     denied_by: Option<RowRef>,
     waker: Option<Waker>,
 }
@@ -116,22 +116,22 @@ type Wakers = SmallVec<[Waker; 8]>;
 /// Why a waiting request was woken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WakeReason {
-    /// Rights have come: decide again. Others may have been quicker; then wait on.
+    /// Tokens have arrived: decide again, and keep waiting if other requests took them first.
     Retry,
-    /// Nobody has any rights left: deny.
+    /// No replica has tokens left: deny the request.
     Exhausted,
 }
 
-/// What happens in the room.
+/// Statistics of the wait queues.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WaitingStats {
-    /// Requests that wait now.
+    /// The requests that currently wait for tokens.
     pub waiting: usize,
-    /// Requests that found the room full since the start.
+    /// The requests that found the queues full since startup.
     pub turned_away: u64,
 }
 
-/// A place in the room, to be awaited as often as it says [`WakeReason::Retry`]. Dropping it leaves the room.
+/// A request's position in the queues. Await it again after each [`WakeReason::Retry`]. Dropping it leaves the queues.
 #[derive(Debug)]
 #[must_use = "dropping it leaves the room"]
 pub struct WaitHandle<'r> {
@@ -139,14 +139,14 @@ pub struct WaitHandle<'r> {
     kind: WaitKind,
     rows: SmallVec<[RowRef; 2]>,
     sequence: u64,
-    /// The most it wants of one row.
+    /// The request's largest cost in any of its rows.
     hits: u64,
     signal: Arc<WakeSignal>,
-    /// It was told to decide again, and what came of it is not known yet.
+    /// Whether the request was woken to decide again, and the result is not known yet.
     is_retrying: bool,
 }
 
-/// The room that a place is in, for as long as it is borrowed or for good.
+/// A borrowed or shared reference to the queues.
 #[derive(Debug)]
 enum QueuesRef<'r> {
     Borrowed(&'r WaitQueues),
@@ -177,7 +177,7 @@ impl Default for WaitQueues {
     }
 }
 
-/// The side that requests use.
+/// The interface that the counter table uses.
 impl RowWatcher for WaitQueues {
     /// Returns whether a request waits for a lease of `row`.
     fn is_watched(&self, row: RowRef) -> bool {
@@ -190,23 +190,23 @@ impl RowWatcher for WaitQueues {
 }
 
 impl WaitQueues {
-    /// Enters a request that lacks rights of these rows. From now on it is woken when they come, so it has to
-    /// decide once more before it waits. `None` when too many wait already.
+    /// Queues a request that lacks tokens in these rows. It is woken only by tokens that arrive from now on, so it must decide
+    /// once more before it waits. Returns `None` if too many requests wait.
     pub fn enter(&self, shortfall: &[Shortfall]) -> Option<WaitHandle<'_>> {
         self.enqueue(shortfall, QueuesRef::Borrowed(self), WaitKind::Tokens)
     }
 
-    /// Enters a request that lacks only leases. More of these may wait.
+    /// Queues a request that lacks only leases. The queue limits are higher for these.
     pub fn enter_briefly(&self, shortfall: &[Shortfall]) -> Option<WaitHandle<'_>> {
         self.enqueue(shortfall, QueuesRef::Borrowed(self), WaitKind::Lease)
     }
 
-    /// As [`WaitQueues::enter`], for a place that outlives the borrow.
+    /// Like [`WaitQueues::enter`], but returns a handle that does not borrow the queues.
     pub fn enter_shared(self: &Arc<Self>, shortfall: &[Shortfall]) -> Option<WaitHandle<'static>> {
         self.enqueue(shortfall, QueuesRef::Shared(Arc::clone(self)), WaitKind::Tokens)
     }
 
-    /// As [`WaitQueues::enter_briefly`], for a place that outlives the borrow.
+    /// Like [`WaitQueues::enter_briefly`], but returns a handle that does not borrow the queues.
     pub fn enter_shared_briefly(self: &Arc<Self>, shortfall: &[Shortfall]) -> Option<WaitHandle<'static>> {
         self.enqueue(shortfall, QueuesRef::Shared(Arc::clone(self)), WaitKind::Lease)
     }
@@ -235,11 +235,11 @@ impl WaitQueues {
             return Some(handle);
         }
         self.rejected.fetch_add(1, Relaxed);
-        // Dropped here, it leaves the rows that it has entered.
+        // Dropping the handle leaves the rows that it has entered.
         None
     }
 
-    /// How many are in the room for such a stay, and how many may be.
+    /// Returns the counter of the waiting requests of this `kind`, and its maximum.
     fn waiter_count(&self, kind: WaitKind) -> (&AtomicUsize, usize) {
         match kind {
             WaitKind::Tokens => (&self.waiter_count, TOKEN_WAITERS_MAX),
@@ -247,7 +247,7 @@ impl WaitQueues {
         }
     }
 
-    /// Totals for metrics.
+    /// Returns the totals for metrics.
     #[must_use]
     pub fn stats(&self) -> WaitingStats {
         WaitingStats {
@@ -257,9 +257,9 @@ impl WaitQueues {
     }
 }
 
-/// The side that replication uses.
+/// The interface that replication uses.
 impl WaitQueues {
-    /// Hits of the largest request that waits for `row`; 0 when none does.
+    /// Returns the cost of the largest request that waits for `row`; 0 if none does.
     #[must_use]
     pub fn largest(&self, row: RowRef) -> u64 {
         let shard = self.shard(row);
@@ -267,8 +267,7 @@ impl WaitQueues {
         hits.max().unwrap_or(0)
     }
 
-    /// `gained` more hits may be spent in `row`: wakes as many of those who wait for it as that may serve, and
-    /// at least one, first come first.
+    /// Wakes as many requests for `row` as the `gained` hits can serve, and at least one, in order of arrival.
     pub fn rights_came(&self, row: RowRef, gained: u64) {
         let mut wakers = Wakers::new();
         let mut left = gained.max(1);
@@ -283,7 +282,7 @@ impl WaitQueues {
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// Nobody has rights of `row` left: whoever waits for it is to be denied now.
+    /// Denies all requests that wait for `row`, because no replica has tokens left.
     pub fn exhausted(&self, row: RowRef) {
         let Some(queue) = self.shard(row).remove(&row) else {
             return;
@@ -297,8 +296,8 @@ impl WaitQueues {
         shard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets the first that waits for `row`, arrived at `from` or later and is `suited` decide again. If it was told to already, it passes on
-    /// when it has: those who come later do not overtake it.
+    /// Wakes the first request for `row` that has a sequence number of at least `from` and satisfies `is_eligible`. If it is
+    /// already woken, it wakes the next one after its decision, so that later requests do not overtake it.
     fn wake_next(&self, row: RowRef, from: u64, is_eligible: impl Fn(&Waiter) -> bool) {
         let mut wakers = Wakers::new();
         let shard = self.shard(row);
@@ -319,7 +318,7 @@ impl WaitQueues {
     }
 }
 
-/// Those who wait for `row`, in the order they came.
+/// Returns the requests that wait for `row`, in order of arrival.
 fn waiters(shard: &Shard, row: RowRef) -> impl Iterator<Item = &Waiter> {
     shard.get(&row).into_iter().flat_map(|queue| &queue.waiters)
 }
@@ -333,7 +332,7 @@ impl Waiter {
         self.signal.is_deciding.load(SeqCst)
     }
 
-    /// Tells it that it waits in vain.
+    /// Wakes the request with a denial.
     fn deny(&self, by: Option<RowRef>) {
         let mut signal = self.signal.lock();
         signal.denied_by = by;
@@ -349,7 +348,7 @@ impl WakeSignal {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tells it to decide again; false when it has been told something and has not heard yet.
+    /// Signals the request to decide again. Returns false if an earlier signal is still pending.
     fn signal_retry(&self, wakers: &mut Wakers) -> bool {
         let mut signal = self.lock();
         let is_new = signal.reason.is_none();
@@ -362,13 +361,14 @@ impl WakeSignal {
 }
 
 impl WaitHandle<'_> {
-    /// Whether it waits for these rows and no others.
+    /// Returns whether the request waits for exactly these rows.
     #[must_use]
     pub fn is_for(&self, shortfall: &[Shortfall]) -> bool {
         self.rows.iter().eq(shortfall.iter().map(|shortfall| &shortfall.row))
     }
 
-    /// Whether nobody waits longer for one of its rows: others need not ask for what it asks for.
+    /// Returns whether the request is the first in the queue of any of its rows. Later requests need not ask for the same
+    /// tokens.
     #[must_use]
     pub fn is_first(&self) -> bool {
         let leads = |row: &RowRef| {
@@ -379,8 +379,8 @@ impl WaitHandle<'_> {
         self.rows.iter().any(leads)
     }
 
-    /// Waits for `short` from now on: the request decided again, and lacks other rows than before. It keeps its place,
-    /// however full the room is. As after [`WaitQueues::enter`], it has to decide once more before it waits.
+    /// Moves the request to the queues of other rows, after a new decision found those short. It succeeds however full the
+    /// queues are. As after [`WaitQueues::enter`], the request must decide once more before it waits.
     pub fn turn_to(&mut self, shortfall: &[Shortfall]) {
         self.leave_rows();
         self.sequence = self.queues.next_sequence.fetch_add(1, Relaxed);
@@ -393,7 +393,8 @@ impl WaitHandle<'_> {
         }
     }
 
-    /// Enters the row of `short` as the last, unless `most` wait for it already. If `is_alone`, it waits for no other.
+    /// Appends the request to the queue of one row, unless `max` requests wait there. `is_alone` means that it waits for no
+    /// other row.
     fn push_to_row(&mut self, shortfall: Shortfall, is_alone: bool, max: usize) -> bool {
         let mut shard = self.queues.shard(shortfall.row);
         let queue = shard.entry(shortfall.row).or_default();
@@ -419,7 +420,7 @@ impl WaitHandle<'_> {
         for row in &rows {
             let mut shard = self.queues.shard(*row);
             if let Some(queue) = shard.get_mut(row) {
-                // Those who leave are the first as a rule.
+                // A request that leaves is usually the first.
                 let mut waiters = queue.waiters.iter();
                 if let Some(at) = waiters.position(|waiter| waiter.sequence == self.sequence)
                     && let Some(left) = queue.waiters.remove(at)
@@ -431,8 +432,8 @@ impl WaitHandle<'_> {
                 }
             }
         }
-        // What it was woken for and did not take, or not all of it, is for the next. Where nothing is left, that
-        // costs one decision in vain for each that was served.
+        // Any tokens that it was woken for and did not take go to the next request. If none are left, this costs one wasted
+        // decision for each served request.
         let reason = self.signal.lock().reason;
         if self.is_retrying || reason == Some(WakeReason::Retry) {
             for row in &rows {
@@ -441,8 +442,8 @@ impl WaitHandle<'_> {
         }
     }
 
-    /// It decided again and found too few rights. They may do for those who came later and want less, or whose
-    /// rows are not the one that this request still lacks.
+    /// Resumes the wait after a decision found too few tokens. Wakes a later request that they may suffice for: one that needs
+    /// fewer, or does not need the row that this request still lacks.
     fn resume_waiting(&mut self) {
         self.is_retrying = false;
         let waits_for_several = self.rows.len() > 1;

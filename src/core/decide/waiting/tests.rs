@@ -1,4 +1,4 @@
-//! The laws of the waiting room.
+//! Tests of the wait queues.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
@@ -25,7 +25,7 @@ impl Wake for WakeFlag {
     }
 }
 
-/// Polls `waiting`, with a bell that says whether it was woken since.
+/// Polls `waiting`. Also returns a flag that is set when it is woken.
 fn poll(waiting: &mut WaitHandle<'_>) -> (Poll<WakeReason>, Arc<WakeFlag>) {
     let flag = Arc::new(WakeFlag::default());
     let waker = Waker::from(Arc::clone(&flag));
@@ -37,7 +37,7 @@ fn were_woken(flags: &[Arc<WakeFlag>]) -> Vec<bool> {
     flags.iter().map(|flag| flag.0.load(SeqCst)).collect()
 }
 
-/// Waiters for row 1 that want so many hits each, all waiting.
+/// Queues one pending request for row 1 for each cost in `hits`.
 fn queue<'r>(queues: &'r WaitQueues, hits: &[u64]) -> (Vec<WaitHandle<'r>>, Vec<Arc<WakeFlag>>) {
     let enter = |hits: &u64| {
         let mut waiting = queues.enter(&[shortfall(1, *hits)]).unwrap();
@@ -220,7 +220,7 @@ impl Wake for ThreadWaker {
     }
 }
 
-/// Takes `hits` of `pool`, waiting for them in `room`.
+/// Takes `hits` from `pool`, waiting for them in `queues`.
 fn take(queues: &WaitQueues, pool: &AtomicU64, hits: u64) {
     let waker = Waker::from(Arc::new(ThreadWaker(thread::current())));
     let mut context = Context::from_waker(&waker);

@@ -10,28 +10,28 @@ use crate::replica::ReplicaId;
 /// The version of frames that carry confirmations.
 pub const FRAME_VERSION_CONFIRMATIONS: u8 = 4;
 
-/// Most bytes that a [`Confirmation`] adds to a frame: rule, window, key, and two counts.
+/// The most bytes that a [`Confirmation`] adds to a frame: rule, window, key, and two counts.
 pub const CONFIRMATION_BYTES_MAX: usize = 8 + 2 * 9 + 16 + 9 + 1 + 9;
 
-/// What one replica says to another of its own count of a row.
+/// A message in which a replica reports its count of a row to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Confirmation {
     /// The row.
     pub key: RowKey,
     /// Hits that the sender has counted; at most [`COUNT_MAX`].
     pub count: u64,
-    /// What the sender has heard that the receiver counted, if it answers; otherwise it wants an answer.
+    /// In a reply, the receiver's count as the sender knows it. `None` requests a reply.
     pub heard: Option<u64>,
 }
 
-/// What a datagram of version 4 carries.
+/// The contents of a datagram of version 4.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfirmationFrame {
-    /// Who sends it.
+    /// The sending replica.
     pub sender: ReplicaId,
     /// The sender's wall clock.
     pub sent_at: UnixMillis,
-    /// At least one.
+    /// The confirmations; at least one.
     pub confirmations: Vec<Confirmation>,
 }
 
@@ -52,13 +52,13 @@ struct WireConfirmation {
     acknowledged: Option<u64>,
 }
 
-/// Whether `bytes` are a frame of this kind.
+/// Returns whether `bytes` are a frame of version 4.
 #[must_use]
 pub fn has_confirmations(bytes: &[u8]) -> bool {
     bytes.first() == Some(&FRAME_VERSION_CONFIRMATIONS)
 }
 
-/// The bytes of `frame`.
+/// Encodes `frame`.
 #[must_use]
 pub fn encode_confirmations(frame: &ConfirmationFrame) -> Vec<u8> {
     let to_wire = |confirmation: &Confirmation| {

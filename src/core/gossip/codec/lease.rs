@@ -18,13 +18,13 @@ pub(crate) const LEASE_HEADER_BYTES_MAX: usize = 2 * 10 + 3;
 pub(crate) struct LeaseReport {
     /// Increases with every report of the node. The newest report wins.
     pub(crate) serial: u64,
-    /// Increases whenever the node lowers its lease. It ignores grants for an earlier term.
+    /// Increases whenever the node lowers its lease. The node ignores grants for an earlier term.
     pub(crate) term: u64,
     /// The limit, less the weight of the previous window.
     pub(crate) room: u64,
     /// The hits that the node has admitted.
     pub(crate) count: u64,
-    /// Its lease.
+    /// The node's current lease.
     pub(crate) lease: u64,
     /// `count` plus the waiting requests that fit the lease.
     pub(crate) covered: u64,
@@ -32,22 +32,22 @@ pub(crate) struct LeaseReport {
     pub(crate) wanted: u64,
     /// The cost of the first request that does not fit.
     pub(crate) next_cost: u64,
-    /// The requests that do not fit have different costs.
+    /// Whether the requests that do not fit have different costs.
     pub(crate) has_mixed_costs: bool,
-    /// Another limit may still deny some of the waiting requests.
+    /// Whether another limit may still deny some of the waiting requests.
     pub(crate) is_conditional: bool,
-    /// The node wants an answer: for `wanted`, or to renew its lease in advance.
+    /// Whether the node wants a reply: for `wanted`, or to renew its lease in advance.
     pub(crate) is_request: bool,
 }
 
-/// The answer of an arbiter, or its request for unused hits.
+/// An arbiter's reply to a report, or its recall of unused hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct LeaseGrant {
-    /// Of the newest report that the arbiter has; zero if it has none.
+    /// The serial of the newest report that the arbiter has received; zero if it has none.
     pub(crate) serial: u64,
-    /// Of that report.
+    /// The term of the newest report that the arbiter has received.
     pub(crate) term: u64,
-    /// The lease in that term.
+    /// The node's lease in `term`.
     pub(crate) lease: u64,
     /// The hits that other nodes have admitted or are certain to admit.
     pub(crate) others: u64,
@@ -57,14 +57,14 @@ pub(crate) struct LeaseGrant {
 /// The state of a request for a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) enum GrantStatus {
-    /// It is served in part, and the arbiter is recalling other leases for the rest.
+    /// The request is partly served, and the arbiter is recalling other leases for the rest.
     Partial,
-    /// It is served.
+    /// The request is fully served.
     Complete,
-    /// The limit is reached: the count of the node cannot pass `most`.
+    /// The limit is reached: the node's count cannot exceed `most`.
     Exhausted { most: u64 },
-    /// The node must give back all but `keep` unused hits, and report. If it `preempts`, the hits of waiting requests
-    /// count as unused.
+    /// The node must give back all but `keep` unused hits, and report. If `preempts` is set, the hits of waiting requests count
+    /// as unused.
     Recall { keep: u64, preempts: bool },
 }
 
@@ -110,21 +110,23 @@ impl LeaseMessage {
 pub(crate) enum NodeCondition {
     #[default]
     Ready = 1,
-    /// It has recently stalled or lagged, so other nodes arbitrate.
+    /// The sender has recently stalled or lagged, so other nodes arbitrate.
     Recovering = 2,
-    /// It also reads its datagrams late. It keeps using its leases, and requests should not wait for it.
+    /// The sender is recovering and also reads its datagrams late. It keeps using its leases, and requests should not wait for
+    /// it.
     Lagging = 3,
 }
 
-/// The rule by which the sender's members imply the arbiters, stated in the second byte of the padding. Zero, or no byte, is the
-/// default: one group.
+/// The scheme by which the sender derives arbiters from the membership, stated in the second byte of the padding. Zero, or no
+/// byte, is the default: one group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ArbiterLayout(u8);
 
 impl ArbiterLayout {
     const LEGACY: u8 = 0x80;
 
-    /// The bound on members keeps `groups` below the 128 that it can state. A legacy layout is greater than all others.
+    /// Creates a layout. The member limit keeps `groups` below 128, the most that can be encoded. A legacy layout compares
+    /// greater than all others.
     pub(crate) fn new(groups: usize, is_legacy: bool) -> Self {
         let further = u8::try_from(groups.saturating_sub(1)).unwrap_or(u8::MAX);
         Self(further.min(!Self::LEGACY) | if is_legacy { Self::LEGACY } else { 0 })
@@ -147,11 +149,11 @@ pub(crate) struct LeaseFrame {
     pub(crate) sent_at: UnixMillis,
     /// A timestamp that the receiver must echo at once.
     pub(crate) probe: Option<u64>,
-    /// The timestamp of a probe of the receiver.
+    /// The echoed timestamp of a probe from the receiver.
     pub(crate) echo: Option<u64>,
     pub(crate) messages: Vec<(RowKey, LeaseMessage)>,
     pub(crate) condition: Option<NodeCondition>,
-    /// Only with a condition.
+    /// The sender's arbiter layout. Sent only together with `condition`.
     pub(crate) layout: ArbiterLayout,
     /// Bytes that test whether the path carries large datagrams.
     pub(crate) padding: usize,
@@ -179,7 +181,7 @@ struct WireMessage {
 /// The index of a message, and the fields of its [`Refunds`]. The padding has a list of them after the condition and the layout.
 type WireRefunds = (u64, u64, u64);
 
-/// The most that one entry adds to a frame, including the growth of the lengths of the list and the padding.
+/// The most bytes that one [`WireRefunds`] adds to a frame, including the growth of the lengths of the list and the padding.
 const REFUNDS_BYTES_MAX: usize = 3 + 2 * 9 + 3 + 2;
 
 impl WireMessage {
@@ -239,9 +241,9 @@ impl WireMessage {
     }
 }
 
-/// The cost of all requests that can wait for one pool.
+/// The largest valid amount in a pool report: the cost of all requests that can wait for one pool.
 const POOL_AMOUNT_MAX: u64 = 1 << 46;
-/// The grants of one term: billions of requests of the largest cost, and far from overflow.
+/// The largest valid total of grants in one term: billions of requests of the largest cost, and far from overflow.
 const POOL_GRANTED_MAX: u64 = 1 << 62;
 
 fn is_valid_shape(shape: PoolShape) -> bool {

@@ -1,7 +1,7 @@
-//! The wire codec: the one place where bincode meets bytes from the network.
+//! The wire codec: the only place where bincode decodes bytes from the network.
 //!
-//! Every length is bounded before it is allocated, every value is checked once here, and what comes out
-//! is safe to use without another look. `docs/internals/protocol.md` specifies each field.
+//! Every length is bounded before it is allocated, and every value is validated here, so the results need no further checks.
+//! `docs/internals/protocol.md` specifies each field.
 
 mod confirmation;
 mod lease;
@@ -34,84 +34,84 @@ pub use size::{
 };
 pub use weir_rules::{FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, WINDOW_MILLIS_MAX};
 
-/// The newest version in which rows, digests and transfers are written; sent once every live peer understands it.
+/// The newest version for rows, digests and transfers. It is sent once every live peer supports it.
 pub const FRAME_VERSION: u8 = 3;
 
-/// The first version in which rights to bounded rows move: grants and transfers.
+/// The first version that supports token transfers for bounded rows, and their grants.
 pub const FRAME_VERSION_TOKENS: u8 = 3;
 
-/// Most bytes that a frame may take once it is decoded; as many as fit a UDP datagram.
+/// The most bytes that a decoded frame may occupy: the size limit of a UDP datagram.
 pub const FRAME_BYTES_MAX: usize = 65_536;
 
-/// Largest frame that is sent. A receiver counts what the parts of a frame take once they are decoded, which is less than
-/// three times what `size` says of them.
+/// The size of the largest frame that is sent. A receiver limits the decoded size, which is less than three times the encoded
+/// size that `size` computes.
 pub const FRAME_BYTES_SENT_MAX: usize = FRAME_BYTES_MAX / 3;
 
-/// Largest own count a row may claim: what the packed counter of a row can hold.
+/// The largest count that a replica may report for a row: the capacity of a row's packed counter.
 pub const COUNT_MAX: u64 = (1 << 40) - 1;
 
-/// Newest version a frame may name. A million releases a second reach it in nine years; so far from the end
-/// of the type no arithmetic on versions overflows.
+/// The highest log version that a frame may contain. A million versions per second reach it in nine years, and it is low enough
+/// that arithmetic on versions cannot overflow.
 pub const VERSION_MAX: Version = 1 << 48;
 
-/// Most takers that one replica grants rights of one row to. A row with all of them takes 400 bytes: it still
-/// fits every frame, and a node seldom asks more than three peers.
+/// The most recipients of one replica's grants in one row. A row with that many takes 400 bytes and still fits every frame. A
+/// node seldom asks more than three peers.
 pub const GRANTS_MAX: usize = 16;
 
 /// A position in a replica's version log. Versions are contiguous and start at 1; 0 means "nothing yet".
 pub type Version = u64;
 
-/// A half-open stretch `(after, to]` of a version log.
+/// A half-open range `(after, to]` of a version log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Interval {
-    /// Last version before the interval.
+    /// The last version before the interval.
     pub after: Version,
-    /// Last version in it.
+    /// The last version in the interval.
     pub to: Version,
 }
 
-/// A stretch that was received beyond a claim, and how far the log must be held for it to count.
+/// An interval that was received beyond the confirmed prefix of a log, with the version at which it becomes complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct ReceivedInterval {
-    /// The stretch.
+    /// The received versions.
     pub interval: Interval,
-    /// See [`Delta::complete_at`].
+    /// The version up to which the log must be held for the interval to count, as in [`Delta::complete_at`].
     pub complete_at: Version,
 }
 
-/// What one datagram carries.
+/// The contents of one datagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// Who sends it. Trusted because the datagram was sealed, whatever address it came from.
+    /// The sending replica. It is trusted because the datagram was authenticated, whatever its source address.
     pub sender: ReplicaId,
     /// The sender's wall clock.
     pub sent_at: UnixMillis,
-    /// What it says.
+    /// The payload.
     pub body: Body,
 }
 
-/// What a frame says.
+/// The payload of a frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body {
     /// Rows: one delta in version 1, at least one in later ones.
     Deltas(Vec<Delta>),
-    /// What the sender holds.
+    /// A summary of the log versions that the sender holds.
     Digest(Digest),
-    /// Asks for rights and what answers them, at least one. From version 3 on.
+    /// Token requests and replies; at least one. Requires version 3.
     Transfers(Vec<Transfer>),
 }
 
-/// Rows of one version log, and the interval of the log they stand for.
+/// The rows in one interval of a version log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delta {
-    /// Whose log.
+    /// The replica that owns the log.
     pub log: ReplicaId,
-    /// The stretch of the log that the rows stand for.
+    /// The interval of the log that the rows cover.
     pub interval: Interval,
-    /// Holding the interval means something only once the log is held up to here: rows that left it
-    /// stand at most this far on.
+    /// The version up to which the log must be held for the interval to be complete. Rows that have moved out of the interval
+    /// have at most this version.
     pub complete_at: Version,
-    /// The sender has more of this log and paused; ask again.
+    /// Whether the sender has more of this log and paused. The receiver must request the rest.
     pub paused: bool,
     /// The rows, in ascending order of version.
     pub rows: Vec<DeltaRow>,
@@ -120,88 +120,88 @@ pub struct Delta {
 /// One row on the wire.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeltaRow {
-    /// Its place in the log.
+    /// The row's version in the log.
     pub version: Version,
-    /// Whose count it is, when it is not the log owner's: a row adopted from a replica that died.
+    /// The replica that owns the count, if it is not the log's owner: the row was adopted from a dead replica.
     pub subject: Option<ReplicaId>,
-    /// Which counter.
+    /// The counter that the row belongs to.
     pub key: RowKey,
     /// The subject's own count; 1 to [`COUNT_MAX`].
     pub count: u64,
-    /// What of that count the subject granted to others: at most [`GRANTS_MAX`], sorted by taker. Versions
-    /// before 3 leave it out.
+    /// The part of the count that the subject granted to other replicas: at most [`GRANTS_MAX`] grants, sorted by recipient.
+    /// Versions before 3 omit it.
     pub grants: Vec<Grant>,
 }
 
-/// Rights to one row that its subject gave away.
+/// The tokens of one row that its subject granted to another replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Grant {
-    /// Who received them: the hash that members are ranked by ([`crate::bounded::replica_hash`]), so that a
-    /// grant need not name a replica that the receiver never heard of.
+    /// The recipient's [`crate::bounded::replica_hash`], so that a grant need not name a replica that the frame's receiver does
+    /// not know.
     pub taker: u64,
-    /// How many hits in all so far; 1 to [`COUNT_MAX`].
+    /// The cumulative tokens granted; 1 to [`COUNT_MAX`].
     pub hits: u64,
 }
 
-/// One step of a transfer of rights between the sender of a frame and its receiver.
+/// One message of a token transfer between the sender of a frame and its receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transfer {
     /// The row.
     pub key: RowKey,
-    /// What the sender says of it.
+    /// The request or reply.
     pub kind: TransferKind,
 }
 
-/// What one replica says to another of the rights to one row. No number is above [`COUNT_MAX`].
+/// A request or reply about the tokens of one row. No number exceeds [`COUNT_MAX`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransferKind {
-    /// The sender wants rights of the receiver.
+    /// The sender requests tokens from the receiver.
     Ask(TokenRequest),
-    /// What the sender has granted to the receiver, and whether anything is left.
+    /// The sender's total grant to the receiver, and whether it has tokens left.
     Answer(TokenReply),
 }
 
-/// What a replica holds of each log, one page of it.
+/// One page of the summary of the log versions that a replica holds.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Digest {
-    /// Ask the receiver for its own digest in return.
+    /// Whether the receiver should reply with its own digest.
     pub wants_reply: bool,
-    /// The page covers the logs of replicas above this one…
+    /// The exclusive lower bound of the replicas whose logs this page covers; `None` for the first page.
     pub above: Option<ReplicaId>,
-    /// …up to and including this one; `None`: to the end. A log in the page's range that is not listed
-    /// is not held at all.
+    /// The inclusive upper bound of the replicas; `None` for the last page. A log in the page's range that is not listed is not
+    /// held at all.
     pub up_to: Option<ReplicaId>,
     /// The logs, sorted by replica.
     pub entries: Vec<DigestEntry>,
 }
 
-/// What a replica holds of one log.
+/// The versions that a replica holds of one log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DigestEntry {
-    /// Whose log.
+    /// The replica that owns the log.
     pub log: ReplicaId,
-    /// Everything up to here is held.
+    /// The version up to which the log is held without gaps.
     pub confirmed: Version,
-    /// Stretches beyond that were received too. Whoever can give all that one asks for may skip it.
+    /// The intervals received beyond `confirmed`. A peer that can supply all requested versions may skip them.
     pub received: Vec<ReceivedInterval>,
 }
 
-/// Why bytes are no frame. Nothing was changed by them.
+/// The reason why bytes are not a valid frame. They changed no state.
 #[derive(Debug, Error)]
 pub enum FrameError {
-    /// A frame of a version this node does not speak.
+    /// This node does not support the frame's version.
     #[error("unsupported frame version {0}; this node supports up to {FRAME_VERSION_NEWEST}")]
     Version(u8),
-    /// It does not decode.
+    /// The bytes cannot be decoded.
     #[error("malformed frame: {0}")]
     Malformed(#[from] bincode::error::DecodeError),
-    /// It decodes to something out of bounds.
+    /// A decoded value is out of bounds.
     #[error("frame out of bounds: {0}")]
     Bounds(&'static str),
 }
 
 impl FrameError {
-    /// A short label for metrics.
+    /// Returns a short label for metrics.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
@@ -212,15 +212,14 @@ impl FrameError {
     }
 }
 
-/// The bytes of `frame` in the newest version.
+/// Encodes `frame` in the newest version.
 #[must_use]
 pub fn encode(frame: &Frame) -> Vec<u8> {
     encode_as(frame, FRAME_VERSION).expect("the newest version says everything")
 }
 
-/// The bytes of `frame` in `version`: a version byte, then bincode 2 with variable-length integers. `None`
-/// when that version cannot say it: version 1 has one delta a frame, and transfers exist from version 3 on.
-/// Versions before 3 leave grants out.
+/// Encodes `frame` in `version`: a version byte, then bincode 2 with variable-length integers. Returns `None` if that version
+/// cannot represent it: version 1 has one delta per frame, and transfers require version 3. Versions before 3 omit grants.
 #[must_use]
 pub fn encode_as(frame: &Frame, version: u8) -> Option<Vec<u8>> {
     let mut bytes = vec![version];

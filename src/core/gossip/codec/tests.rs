@@ -63,7 +63,7 @@ fn deltas() -> impl Strategy<Value = Delta> {
         })
 }
 
-/// Mostly none, now and then as many as there may be.
+/// Generates grants: usually none, and sometimes the maximum.
 fn grants() -> impl Strategy<Value = Vec<Grant>> {
     let some = proptest::collection::btree_map(any::<u64>(), 1..=COUNT_MAX, 0..=GRANTS_MAX);
     let some = some.prop_map(|grants| {
@@ -194,7 +194,7 @@ proptest! {
     }
 }
 
-/// What versions before 3 say of `frame`.
+/// Returns `frame` as versions before 3 encode it: without grants.
 fn without_grants(frame: &Frame) -> Frame {
     let mut frame = frame.clone();
     if let Body::Deltas(deltas) = &mut frame.body {
@@ -254,7 +254,7 @@ fn rows_that_claim_one_version_read_back_as_they_were_read() {
     assert_eq!(decode(&encode(&read)).expect("decodes"), read);
 }
 
-/// A frame of one row with these grants, encoded as they are.
+/// Encodes and decodes a frame of one row with exactly these grants.
 fn decode_with_grants(grants: &[(u64, u64)]) -> Result<Frame, FrameError> {
     let mut frame = delta_of_three_rows([5, 9]);
     if let Body::Deltas(deltas) = &mut frame.body {
@@ -329,7 +329,7 @@ fn a_hostile_length_is_refused_without_an_allocation() {
     assert!(matches!(decode(&bytes), Err(FrameError::Malformed(_))));
 }
 
-/// As many of `part` as `size` lets into the largest frame that is sent.
+/// Returns as many copies of `part`, of `size` bytes each, as fit the largest frame that is sent.
 fn as_many_as_fit<T: Clone>(part: &T, overhead: usize, size: usize) -> Vec<T> {
     vec![part.clone(); (FRAME_BYTES_SENT_MAX - overhead) / size]
 }

@@ -74,7 +74,7 @@ struct WireRow {
     count: u64,
 }
 
-/// A group of version 3: the rows, and what their subject granted of them.
+/// A group of rows in version 3, with the grants of their subject.
 #[derive(Encode, Decode)]
 pub(super) struct WireGroupV3 {
     group: WireGroup,
@@ -133,13 +133,13 @@ struct WireDigestEntry {
     received: Vec<ReceivedInterval>,
 }
 
-/// Appends the bytes of `wire`.
+/// Appends the encoding of `wire` to `bytes`.
 pub(super) fn write(wire: &impl Encode, bytes: &mut Vec<u8>) {
     bincode::encode_into_std_write(wire, bytes, bincode::config::standard())
         .expect("writing to a Vec does not fail and every field has a plain encoding");
 }
 
-/// Reads all of `bytes`.
+/// Decodes `bytes`, and rejects trailing bytes.
 pub(super) fn read<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError> {
     let (wire, used): (W, usize) = bincode::decode_from_slice(bytes, wire_config())?;
     if used == bytes.len() {
@@ -154,7 +154,7 @@ pub(super) fn read_prefix<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError> 
     Ok(bincode::decode_from_slice(bytes, wire_config())?.0)
 }
 
-/// Version 1, unless `frame` carries more than one delta.
+/// Converts `frame` to version 1; `None` if it has more than one delta, or transfers.
 pub(super) fn to_v1(frame: &Frame) -> Option<WireFrame<BodyV1>> {
     let body = match &frame.body {
         Body::Deltas(deltas) => match deltas.as_slice() {
@@ -167,7 +167,7 @@ pub(super) fn to_v1(frame: &Frame) -> Option<WireFrame<BodyV1>> {
     Some(wrap_body(frame, body))
 }
 
-/// Version 2, unless `frame` moves rights.
+/// Converts `frame` to version 2; `None` if it has transfers.
 pub(super) fn to_v2(frame: &Frame) -> Option<WireFrame<BodyV2>> {
     let body = match &frame.body {
         Body::Deltas(deltas) => BodyV2::Deltas(deltas_to_wire(deltas, &frame.sender)),
@@ -177,7 +177,7 @@ pub(super) fn to_v2(frame: &Frame) -> Option<WireFrame<BodyV2>> {
     Some(wrap_body(frame, body))
 }
 
-/// Version 3.
+/// Converts `frame` to version 3.
 pub(super) fn to_v3(frame: &Frame) -> WireFrame<BodyV3> {
     let body = match &frame.body {
         Body::Deltas(deltas) => BodyV3::Deltas(deltas_to_wire(deltas, &frame.sender)),
@@ -258,7 +258,7 @@ fn deltas_to_wire<G: From<WireGroupV3>>(deltas: &[Delta], sender: &ReplicaId) ->
     deltas.iter().map(|delta| delta_to_wire(delta, sender)).collect()
 }
 
-/// A group in the making: what its rows have in common, and they.
+/// A group under construction: the rows that share a subject, rule and window.
 struct GroupBuilder<'a> {
     header: (Option<&'a ReplicaId>, RuleId, Window),
     rows: Vec<WireRow>,
@@ -392,7 +392,7 @@ fn delta_from_wire<G: Into<WireGroupV3>>(
             grant_from_wire(row.ok_or(FrameError::Bounds("grant of no row"))?, &grant)?;
         }
     }
-    // Two rows may claim one version; what was read must not depend on the order of the groups even then.
+    // Two rows may have the same version. Even then, the result must not depend on the order of the groups.
     rows.sort_by(|a, b| {
         let rest = |row: &DeltaRow| (row.key, row.count);
         let rest = || rest(a).cmp(&rest(b)).then_with(|| a.grants.cmp(&b.grants));
@@ -413,7 +413,7 @@ fn delta_from_wire<G: Into<WireGroupV3>>(
     })
 }
 
-/// Grants stand in the order of their rows, and of their takers within a row: what repeats is refused.
+/// Adds a grant to `row_index`. A row's grants must be sorted by recipient, and duplicates are rejected.
 fn grant_from_wire(row: &mut DeltaRow, wire: &WireGrant) -> Result<(), FrameError> {
     if row.grants.len() >= GRANTS_MAX {
         return Err(FrameError::Bounds("takers of a row"));

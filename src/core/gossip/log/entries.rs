@@ -1,19 +1,19 @@
-//! Entries in ascending order of version, in chunks: 12 bytes an entry, and no more than a chunk unused.
+//! Chunked storage of log entries, sorted by version. An entry takes 12 bytes, and at most one chunk is unused.
 
 use super::super::codec::Version;
 use super::version_log::{LogEntry, PackedRow};
 
-/// Entries of a full chunk: 3 KiB, so that a million entries need one list of 4,000.
+/// The entries in a full chunk (3 KiB). A million entries need about 4,000 chunks.
 const CHUNK_LEN: usize = 256;
 
-/// Some entries that stand next to each other; never none.
+/// A nonempty run of consecutive entries.
 #[derive(Debug)]
 struct Chunk {
     base: Version,
     entries: Vec<PackedEntry>,
 }
 
-/// An entry whose version is the chunk's base and `offset`.
+/// A log entry whose version is stored as an `offset` from the base of its chunk.
 #[derive(Clone, Copy, Debug)]
 struct PackedEntry {
     offset: u32,
@@ -26,7 +26,7 @@ const _: () = assert!(
 );
 
 impl Chunk {
-    /// A chunk with `entry`, and room for `room` in all.
+    /// Creates a chunk that contains `entry` and has space for `capacity` entries.
     fn new(entry: LogEntry, capacity: usize) -> Self {
         let mut entries = Vec::with_capacity(capacity);
         entries.push(PackedEntry {
@@ -58,12 +58,12 @@ impl Chunk {
             .partition_point(|packed| self.unpack(*packed).version < version)
     }
 
-    /// Where `version` stands within this chunk, if it can.
+    /// Returns the offset of `version` from the base, or `None` if it is out of range.
     fn offset(&self, version: Version) -> Option<u32> {
         u32::try_from(version.checked_sub(self.base)?).ok()
     }
 
-    /// Makes room for a version below the base, if the newest can still be told by an offset.
+    /// Lowers the base to `version` if necessary. Returns false if the offset of the newest entry would overflow.
     fn rebase(&mut self, version: Version) -> bool {
         let Some(by) = self.base.checked_sub(version) else {
             return true;
@@ -79,14 +79,14 @@ impl Chunk {
     }
 }
 
-/// Where an entry stands.
+/// The position of an entry: its chunk, and its index in that chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Position {
     chunk: usize,
     index: usize,
 }
 
-/// The list.
+/// The entries of one log, sorted by version.
 #[derive(Debug, Default)]
 pub(super) struct LogEntries {
     chunks: Vec<Chunk>,
@@ -114,12 +114,12 @@ impl LogEntries {
             chunk.entries.push(PackedEntry { offset, row: rest });
             return;
         }
-        // Most logs are short, and those that are not fill their chunks.
+        // Most logs are short, so the first chunk starts small. Longer logs fill their chunks.
         let capacity = if self.chunks.is_empty() { 1 } else { CHUNK_LEN };
         self.chunks.push(Chunk::new(entry, capacity));
     }
 
-    /// Puts an entry behind all that are not newer, or in the place of the same one.
+    /// Inserts `entry` after all entries that are not newer, or replaces the one with the same version, slot and subject.
     pub(super) fn insert(&mut self, entry: LogEntry) {
         if let Some(position) = self.find(entry) {
             if let Some(known) = self.packed_mut(position) {
@@ -157,7 +157,7 @@ impl LogEntries {
             .map(|(_, entry)| entry)
     }
 
-    /// Takes out the entries above `after`.
+    /// Removes and returns the entries above `after`.
     pub(super) fn split_off(&mut self, after: Version) -> Self {
         let Some(first) = after.checked_add(1).map(|version| self.lower_bound(version)) else {
             return Self::default();
@@ -176,7 +176,7 @@ impl LogEntries {
         upper
     }
 
-    /// Drops the entries that `keeps` disowns, and fills the chunks anew.
+    /// Retains the entries for which `keep` returns true, and repacks the chunks.
     pub(super) fn retain(&mut self, mut keep: impl FnMut(&LogEntry) -> bool) {
         let old = std::mem::take(self);
         for chunk in old.chunks {
@@ -185,14 +185,14 @@ impl LogEntries {
         }
     }
 
-    /// The place of the first entry that is not below `version`.
+    /// Returns the position of the first entry that is not below `version`.
     fn lower_bound(&self, version: Version) -> Position {
         let chunk = self.chunks.partition_point(|chunk| chunk.last_version() < version);
         let at = self.chunks.get(chunk).map_or(0, |chunk| chunk.lower_bound(version));
         Position { chunk, index: at }
     }
 
-    /// All entries from a place on, with their places.
+    /// Iterates over the entries from `first` on, with their positions.
     fn iter_from(&self, first: Position) -> impl Iterator<Item = (Position, LogEntry)> {
         let chunks = self.chunks.iter().enumerate().skip(first.chunk);
         chunks.flat_map(move |(index, chunk)| {
@@ -236,9 +236,9 @@ mod tests {
 
     #[derive(Clone, Debug)]
     enum Change {
-        /// So many entries, the first so far above the last.
+        /// Appends entries: the version gap before the first, and their number.
         Append(u64, usize),
-        /// An entry so far below the last, of one of a few slots.
+        /// Inserts an entry: its distance below the last version, and its slot.
         Insert(u64, u32),
         SplitOff(u64),
         KeepSlots(u32),

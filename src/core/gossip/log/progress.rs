@@ -1,9 +1,8 @@
-//! How far a replica holds another's version log, with loss and reordering.
+//! Tracks how much of another replica's version log has been received, despite loss and reordering.
 //!
-//! A stretch of a log may be received long before what lies in front of it. Its rows are merged at once,
-//! since merging is harmless in any order, but it is *claimed* only when everything before it is held and
-//! every row that has since left it for a later place is held too (`complete_at`). [`LogProgress::confirmed`]
-//! is that claim:
+//! A range of a log can arrive long before earlier ranges. Its rows are merged immediately, since merges commute. The range is
+//! *claimed* only when all earlier versions are held, as well as every row that has since moved from it to a later version
+//! (`complete_at`). [`LogProgress::confirmed`] is the highest claimed version, with this invariant:
 //!
 //! > For every row that the owner released at a version up to `confirmed`, this replica holds at least
 //! > the count that was released there, or the row's window has ended.
@@ -12,17 +11,17 @@ use std::collections::BTreeMap;
 
 use crate::gossip::codec::{Interval, ReceivedInterval, Version};
 
-/// Received stretches beyond the claim, at most this many; a datagram that would need more is merged, but
-/// not claimed. With one lost datagram in five, a tick of 100 bursts leaves about 20 gaps.
+/// The maximum number of received ranges above the confirmed version. A datagram that would need more is merged but not
+/// claimed. At 20% packet loss, a tick of 100 pushes leaves about 20 gaps.
 const SEGMENTS_MAX: usize = 256;
 
-/// Conditions told apart within one connected stretch, where they have to be few. Each giver has its own, and another
-/// one after a compaction.
+/// The maximum number of distinct `complete_at` values in a condensed contiguous range. Each sender has its own value, which
+/// changes with each compaction.
 const CONDITIONS_MAX: usize = 12;
 
 type Segment = ReceivedInterval;
 
-/// The claim on one log, and what was received beyond it. `T` is what waits at a version.
+/// The confirmed version of one log, and the ranges received above it. `T` is the row that is pending at a version.
 #[derive(Debug)]
 pub(crate) struct LogProgress<T> {
     confirmed: Version,
@@ -41,20 +40,20 @@ impl<T> Default for LogProgress<T> {
 }
 
 impl<T> LogProgress<T> {
-    /// Everything up to here is held.
+    /// Returns the version up to which the log is held completely.
     pub(crate) fn confirmed(&self) -> Version {
         self.confirmed
     }
 
-    /// What was received beyond the claim, the first `most` stretches: more than [`CONDITIONS_MAX`], so that whoever goes
-    /// by them begins with what is missing.
+    /// Returns the first `max` received ranges above the confirmed version. `max` should exceed [`CONDITIONS_MAX`], so that a
+    /// repair based on them starts with missing data.
     pub(crate) fn received(&self, max: usize) -> Vec<ReceivedInterval> {
         let mut received = condense(&self.segments);
         received.truncate(max);
         received
     }
 
-    /// How many versions up to `to` were received, claimed or not.
+    /// Returns the number of versions up to `to` that were received, confirmed or not.
     pub(crate) fn count_received(&self, to: Version) -> Version {
         let beyond = self.segments.iter().map(|segment| {
             let end = segment.interval.to.min(to);
@@ -63,7 +62,7 @@ impl<T> LogProgress<T> {
         self.confirmed.min(to) + beyond.sum::<Version>()
     }
 
-    /// Whether something in front of a received stretch is missing.
+    /// Returns whether versions are missing before a received range.
     pub(crate) fn has_gap(&self) -> bool {
         self.segments
             .first()
@@ -74,8 +73,8 @@ impl<T> LogProgress<T> {
                 .any(|pair| pair[0].interval.to < pair[1].interval.after)
     }
 
-    /// Whether a stretch with rows at `versions` would be taken in, where at most `pending_max` rows may wait.
-    /// What is claimed at once always is: it waits for nothing.
+    /// Returns whether `range`, with rows at `versions`, can be recorded within the limit of `pending_max` pending rows. A
+    /// range that is confirmed immediately always fits.
     pub(crate) fn has_room(&self, range: ReceivedInterval, versions: &[Version], pending_max: usize) -> bool {
         let ReceivedInterval {
             interval,
@@ -90,8 +89,8 @@ impl<T> LogProgress<T> {
         self.segments.len() + 2 <= SEGMENTS_MAX && self.pending.len() + fresh <= pending_max
     }
 
-    /// Gives up what was received furthest beyond a stretch for which there is no room: a claim grows from its
-    /// front, and must never wait for room that what lies behind takes. Returns what waited there.
+    /// Discards the highest ranges above `range` until it fits, and returns their pending rows. The confirmed version advances
+    /// from the lowest range, which must never wait for space that higher ranges occupy.
     pub(crate) fn make_room(
         &mut self,
         range: ReceivedInterval,
@@ -113,9 +112,8 @@ impl<T> LogProgress<T> {
         evicted
     }
 
-    /// Takes in a stretch, what stands in it, and how far the log must be held for it to count; `join`s what
-    /// already waits at a version with what comes for it. Returns
-    /// what has become part of the claim, ascending.
+    /// Records a received `interval` and its `rows`, which count once the log is held up to `complete_at`. `join` combines a
+    /// pending row with a new one at the same version. Returns the newly confirmed rows in ascending order.
     pub(crate) fn record(
         &mut self,
         interval: Interval,
@@ -144,8 +142,8 @@ impl<T> LogProgress<T> {
         self.advance()
     }
 
-    /// Gives back the claim on what lies beyond `to`, and what was received there, because rows of it are not
-    /// held here. Returns what waited.
+    /// Lowers the confirmed version to `to` and discards the ranges above it, because rows are missing there. Returns the
+    /// pending rows of those ranges.
     pub(crate) fn retract(&mut self, to: Version) -> Vec<T> {
         self.confirmed = self.confirmed.min(to);
         self.segments.retain_mut(|segment| {
@@ -156,24 +154,24 @@ impl<T> LogProgress<T> {
         beyond.unwrap_or_default().into_values().collect()
     }
 
-    /// Whether rows wait beyond the claim.
+    /// Returns whether any rows are pending above the confirmed version.
     pub(crate) fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }
 
-    /// Rows that wait beyond the claim.
+    /// Returns the number of pending rows above the confirmed version.
     pub(crate) fn pending(&self) -> usize {
         self.pending.len()
     }
 
-    /// Gives up all that was received beyond the claim, and returns what waited there.
+    /// Discards all ranges above the confirmed version, and returns their pending rows.
     pub(crate) fn take_pending(&mut self) -> Vec<T> {
         self.segments.clear();
         std::mem::take(&mut self.pending).into_values().collect()
     }
 
-    /// Lays a stretch over those received before: where they overlap, the lesser condition holds, since
-    /// the union of both sends was received.
+    /// Merges `new` into the received ranges. Where they overlap, the lower `complete_at` applies, because the rows of both
+    /// transmissions were received.
     fn overlay(&mut self, new: Segment) {
         let mut merged = Vec::with_capacity(self.segments.len() + 2);
         let mut cursor = new.interval.after;
@@ -210,7 +208,7 @@ impl<T> LogProgress<T> {
         self.segments = merged;
     }
 
-    /// Moves the claim to the last end of a connected stretch at which every condition so far is met.
+    /// Advances the confirmed version to the last contiguous segment end that satisfies every `complete_at` before it.
     fn advance(&mut self) -> Vec<(Version, T)> {
         let (mut reached, mut needed, mut closed) = (self.confirmed, 0, self.confirmed);
         for segment in &self.segments {
@@ -228,19 +226,19 @@ impl<T> LogProgress<T> {
         }
         self.confirmed = closed;
         self.segments.retain(|segment| segment.interval.to > closed);
-        // A hostile peer may claim the last version there is.
+        // A hostile peer may send the maximum version.
         let next = closed.checked_add(1);
         let later = next.map(|next| self.pending.split_off(&next)).unwrap_or_default();
         std::mem::replace(&mut self.pending, later).into_iter().collect()
     }
 }
 
-/// The same stretches in fewer pieces, none with a lesser condition than it had.
+/// Returns the same ranges in fewer segments, without lowering any `complete_at`.
 ///
-/// Two givers that have compacted a log at different times give its frames under different conditions, which may take
-/// turns from frame to frame. But a claim has to meet the conditions of all in front of it anyway: so a piece may have
-/// the highest of them, and joins the one before. The pieces of a connected stretch then differ by ever higher conditions,
-/// and where those are too many, the lowest are given up: they matter to givers that hold least.
+/// Two senders that compacted a log at different times send different `complete_at` values, which can alternate between frames.
+/// Confirming a segment requires all earlier values to be satisfied anyway, so a segment can take the highest of them and join
+/// its predecessor. The values in a contiguous range then increase strictly. If there are too many, the lowest are dropped:
+/// they matter only to the senders that hold the least.
 fn condense(segments: &[Segment]) -> Vec<Segment> {
     let mut condensed: Vec<Segment> = Vec::new();
     let mut run = 0;

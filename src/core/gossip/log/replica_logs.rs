@@ -1,8 +1,7 @@
 //! The received part of each replica's version log, and its gaps.
 //!
-//! Rows may be refused, or come before what stands in front of them. What this node claims to hold of a log
-//! never reaches beyond such a hole, and what it took in without a claim is remembered, so that somebody passes it on
-//! when the log's owner dies.
+//! Rows can be rejected, or arrive out of order. The version that this node claims to hold never passes such a hole. Rows that
+//! were merged without being claimed are tracked, so that this node can relay them if the log's owner dies.
 
 use std::time::Duration;
 
@@ -15,39 +14,39 @@ use crate::gossip::rows::origin::{LOCAL, Origin};
 use crate::gossip::rows::store::RowStore;
 use crate::table::RowRef;
 
-/// A stretch received out of order waits so long for what is in front of it before the owner is asked:
-/// reordering on one path is shorter, and a tick is longer.
+/// How long a gap in a log may stay open before the missing range is requested from the owner. It is longer than reordering on
+/// one path, and shorter than a tick.
 const GAP_TIMEOUT: Duration = Duration::from_millis(3);
 
-/// Relays answer every tick: one that has said nothing of a dead log for so long has nothing to add.
+/// The log of a dead replica is orphaned after this long without a delta. Relays reply on every tick if they have more.
 const ORPHANED_AFTER: Duration = Duration::from_secs(1);
 
-/// Loose rows of one log; above this they are adopted without waiting for the owner to die.
+/// The maximum number of unlogged rows per log. Further rows cause adoption even while the owner is alive.
 const UNLOGGED_MAX: usize = 4096;
 
-/// Places looked at in one tick for a live row: a millisecond, when a window with so many has just ended.
+/// The maximum log entries scanned per tick for a live row. It takes a millisecond after a large window has ended.
 const SCANNED_MAX: usize = 1 << 16;
 
-/// Received stretches named in a digest, a log.
+/// The maximum number of received ranges that a digest lists per log.
 const DIGEST_RANGES_MAX: usize = 16;
 
-/// Rows that were refused for want of room are asked for again at most this often.
+/// The minimum interval between requests for rows that were rejected because the table was full.
 const RETRACT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A row refused because its window starts too far ahead is asked for again after so long.
+/// The delay before a row is requested again if its window started too far in the future.
 const FUTURE_ROW_RETRY: Duration = Duration::from_secs(10);
 
-/// What waits for its place in a log: a row, and whose count it carries.
+/// A merged row that has no confirmed position in a log yet, and the replica (`subject`) whose count it carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PendingRow {
     pub(crate) row: RowRef,
     pub(crate) subject: OriginIndex,
-    /// Its count rose when it came. Otherwise it was held before, and whatever covers it since still does.
+    /// Whether the merge raised the count. If not, the count was already known and is still covered as before.
     pub(crate) is_raised: bool,
 }
 
 impl PendingRow {
-    /// The same place received twice.
+    /// Combines two copies of the row that were received for the same version.
     fn join(self, newer: Self) -> Self {
         Self {
             is_raised: self.is_raised || newer.is_raised,
@@ -56,46 +55,46 @@ impl PendingRow {
     }
 }
 
-/// Why a row found no place here.
+/// The reason why a row from a peer was not stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RowRejection {
-    /// Its window starts too far in the future.
+    /// The row's window starts too far in the future.
     FutureWindow,
     /// The table has no row to evict.
     TableFull,
 }
 
-/// Rows of a log that this node could not take in.
+/// The rejected rows of one log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Hole {
-    /// The lowest version lost.
+    /// The lowest rejected version.
     version: Version,
-    /// When nothing in the hole can matter any more.
+    /// The time at which the last rejected row expires.
     expires_at: UnixMillis,
-    /// When asking for it again may help.
+    /// The earliest time at which to request the rows again.
     retry_at: UnixMillis,
 }
 
-/// One replica's log, as far as it is held here.
+/// The local copy of one replica's version log.
 #[derive(Debug)]
 pub(crate) struct ReplicaLog {
     owner: OriginIndex,
-    /// Which row stands where.
+    /// The row at each version.
     entries: VersionLog,
-    /// How far it is held, and what was received beyond. Of our own log that is `local_version`.
+    /// The confirmed version, and the ranges received above it. The local log uses `local_version` instead.
     progress: LogProgress<PendingRow>,
-    /// The newest version of our own log; unused for others.
+    /// The newest version of the local log; unused for other logs.
     local_version: Version,
-    /// The claim as of the last tick: relays wait that long before they repair for a live owner.
+    /// The confirmed version as of the last tick. The log of a live owner is relayed only up to this version.
     confirmed_at_tick: Version,
-    /// The first place at which a live row stands, as of the last tick or of what came since.
+    /// The lowest version with a live row, updated on each tick and by new deltas.
     first_row: Option<Version>,
     hole: Option<Hole>,
-    /// Rows whose count rose without a place in the log to show for it.
+    /// Rows whose count rose without a log position that covers the increase.
     unlogged: Vec<PendingRow>,
-    /// When the last delta of it came, from whomever.
+    /// The arrival time of the last delta of this log, from any sender.
     last_delta_at: Duration,
-    /// When to ask its owner for what is missing in front of a received stretch.
+    /// The time at which to request the missing range before a received one from the owner.
     gap_deadline: Option<Duration>,
 }
 
@@ -115,7 +114,7 @@ impl ReplicaLog {
         }
     }
 
-    /// Up to where it is claimed; of our own log, the newest version.
+    /// Returns the confirmed version, or the newest version if this is the local log.
     pub(crate) fn confirmed(&self) -> Version {
         if self.owner == LOCAL {
             self.local_version
@@ -124,13 +123,13 @@ impl ReplicaLog {
         }
     }
 
-    /// Up to where nothing is missing: in front of a hole.
+    /// Returns the version up to which no row is missing: the confirmed version, capped below any hole.
     pub(crate) fn complete_to(&self) -> Version {
         self.before_hole(self.confirmed())
     }
 
-    /// What this node may send of it: all of its own, of a dead owner's what it holds, and of a live one's
-    /// what it has held for a tick, since the owner repairs the rest itself. Never across a hole.
+    /// Returns the version up to which this node may send the log, never past a hole. For a live peer's log, that is the
+    /// confirmed version as of the last tick, since the owner repairs the rest. Otherwise it is the current one.
     pub(crate) fn relayable_to(&self, is_owner_live: bool) -> Version {
         let held = self.confirmed();
         let relayed = if self.owner != LOCAL && is_owner_live {
@@ -141,8 +140,8 @@ impl ReplicaLog {
         self.before_hole(relayed)
     }
 
-    /// What is relayed, none if it is cut short by a hole and rows may have left it for a place beyond:
-    /// nobody can claim that.
+    /// Returns the version that a peer can confirm from what this node relays. It is 0 if a hole truncates the log and rows may
+    /// have moved to versions above the hole.
     pub(crate) fn claimable_to(&self, is_owner_live: bool) -> Version {
         let relayed = self.relayable_to(is_owner_live);
         let is_whole = self.hole.is_none() || self.entries.complete_at(0, relayed, self.confirmed()) <= relayed;
@@ -154,18 +153,18 @@ impl ReplicaLog {
             .map_or(limit, |hole| limit.min(hole.version.saturating_sub(1)))
     }
 
-    /// The lowest version known to be lost here.
+    /// Returns the lowest rejected version, if the log has a hole.
     pub(crate) fn hole_at(&self) -> Option<Version> {
         self.hole.map(|hole| hole.version)
     }
 
-    /// Whether rows stand in it up to `version`.
+    /// Returns whether the log has an entry at or below `version`.
     pub(crate) fn has_entries_up_to(&self, version: Version) -> bool {
         let first = self.entries.above(0).next();
         first.is_some_and(|first| first.version() <= version)
     }
 
-    /// Entries; rows that wait beyond the claim; stretches received there; rows without a place.
+    /// Returns the sizes of the log's collections.
     pub(crate) fn sizes(&self) -> LogSizes {
         LogSizes {
             entries: self.entries.above(0).count(),
@@ -175,9 +174,9 @@ impl ReplicaLog {
         }
     }
 
-    /// What a digest says of it. Nothing of a dead replica's log in which no live row stands, which is nobody's concern
-    /// any more; and what a digest does not list is not held at all. So all must be listed that others give as long as
-    /// it is not: rows that the owner counted itself, and those that it had adopted.
+    /// Returns the digest entry of the log, or `None` if it is empty or belongs to a dead replica and has no live row. An
+    /// unlisted log counts as not held, and peers keep resending it. It must therefore be listed while it has any live row,
+    /// whether its owner counted or adopted that row.
     pub(crate) fn digest_entry(&self, owner: &Origin) -> Option<DigestEntry> {
         let is_listed = if self.owner == LOCAL {
             self.local_version > 0
@@ -188,23 +187,23 @@ impl ReplicaLog {
         is_listed.then(|| self.describe(owner))
     }
 
-    /// Whether a live row stands in what is claimed of it.
+    /// Returns whether the confirmed part of the log has a live row.
     pub(crate) fn has_live_rows(&self) -> bool {
         self.first_row.is_some()
     }
 
-    /// When the last delta of it came, from whomever.
+    /// Returns the arrival time of the last delta of this log, from any sender.
     pub(crate) fn last_delta_at(&self) -> Duration {
         self.last_delta_at
     }
 
-    /// How many of its versions up to `to` are here, claimed or not.
+    /// Returns the number of versions up to `to` that were received, confirmed or not.
     pub(crate) fn count_received(&self, to: Version) -> Version {
         self.progress.count_received(to)
     }
 
-    /// Looks where the first live row stands by now, at as many places as are `left`. Those before it are gone for good, so
-    /// each is passed once.
+    /// Advances `first_row` to the first live row, skipping at most `budget` entries. Skipped rows never become live again, so
+    /// each entry is skipped only once.
     fn find_first_row(&mut self, rows: &RowStore, budget: &mut usize) {
         let Some(from) = self.first_row else { return };
         for entry in self.entries.above(from.saturating_sub(1)) {
@@ -217,7 +216,7 @@ impl ReplicaLog {
         self.first_row = None;
     }
 
-    /// Returns its digest entry, whether or not a live row stands in it.
+    /// Returns the digest entry of the log, even if it has no live row.
     pub(crate) fn describe(&self, owner: &Origin) -> DigestEntry {
         DigestEntry {
             log: owner.id().clone(),
@@ -226,7 +225,7 @@ impl ReplicaLog {
         }
     }
 
-    /// What its owner is asked for: the digest entry that names the gap. `None` if it was filled meanwhile.
+    /// Returns the digest entry that requests the missing range from the owner, or `None` if the gap has been filled.
     pub(crate) fn describe_gap(&self, owner: &Origin) -> Option<DigestEntry> {
         self.progress.has_gap().then(|| self.describe(owner))
     }
@@ -236,7 +235,7 @@ impl ReplicaLog {
         self.entries.above(after)
     }
 
-    /// The version up to which it must be held for the stretch `(after, to]` to be whole.
+    /// Returns the version up to which a receiver must hold the log for the range `(after, to]` to be complete.
     pub(crate) fn complete_at(&self, after: Version, to: Version) -> Version {
         self.entries.complete_at(after, to, self.complete_to())
     }
@@ -246,15 +245,15 @@ impl ReplicaLog {
         self.count_received(interval.to) == self.count_received(interval.to.saturating_sub(1))
     }
 
-    /// Gives `row`, with the count of `subject`, the next version of our own log.
+    /// Appends the count of `subject` in `row` to the local log, and returns its version.
     pub(crate) fn append(&mut self, row: RowRef, subject: OriginIndex) -> Version {
         self.local_version += 1;
         self.entries.insert(LogEntry::new(self.local_version, row, subject));
         self.local_version
     }
 
-    /// Whether the stretch of `delta` can be claimed, or wait to be, here where the table holds `capacity` rows. What
-    /// was received further beyond the claim is given up for it; what of that counts for something is returned.
+    /// Discards higher received ranges until the range of `delta` fits, given a table of `capacity` rows. Returns whether it
+    /// fits, and the discarded rows that had raised a count.
     pub(crate) fn make_room(&mut self, delta: &Delta, capacity: u32) -> (bool, Vec<PendingRow>) {
         let pending_max = pending_max(capacity as usize);
         let versions: Vec<_> = delta.rows.iter().map(|row| row.version).collect();
@@ -268,7 +267,7 @@ impl ReplicaLog {
         (has_room, dropped)
     }
 
-    /// Claims the stretch of `delta` once all in front of it is held, with the rows of it that are `waiting`.
+    /// Records the range of `delta` with its `pending` rows. The range is confirmed once all earlier versions are held.
     pub(crate) fn record_delta(&mut self, delta: &Delta, pending: Vec<(Version, PendingRow)>, rows: &mut RowStore) {
         let interval = delta.interval;
         // The row of an empty position can be anywhere up to `complete_at`, also in a later delta.
@@ -291,7 +290,7 @@ impl ReplicaLog {
         }
     }
 
-    /// Drops the places that rows have left, when enough have gathered.
+    /// Removes superseded entries once enough have accumulated.
     pub(crate) fn compact(&mut self, rows: &RowStore) {
         if !self.entries.wants_compaction() {
             return;
@@ -311,20 +310,19 @@ impl ReplicaLog {
         });
     }
 
-    /// A count rose without a place to show for it: a relay sent a row at a place that is claimed already,
-    /// with a newer count. Should the owner die, this node has to pass it on itself. False once there are too many to
-    /// wait for that.
+    /// Records a count that rose without a log position to cover it, because a relay sent a newer count at a confirmed version.
+    /// This node must relay it if the owner dies. Returns false if there are too many such rows to wait for that.
     pub(crate) fn push_unlogged(&mut self, pending: PendingRow) -> bool {
         self.unlogged.push(pending);
         self.unlogged.len() < UNLOGGED_MAX
     }
 
-    /// Takes out what nobody is told of under the name of its owner if that is dead.
+    /// Removes and returns the rows that no claim covers. Once the owner is dead, no node relays them in this log.
     pub(crate) fn take_unclaimed(&mut self, rows: &RowStore) -> Vec<PendingRow> {
         let received = self.progress.take_pending().into_iter();
         let mut orphans: Vec<_> = received.filter(|pending| pending.is_raised).collect();
         orphans.append(&mut self.unlogged);
-        // Claimed once, until the claim was taken back to a hole: nobody is told of these either.
+        // Entries above a claim that was retracted to a hole are not relayed either.
         let unclaimed = self.entries.take_above(self.progress.confirmed());
         orphans.extend(unclaimed.filter_map(|entry| {
             let (row, _) = rows.by_entry(entry)?;
@@ -337,14 +335,14 @@ impl ReplicaLog {
         orphans
     }
 
-    /// Whether something of it waits for a claim, and no relay has gone on with it for a while.
+    /// Returns whether the log has unclaimed rows and has received no delta for [`ORPHANED_AFTER`].
     pub(crate) fn is_orphaned(&self, now: Duration) -> bool {
         let holds_unclaimed = || self.entries.above(self.progress.confirmed()).next().is_some();
         let waits = self.progress.has_pending() || !self.unlogged.is_empty() || holds_unclaimed();
         waits && self.last_delta_at + ORPHANED_AFTER <= now
     }
 
-    /// The row at `version` is refused, and would matter until `expires_at`.
+    /// Records a hole for the rejected row at `version`, which expires at `expires_at`.
     pub(crate) fn reject_row(&mut self, version: Version, until: UnixMillis, reason: RowRejection, wall: UnixMillis) {
         let retry_at = match reason {
             RowRejection::FutureWindow => wall.plus(FUTURE_ROW_RETRY),
@@ -361,15 +359,15 @@ impl ReplicaLog {
     }
 }
 
-/// How much is kept of one log.
+/// The sizes of the collections of one log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogSizes {
     pub(crate) entries: usize,
-    /// Rows that wait beyond the claim.
+    /// The number of pending rows above the confirmed version.
     pub(crate) pending: usize,
-    /// Stretches received there.
+    /// The number of received ranges above the confirmed version.
     pub(crate) ranges: usize,
-    /// Rows without a place.
+    /// The number of rows without a log position.
     pub(crate) unlogged: usize,
 }
 
@@ -377,11 +375,11 @@ pub(crate) struct LogSizes {
 #[derive(Debug)]
 pub(crate) struct ReplicaLogs {
     logs: Vec<ReplicaLog>,
-    /// What is held of a log that nobody spoke of.
+    /// The empty log that is returned for unknown replicas.
     empty: ReplicaLog,
-    /// The earliest time at which a gap may have to be asked for.
+    /// The earliest deadline for requesting a missing range.
     next_gap: Option<Duration>,
-    /// When a claim was last taken back to have rows sent again.
+    /// The last time that a claim was retracted to request rejected rows again.
     retracted_at: Duration,
 }
 
@@ -395,28 +393,28 @@ impl ReplicaLogs {
         }
     }
 
-    /// What is held of the log of `owner`.
+    /// Returns the log of `owner`, which is empty if the replica is unknown.
     pub(crate) fn get(&self, owner: OriginIndex) -> &ReplicaLog {
         self.logs.get(usize::from(owner.0)).unwrap_or(&self.empty)
     }
 
-    /// See [`ReplicaLogs::get`].
+    /// Returns the log of `owner` for modification, creating it if necessary.
     pub(crate) fn get_mut(&mut self, owner: OriginIndex) -> &mut ReplicaLog {
         let at = usize::from(owner.0);
         while self.logs.len() <= at {
-            // No longer than there are replicas.
+            // The list has at most one log per replica index.
             let next = u16::try_from(self.logs.len()).expect("not above an index");
             self.logs.push(ReplicaLog::new(OriginIndex(next)));
         }
         &mut self.logs[at]
     }
 
-    /// Nothing is left of `owner`: its index may become another's.
+    /// Clears the log of `owner`, so that its index can be reused.
     pub(crate) fn forget(&mut self, owner: OriginIndex) {
         *self.get_mut(owner) = ReplicaLog::new(owner);
     }
 
-    /// A delta of the log of `owner` came. If the owner can be asked, it is soon asked for what is missing.
+    /// Records the arrival of a delta of `owner`'s log. Schedules a request for any gap if `can_request` is true.
     pub(crate) fn watch_gap(&mut self, owner: OriginIndex, can_request: bool, now: Duration) {
         let log = self.get_mut(owner);
         log.last_delta_at = now;
@@ -429,17 +427,17 @@ impl ReplicaLogs {
         }
     }
 
-    /// The owner cannot be asked any more.
+    /// Cancels the pending gap request to `owner`, which has died.
     pub(crate) fn handle_death(&mut self, owner: OriginIndex) {
         self.get_mut(owner).gap_deadline = None;
     }
 
-    /// When [`ReplicaLogs::take_gaps`] has something to give.
+    /// Returns when [`ReplicaLogs::take_gaps`] must be called.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         self.next_gap
     }
 
-    /// Those of the `live` owners whose logs have had a gap for too long. Each is given once.
+    /// Returns the `live` owners whose gap deadline has passed, and clears those deadlines.
     pub(crate) fn take_gaps(&mut self, live: &[OriginIndex], now: Duration) -> Vec<OriginIndex> {
         if self.next_gap.is_none_or(|at| at > now) {
             return Vec::new();
@@ -453,7 +451,7 @@ impl ReplicaLogs {
         old
     }
 
-    /// Relays may repair from now on what is claimed; and logs in which no live row stands any more are nobody's concern.
+    /// Makes the confirmed versions available for relaying, and finds the first live row of each log, if any.
     pub(crate) fn handle_tick(&mut self, owners: &[OriginIndex], rows: &RowStore) {
         let mut budget = SCANNED_MAX;
         for owner in owners {
@@ -463,8 +461,8 @@ impl ReplicaLogs {
         }
     }
 
-    /// Has refused rows of the logs of `owners` sent again if the table `has_room`, and forgets holes whose windows have
-    /// ended. Returns the rows that were received beyond the holes and that no claim covers any more.
+    /// Clears the expired holes in the logs of `owners`. If the table `has_room`, retracts claims to the other holes, so that
+    /// peers resend the rejected rows. Returns the rows above the holes that no claim covers any more.
     pub(crate) fn repair_holes(
         &mut self,
         owners: &[OriginIndex],
@@ -490,8 +488,8 @@ impl ReplicaLogs {
     }
 }
 
-/// Rows of one log that may wait beyond its claim: as many as the log of a node with a table of `capacity` rows
-/// has places, since a stretch that was compacted counts only as a whole.
+/// Returns the maximum number of pending rows per log. It equals the maximum log length for a table of `capacity` rows, because
+/// a compacted range can only be confirmed as a whole.
 fn pending_max(capacity: usize) -> usize {
     2 * (capacity + COMPACT_MIN)
 }

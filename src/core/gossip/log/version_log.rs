@@ -8,14 +8,14 @@ use crate::table::RowRef;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct OriginIndex(pub(crate) u16);
 
-/// One place of a log: which row stands there, and whose count of it.
+/// One entry of a log: a version, the row at that version, and the replica whose count it carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogEntry {
     pub(super) version: Version,
     pub(super) row: PackedRow,
 }
 
-/// An entry but for its version: a node holds one for every row of every replica.
+/// A log entry without its version. It is compact because a node stores one for every row of every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PackedRow {
     slot: u32,
@@ -25,7 +25,7 @@ pub(super) struct PackedRow {
 }
 
 impl LogEntry {
-    /// `row` with the count of `subject`: the log's owner, or a dead replica whose row the owner adopted.
+    /// Creates an entry for the count of `subject` in `row`. The subject is the log's owner, or a dead replica it adopted.
     pub(crate) fn new(version: Version, row: RowRef, subject: OriginIndex) -> Self {
         let packed = PackedRow {
             slot: row.slot,
@@ -48,7 +48,7 @@ impl LogEntry {
         self.row.subject
     }
 
-    /// Whether `row` is the one that stands here, and not a later tenant of its slot.
+    /// Returns whether the entry refers to `row`, and not to another row that uses the same slot.
     pub(crate) fn refers_to(self, row: RowRef) -> bool {
         self.row.slot == row.slot && self.row.epoch == low_epoch(row)
     }
@@ -65,9 +65,9 @@ fn low_epoch(row: RowRef) -> u16 {
 
 /// The entries of one log in ascending order of version.
 ///
-/// A row that is released again gets a new version and leaves its old place behind. The old entry is kept
-/// until the next compaction, so that a repair of that stretch still carries the row; after a compaction
-/// up to [`VersionLog::complete_at`], a stretch is whole only together with all up to there.
+/// A row that is released again gets a new version. Its old entry remains until the next compaction, so that a repair of the
+/// old range still carries the row. After a compaction, a range is complete only together with all versions up to
+/// [`VersionLog::complete_at`].
 #[derive(Debug, Default)]
 pub(crate) struct VersionLog {
     entries: LogEntries,
@@ -80,7 +80,7 @@ pub(crate) struct VersionLog {
 pub(crate) const COMPACT_MIN: usize = 1024;
 
 impl VersionLog {
-    /// Puts an entry at its place: at the end, but for repairs after a hole, which may find it there.
+    /// Inserts `entry` in version order. It normally goes at the end, but the repair of a hole may repeat older entries.
     pub(crate) fn insert(&mut self, entry: LogEntry) {
         if self.entries.last_version().is_none_or(|last| last < entry.version()) {
             self.entries.push(entry);
@@ -89,8 +89,8 @@ impl VersionLog {
         }
     }
 
-    /// Takes out the entries above `after`, where the log ends from then on: whoever takes them passes them on
-    /// elsewhere, and nothing in front of them waits for them.
+    /// Truncates the log at `after`, and returns the removed entries. The caller relays them in another log, so earlier ranges
+    /// no longer depend on them.
     pub(crate) fn take_above(&mut self, after: Version) -> impl Iterator<Item = LogEntry> {
         self.compacted_to = self.compacted_to.min(after);
         self.moved_to = self.moved_to.min(after);
@@ -102,8 +102,8 @@ impl VersionLog {
         self.entries.above(after)
     }
 
-    /// The version up to which a log, held up to `held`, must be held for the stretch `(after, to]` to be
-    /// whole.
+    /// Returns the version up to which a receiver must hold the log for the range `(after, to]` to be complete. This node holds
+    /// the log up to `held`.
     pub(crate) fn complete_at(&self, after: Version, to: Version, held: Version) -> Version {
         let left_behind = self.compacted_to.max(self.moved_to.min(held));
         if after < left_behind {
@@ -113,18 +113,18 @@ impl VersionLog {
         }
     }
 
-    /// Notes that a stretch up to `to` was received as one: rows may stand in it at later places than they
-    /// were released at, and so a part of it alone is not whole.
+    /// Records that rows in a range up to `to` may be at later versions than they were released at, so that a part of the range
+    /// is not complete by itself.
     pub(crate) fn record_moved(&mut self, to: Version) {
         self.moved_to = self.moved_to.max(to);
     }
 
-    /// Whether enough entries have gathered for [`VersionLog::compact`] to pay.
+    /// Returns whether the log has grown enough for [`VersionLog::compact`] to be worthwhile.
     pub(crate) fn wants_compaction(&self) -> bool {
         self.entries.len() >= self.compact_threshold.max(COMPACT_MIN)
     }
 
-    /// Drops the entries that `is_current` disowns. `top` is the newest version held.
+    /// Removes the entries for which `is_current` returns false. `newest` is the highest version held.
     pub(crate) fn compact(&mut self, newest: Version, is_current: impl Fn(&LogEntry) -> bool) {
         self.entries.retain(is_current);
         self.compacted_to = newest;

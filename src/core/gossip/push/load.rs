@@ -13,10 +13,10 @@ pub(crate) const UNBATCHED_NODES_MAX: u64 = 5;
 /// tick would send as many datagrams.
 const PUSH_INTERVAL: Duration = Duration::from_millis(100);
 const PUSH_BURST: u32 = 16;
-/// Load lasts this long after the rate was exceeded.
+/// A node counts as loaded for this long after the rate was exceeded.
 const COOLDOWN: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// Detects when so many clients cause urgent pushes that batching them is cheaper.
 pub(crate) struct PushLoad {
     pacer: Pacer,
     last_client: Option<KeyHash>,
@@ -32,7 +32,7 @@ impl PushLoad {
         }
     }
 
-    /// Records that a count of `client` is due. A single client causes no load, so it keeps an exact countdown at any rate.
+    /// Records an urgent change for `client`. A single client causes no load, so it sees an exact countdown at any rate.
     pub(crate) fn record_urgent(&mut self, client: KeyHash, now: Duration) {
         if self.last_client.replace(client) != Some(client) && !self.pacer.try_acquire(now) {
             self.loaded_until = now + COOLDOWN;

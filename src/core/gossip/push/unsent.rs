@@ -17,29 +17,29 @@ pub(crate) const LONG_WINDOW: Duration = Duration::from_secs(3600);
 /// With repair, such counts reach all nodes within ten seconds.
 const DEFERRAL: Duration = Duration::from_secs(5);
 
-/// What the worth of a change depends on, beside its row.
+/// The inputs, other than the row itself, that determine the urgency of a change.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PushContext {
-    /// All that is known to count against the limit of the row now.
+    /// All known hits that currently count against the row's limit.
     pub(crate) total: u64,
     /// How many replicas share the limit.
     pub(crate) replicas: u32,
-    /// There is somebody to tell.
+    /// Whether any peer is live.
     pub(crate) has_peers: bool,
-    /// This replica gave rights of the row away.
+    /// Whether this replica has granted tokens of the row to a peer.
     pub(crate) has_granted: bool,
 }
 
-/// Rows that wait to leave: those that are due, those that the next tick pushes, and adopted ones.
+/// The rows that wait for a push: urgent rows, rows for the next tick, and adopted rows.
 pub(crate) struct PushQueue {
     significance: SendThresholds,
-    /// Nothing is held back any more.
+    /// Whether this node is shutting down, so that no row is held back.
     is_leaving: bool,
     urgent: Vec<RowRef>,
     dirty: Vec<RowRef>,
     /// Small counts of long windows, with the time to send each.
     deferred: VecDeque<(Duration, RowRef)>,
-    /// Counts of dead replicas that nobody else passes on.
+    /// Counts of dead replicas that no other node relays.
     adopted: Vec<PendingRow>,
     coalesce: Duration,
     pacer: Pacer,
@@ -59,7 +59,7 @@ impl PushQueue {
         }
     }
 
-    /// When the unsent hits of `row` leave.
+    /// Returns how soon the unsent hits of `row` must be pushed.
     pub(crate) fn urgency(&self, row: &RowView, context: PushContext, wall: UnixMillis) -> PushUrgency {
         let PushContext {
             total,
@@ -68,7 +68,7 @@ impl PushQueue {
             has_granted,
         } = context;
         let Some(limit) = row.limit else {
-            // Peers go on by the old counts until they hear of a reset.
+            // Peers keep using the old counts until they receive a reset.
             let is_urgent = row.key.rule == RuleId::RESETS && has_peers;
             return if is_urgent { PushUrgency::Now } else { PushUrgency::NextTick };
         };
@@ -84,7 +84,7 @@ impl PushQueue {
         if self.is_leaving {
             PushUrgency::Now
         } else if row.mode == Some(SyncMode::Local) {
-            // Told of to be audited: nobody decides by it.
+            // Sent only for the audit: no peer's decision depends on it.
             PushUrgency::NextTick
         } else if row.bounded && has_granted {
             PushUrgency::NextTick
@@ -96,7 +96,7 @@ impl PushQueue {
         }
     }
 
-    /// Lists `row`, unless it is listed to leave as soon.
+    /// Queues `row` with the given `urgency`, unless it is already queued to be sent at least as soon.
     pub(crate) fn enqueue(&mut self, row: RowRef, urgency: PushUrgency, rows: &mut RowStore) {
         let Some(state) = rows.get_mut(row) else {
             return;
@@ -106,22 +106,22 @@ impl PushQueue {
             PushUrgency::NextTick if state.mark_dirty() => &mut self.dirty,
             _ => return,
         };
-        // Where rows come and go faster than they are pushed, those that are gone are struck off, so that the list
-        // stays in proportion to the rows there are.
+        // If rows are created and removed faster than they are pushed, purging the removed ones keeps the queue proportional
+        // to the number of rows.
         if queue.len() >= 2 * rows.row_count() + STALE_MAX {
             queue.retain(|row| rows.get(*row).is_some());
         }
         queue.push(row);
     }
 
-    /// Sends a held row after [`DEFERRAL`], with all hits that it gets until then.
+    /// Schedules a held-back row to be sent after [`DEFERRAL`], with all hits that it gets until then.
     pub(crate) fn defer(&mut self, row: RowRef, now: Duration, rows: &mut RowStore) {
         if rows.get_mut(row).is_some_and(|state| state.set_deferred(true)) {
             self.deferred.push_back((now + DEFERRAL, row));
         }
     }
 
-    /// Lists the deferred rows whose time has come for the next push.
+    /// Queues the deferred rows whose delay has elapsed for the next push.
     pub(crate) fn enqueue_deferred(&mut self, now: Duration, rows: &mut RowStore) {
         while let Some((_, row)) = self.deferred.pop_front_if(|(at, _)| *at <= now) {
             if rows.get_mut(row).is_some_and(|state| state.set_deferred(false)) {
@@ -130,53 +130,53 @@ impl PushQueue {
         }
     }
 
-    /// Has the next push tell of counts that nobody else passes on.
+    /// Adds counts that no other node relays to the next push.
     pub(crate) fn adopt(&mut self, rows: impl IntoIterator<Item = PendingRow>) {
         self.adopted.extend(rows);
     }
 
-    /// From now on nothing is held back.
+    /// Stops holding back rows, because this node is shutting down.
     pub(crate) fn handle_leave(&mut self) {
         self.is_leaving = true;
     }
 
-    /// Bursts are so many times further apart from now on: each goes to a crowd.
+    /// Sets the interval between urgent pushes to `factor` times the configured one, for large clusters.
     pub(crate) fn scale_interval(&mut self, factor: u32) {
         self.pacer.set_interval(self.coalesce * factor);
     }
 
-    /// What is due, as soon as the pacer lets it leave.
+    /// Removes and returns the urgent rows if the pacer allows a push now.
     pub(crate) fn take_urgent(&mut self, now: Duration) -> Option<Vec<RowRef>> {
         let is_ready = self.needs_push() && self.pacer.try_acquire(now);
         is_ready.then(|| std::mem::take(&mut self.urgent))
     }
 
-    /// What is due and what is dirty, whatever the pacer says.
+    /// Removes and returns the urgent and the dirty rows, regardless of the pacer.
     pub(crate) fn take_all(&mut self) -> (Vec<RowRef>, Vec<RowRef>) {
         (std::mem::take(&mut self.urgent), std::mem::take(&mut self.dirty))
     }
 
-    /// What was adopted.
+    /// Removes and returns the adopted rows.
     pub(crate) fn take_adopted(&mut self) -> Vec<PendingRow> {
         std::mem::take(&mut self.adopted)
     }
 
-    /// When [`PushQueue::take_urgent`] has something to give.
+    /// Returns when [`PushQueue::take_urgent`] must be called.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         self.needs_push().then(|| self.pacer.ready_at())
     }
 
-    /// Whether a row is due that the pacer still holds.
+    /// Returns whether an urgent row waits for the pacer.
     pub(crate) fn has_urgent(&self) -> bool {
         !self.urgent.is_empty()
     }
 
-    /// Whether nothing waits.
+    /// Returns whether no urgent, dirty or adopted row is queued.
     pub(crate) fn is_empty(&self) -> bool {
         self.urgent.is_empty() && self.dirty.is_empty() && self.adopted.is_empty()
     }
 
-    /// Rows that wait to be pushed, and adopted ones that wait for a place in our log.
+    /// Returns the number of rows that wait for a push, and of adopted rows that wait for a position in the local log.
     pub(crate) fn sizes(&self) -> (usize, usize) {
         (self.urgent.len() + self.dirty.len(), self.adopted.len())
     }
@@ -186,5 +186,5 @@ impl PushQueue {
     }
 }
 
-/// So many listed rows that are gone are not worth a pass over the list.
+/// The number of removed rows that a queue may contain before a purge is worthwhile.
 const STALE_MAX: usize = 64;

@@ -1,19 +1,19 @@
-//! When the unsent hits of a row are pushed to peers (docs/internals/protocol.md, §4). Pure.
+//! Decides when the unsent hits of a row are pushed to peers (docs/internals/protocol.md, §4). Pure.
 //!
-//! Request threads use the result to decide whether to wake the gossip thread, which uses it to list the row.
+//! Request threads use the result to decide whether to wake the gossip thread, which uses it to queue the row.
 
 use weir_rules::SendThresholds;
 
-/// When a change is sent.
+/// How soon a changed row is pushed to peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PushUrgency {
-    /// Now.
+    /// Pushed immediately.
     Now,
-    /// Now, unless the node is loaded and a lease covers the hits.
+    /// Pushed immediately, unless the node is loaded and a lease covers the hits.
     Batchable,
-    /// With the next tick.
+    /// Pushed on the next tick.
     NextTick,
-    /// When it starts to matter.
+    /// Not pushed until the count becomes significant.
     HeldBack,
 }
 
@@ -23,7 +23,7 @@ pub(crate) struct RowChange {
     pub(crate) unsent: u64,
     /// The count of this node; `None` for refunds, which are never held back.
     pub(crate) local_count: Option<u64>,
-    /// All that counts against the limit, including the unsent hits.
+    /// All hits that count against the limit, including the unsent ones.
     pub(crate) used: u64,
     pub(crate) limit: u64,
     pub(crate) replicas: u32,

@@ -1,5 +1,5 @@
-//! What a node that starts must know before it may call itself caught up: all that the first peers it hears from
-//! claim, as far as anybody can still give it.
+//! Decides when a starting node has caught up: when it holds all log versions that its first peers claim, as far as any node
+//! can still supply them.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -11,36 +11,35 @@ use crate::gossip::log::replica_logs::ReplicaLogs;
 use crate::gossip::rows::origin::Origins;
 use crate::replica::ReplicaId;
 
-/// Least time between the first peer and having caught up: five rounds of digests. Of nodes that start together none
-/// knows anything, and each may hear from another of them first.
+/// The minimum time from meeting the first peer to being caught up: five rounds of digests. Nodes that start together have no
+/// data, and may hear from each other first.
 const DISCOVERY_TIME: Duration = Duration::from_millis(500);
 
-/// Who has learnt nothing more for so long knows what can be known: the rest died with its owner, or is of a peer
-/// that cannot be reached. Twenty rounds of digests: on a network that loses half of all datagrams, one of them
-/// brings something but for one start in 10⁵.
+/// Catching up ends after this long without progress: the remaining data was lost with its owner, or is on an unreachable peer.
+/// This is twenty rounds of digests. At 50% packet loss, all of them fail in one start out of 10⁵.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Peers gone by at most. Each heard most of what there is, and what it tells later comes by itself.
+/// The maximum number of peers to catch up with. Each has most of the data, and later changes arrive anyway.
 const PEERS_MAX: usize = 8;
 
-/// Most pages of one peer that wait for those before them: more than a digest of 32,768 logs usually has.
+/// The maximum number of out-of-order pages buffered per peer: more than a digest of 32,768 logs usually has.
 const EARLY_PAGES_MAX: usize = 4_096;
 
-/// What a peer claimed in its first whole digest.
+/// The log versions that a peer claimed in its first complete digest.
 #[derive(Debug, Default)]
 struct PeerClaims {
     /// The end of the contiguous range that pages have covered; `None` before the first.
     covered_to: Option<ReplicaId>,
-    /// The ranges of the pages that came before their turn, by their lower end.
+    /// The ranges of the pages that arrived out of order, keyed by their lower bound.
     early_pages: BTreeMap<Option<ReplicaId>, Option<ReplicaId>>,
     is_complete: bool,
-    /// Its claims, from the first one that this node does not hold.
+    /// The peer's claims, starting with the first one that this node does not hold.
     missing: BTreeMap<ReplicaId, Version>,
 }
 
 impl PeerClaims {
-    /// Takes in a page of the first digest, in any order. After a lost page, a later digest supplies it. Returns whether
-    /// more logs are covered than before.
+    /// Adds a page of the first digest, in any order. A later digest supplies a lost page. Returns whether more logs are
+    /// covered than before.
     fn add_page(&mut self, page: &Digest) -> bool {
         let is_covered = page.up_to.is_some() && page.up_to <= self.covered_to;
         if is_covered || page.above > self.covered_to && self.early_pages.len() >= EARLY_PAGES_MAX {
@@ -63,7 +62,7 @@ impl PeerClaims {
         has_advanced
     }
 
-    /// Takes in a page of a later digest: what the peer claims no more, since its windows have ended, it cannot give.
+    /// Lowers the claims to those in a page of a later digest. The peer cannot supply rows whose windows have ended since.
     fn lower_claims(&mut self, page: &Digest) {
         let above = page.above.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         for (log, claimed) in self.missing.range_mut((above, Bound::Unbounded)) {
@@ -75,22 +74,22 @@ impl PeerClaims {
     }
 }
 
-/// See the module.
+/// Tracks whether this node has caught up with its peers after a start or a stall.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
-    /// When the first peer was met.
+    /// The time at which membership first showed a live peer.
     first_peer_at: Option<Duration>,
     peers: BTreeMap<ReplicaId, PeerClaims>,
-    /// The least that was ever left to learn of these claims, and when it became so little.
+    /// The lowest number of missing versions so far, and the time at which it was reached.
     min_remaining: Option<Version>,
     progressed_at: Duration,
     is_done: bool,
-    /// What was lacking then did not come any more.
+    /// Whether catching up ended because the missing versions did not arrive.
     has_timed_out: bool,
 }
 
 impl CatchUp {
-    /// For a node that stood still beside peers that it knows: the first of them that answers tells it enough.
+    /// Starts catching up after a stall. The peers are already known, so the first one that replies is sufficient.
     pub(crate) fn after_stall(now: Duration) -> Self {
         Self {
             first_peer_at: Some(now.saturating_sub(DISCOVERY_TIME)),
@@ -99,23 +98,23 @@ impl CatchUp {
         }
     }
 
-    /// Whether all that can be known has been held once.
+    /// Returns whether catching up has ended.
     pub(crate) fn is_done(&self) -> bool {
         self.is_done
     }
 
-    /// Whether something that a peer claimed, or every peer, was waited for in vain.
+    /// Returns whether catching up timed out while waiting for a claimed version or for the first digest.
     pub(crate) fn has_timed_out(&self) -> bool {
         self.has_timed_out
     }
 
-    /// The peers that claimed something that is still lacking.
+    /// Returns the peers that claim versions that this node still lacks.
     pub(crate) fn peers_ahead(&self) -> impl Iterator<Item = &ReplicaId> {
         let lacking = self.peers.iter().filter(|(_, claims)| !claims.missing.is_empty());
         lacking.map(|(peer, _)| peer)
     }
 
-    /// A page of a digest came.
+    /// Records the claims in one digest page from `sender`.
     pub(crate) fn handle_digest(&mut self, sender: &ReplicaId, page: &Digest) {
         if self.is_done || digest::is_list(page) {
             return;
@@ -134,14 +133,14 @@ impl CatchUp {
         }
     }
 
-    /// Looks whether what was lacking is held by now.
+    /// Checks whether the missing versions have arrived, and finishes catching up if so.
     pub(crate) fn check(&mut self, origins: &Origins, logs: &ReplicaLogs, now: Duration) {
         if self.is_done {
             return;
         }
         let (mut has_digest, mut lacks) = (false, false);
         for claims in self.peers.values_mut().filter(|claims| claims.is_complete) {
-            // Only the first is looked at, because this runs for every frame.
+            // Only the first missing claim is checked, because this runs for every frame.
             while let Some(first) = claims.missing.first_entry()
                 && !digest::lacks(first.key(), *first.get(), origins, logs)
             {
@@ -154,7 +153,7 @@ impl CatchUp {
         self.is_done = has_digest && !lacks && is_discovered;
     }
 
-    /// Membership shows live peers, or none: who was alone, begins anew with the next one.
+    /// Restarts catching up when the first live peer appears or the last one disappears.
     pub(crate) fn handle_membership(&mut self, has_peers: bool, now: Duration) {
         if self.is_done || has_peers == self.first_peer_at.is_some() {
             return;
@@ -166,7 +165,7 @@ impl CatchUp {
         };
     }
 
-    /// A round of digests begins.
+    /// Checks progress and the timeout at the start of a round of digests.
     pub(crate) fn handle_tick(&mut self, origins: &Origins, logs: &ReplicaLogs, now: Duration) {
         if self.is_done || self.first_peer_at.is_none() {
             return;
@@ -180,7 +179,7 @@ impl CatchUp {
         self.is_done |= self.has_timed_out;
     }
 
-    /// Versions that are claimed by a peer and were not received.
+    /// Returns the number of versions that peers claim and that have not been received.
     fn remaining(&self, origins: &Origins, logs: &ReplicaLogs) -> Version {
         let lacking = self.peers.values().flat_map(|claims| &claims.missing);
         let remaining = lacking.map(|(log, claimed)| {
@@ -192,7 +191,7 @@ impl CatchUp {
         remaining.fold(0, Version::saturating_add)
     }
 
-    /// `replica` is gone: what it alone knew cannot be known.
+    /// Stops waiting for the claims of the dead `replica`, whose unreplicated data is lost.
     pub(crate) fn handle_death(&mut self, replica: &ReplicaId) {
         self.peers.remove(replica);
     }
@@ -229,7 +228,7 @@ mod tests {
         }
     }
 
-    /// A node that has just met `b` and `c`.
+    /// A node that has just discovered the peers `b` and `c`.
     struct Joiner {
         catch_up: CatchUp,
         origins: Origins,
@@ -252,7 +251,7 @@ mod tests {
             }
         }
 
-        /// A tick passes.
+        /// Advances time by one tick, and returns whether the node has caught up.
         fn tick(&mut self) -> bool {
             self.now += TICK;
             self.catch_up.handle_tick(&self.origins, &self.logs, self.now);

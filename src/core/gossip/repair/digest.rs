@@ -13,32 +13,32 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{LOCAL, Origin, Origins};
 use crate::replica::ReplicaId;
 
-/// Received stretches shorter than this are sent again rather than sent around: another frame costs more
-/// than the rows of a few versions.
+/// Received ranges shorter than this are resent instead of skipped, because an extra frame costs more than the rows of a few
+/// versions.
 const SKIPPED_MIN: Version = 32;
 
-/// Nodes that hold the same tell each other so this often.
+/// The interval between digests for nodes that hold the same versions.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// With more former replicas than this, ticks list the active logs and cover the others in turn.
+/// With more former replicas than this, each tick lists the active logs and covers the others round robin.
 const SHORT_HISTORY_MAX: usize = 16;
 
-/// Writes digests, a page a frame.
+/// Builds the pages of digests. Each page fits in one frame.
 #[derive(Debug)]
 pub(crate) struct DigestWriter {
-    /// Bytes of a page for its entries.
+    /// The bytes available for the entries of a page.
     page_bytes: usize,
-    /// Most pages that a tick sends.
+    /// The maximum number of pages that a tick sends.
     pages_per_tick: usize,
-    /// Where the next digest begins: above the log of this replica.
+    /// The next digest begins after the log of this replica.
     cursor: Option<ReplicaId>,
-    /// As `cursor`, for [`DigestWriter::next_history_page`].
+    /// The cursor of [`DigestWriter::next_history_page`].
     history_cursor: Option<ReplicaId>,
     /// When the last page of history was written.
     history_sent_at: Duration,
-    /// What the last tick had to send.
+    /// The pages of the last tick.
     last_pages: Vec<Digest>,
-    /// Since when ticks have had the same.
+    /// The time at which the pages of a tick last changed.
     unchanged_since: Duration,
 }
 
@@ -136,25 +136,25 @@ impl DigestWriter {
         pages
     }
 
-    /// Whether the `digest` of a peer says just what this node's does.
+    /// Returns whether the `digest` of a peer equals this node's last digest.
     pub(crate) fn matches_local(&self, digest: &Digest) -> bool {
         self.last_pages == std::slice::from_ref(digest)
     }
 
-    /// Whether this tick's digest would tell `peer` nothing: it has been the same for a while, the peer has said the same
-    /// since, and was told lately. Whatever either of them then counts or learns changes its digest, and ends that.
+    /// Returns whether this tick's digest can be skipped for `peer`: it has not changed for a while, the peer has since sent an
+    /// identical one, and the peer was sent one recently. Any new count on either node changes its digest and ends this.
     pub(crate) fn is_redundant(&self, peer: &Origin, now: Duration) -> bool {
         let agrees = peer.in_sync_at().is_some_and(|at| at > self.unchanged_since);
         let was_sent = peer.digest_sent_at().is_some_and(|at| now < at + IDLE_INTERVAL);
         self.is_idle(now) && agrees && was_sent
     }
 
-    /// Whether what this node holds has been the same for a while.
+    /// Returns whether this node's digest has not changed for [`IDLE_INTERVAL`].
     pub(crate) fn is_idle(&self, now: Duration) -> bool {
         now >= self.unchanged_since + IDLE_INTERVAL
     }
 
-    /// Returns at most `most` pages that cover the logs in `(above, up_to]` from the beginning.
+    /// Returns the first `max` pages that cover the logs in `(above, up_to]`.
     fn range_pages(
         &self,
         (origins, logs): (&Origins, &ReplicaLogs),
@@ -186,7 +186,7 @@ impl DigestWriter {
         (1..).zip(pages).map(page).collect()
     }
 
-    /// Splits `entries` into at most `most` nonempty pages, and returns whether entries were left over.
+    /// Splits `entries` into at most `max` nonempty pages, and returns whether entries were left over.
     fn paginate(
         &self,
         entries: impl Iterator<Item = DigestEntry>,
@@ -227,7 +227,7 @@ pub(crate) fn is_list(page: &Digest) -> bool {
     page.above.is_some() && page.above == page.up_to
 }
 
-/// Returns the ranges that `peer` lacks by its `page` and that this node can supply.
+/// Returns the ranges that `peer` lacks according to its `page`, and that this node can supply.
 pub(crate) fn missing_ranges<'a>(
     peer: OriginIndex,
     page: &'a Digest,
@@ -268,7 +268,7 @@ fn in_range<'a>(
     origins.above(above).take_while(is_within)
 }
 
-/// Whether this node lacks something of a log that somebody holds up to `claimed`.
+/// Returns whether this node lacks any version of `log` up to `claimed`.
 pub(crate) fn lacks(log: &ReplicaId, claimed: Version, origins: &Origins, logs: &ReplicaLogs) -> bool {
     match origins.index_of(log) {
         Some(LOCAL) => false,
@@ -277,18 +277,18 @@ pub(crate) fn lacks(log: &ReplicaId, claimed: Version, origins: &Origins, logs: 
     }
 }
 
-/// Up to where a digest says that the log of `owner` is held.
+/// Returns the version up to which `digest` claims the log of `owner`.
 pub(crate) fn claimed_version(digest: &Digest, owner: &ReplicaId) -> Version {
     entry_of(digest, owner).map_or(0, |entry| entry.confirmed)
 }
 
-/// Whether a digest says that something of the log of `owner` is held.
+/// Returns whether `digest` has an entry for the log of `owner`.
 pub(crate) fn has_entry(digest: &Digest, owner: &ReplicaId) -> bool {
     entry_of(digest, owner).is_some()
 }
 
 fn entry_of<'a>(digest: &'a Digest, owner: &ReplicaId) -> Option<&'a DigestEntry> {
-    // The codec refuses digests that are not sorted.
+    // The codec rejects digests that are not sorted.
     let at = digest
         .entries
         .binary_search_by(|entry| entry.log.cmp(owner))
@@ -296,8 +296,8 @@ fn entry_of<'a>(digest: &'a Digest, owner: &ReplicaId) -> Option<&'a DigestEntry
     digest.entries.get(at)
 }
 
-/// The stretches of a log up to `given` that a peer lacks by its digest. What it received beyond its claim
-/// is skipped if all that the stretch waits for can be given from here; otherwise it would wait in vain.
+/// Returns the ranges up to `relayable` that a peer lacks according to its digest `entry`. A range that the peer has received
+/// is skipped only if this node can supply all versions up to its `complete_at`; otherwise it could not be confirmed.
 fn find_gaps(relayable: Version, entry: Option<&DigestEntry>) -> Vec<Interval> {
     let mut after = entry.map_or(0, |entry| entry.confirmed);
     let mut missing = Vec::new();

@@ -8,7 +8,7 @@ use crate::gossip::codec::Digest;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::replica::ReplicaId;
 
-/// Most frames in the reply to one page of a digest. The last frame of a truncated reply is marked `paused`.
+/// The maximum frames in the reply to one digest page. The last frame of a truncated reply is marked `paused`.
 pub(crate) const REPLY_FRAMES_MAX: usize = 32;
 
 /// The last frame of a reply may overtake the others, so its receiver waits this long for the missing ones.
@@ -17,7 +17,7 @@ const REORDERING_WAIT: Duration = Duration::from_millis(2);
 /// The receiver's side: decides which truncated replies to continue.
 #[derive(Debug, Default)]
 pub(crate) struct Continuations {
-    /// Frames that brought new versions since the last continuation.
+    /// The number of frames that brought new versions since the last continuation.
     useful_frames: usize,
     /// The sender of the last truncated reply, the log in which it ended, and the end of the wait for its frames.
     truncated: Option<(OriginIndex, ReplicaId, Duration)>,
@@ -30,7 +30,7 @@ impl Continuations {
         self.useful_frames += 1;
     }
 
-    /// Records that a useful frame of `peer` ended a reply in `log`.
+    /// Records that a frame with new versions from `peer` ended a truncated reply in `log`.
     pub(crate) fn record_truncation(&mut self, peer: OriginIndex, log: ReplicaId, now: Duration) {
         self.truncated = Some((peer, log, now + REORDERING_WAIT));
     }
@@ -40,7 +40,7 @@ impl Continuations {
         self.truncated.as_ref().map(|(.., at)| *at)
     }
 
-    /// Returns the peer and the log of a reply to continue: one that has arrived, and most of which was new. Of several
+    /// Returns the peer and the log of a truncated reply to continue, once it has arrived and if most of it was new. Of several
     /// replies with the same rows, only one is therefore continued.
     pub(crate) fn take_ready(&mut self, now: Duration) -> Option<(OriginIndex, ReplicaId)> {
         let is_complete = self.useful_frames >= REPLY_FRAMES_MAX;
@@ -63,7 +63,7 @@ impl Continuations {
 pub(crate) struct DeferredDigests(VecDeque<(OriginIndex, Digest)>);
 
 impl DeferredDigests {
-    /// Queues the `digest` of `peer`, in place of its previous one.
+    /// Queues the `digest` of `peer`, replacing its previous one.
     pub(crate) fn push(&mut self, peer: OriginIndex, digest: Digest) {
         match self.0.iter_mut().find(|(queued, _)| *queued == peer) {
             Some((_, previous)) => *previous = digest,

@@ -11,12 +11,12 @@ use super::Replication;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
 
-/// A node that has stalled, or that a new node has yet to hear of, keeps its holds for this long.
+/// The delay before holds are refunded. Their node may only have stalled, or be unknown to a node that has just started.
 const REFUND_AFTER: Duration = Duration::from_secs(10);
-/// A table of a million rows takes six seconds.
+/// The table slots scanned per tick. A table of a million rows takes six seconds.
 const SLOTS_PER_TICK: u32 = 1 << 14;
 
-/// The progress of a search through the counter table.
+/// The progress of a scan of the counter table for abandoned holds.
 #[derive(Default)]
 pub(super) struct HoldScan {
     starts_at: Option<Duration>,
@@ -30,7 +30,7 @@ impl HoldScan {
 }
 
 impl Replication {
-    /// The count of `subject` in the row of `key` has risen.
+    /// Schedules a scan if `key` is a row of holds and `subject`, whose count in it has risen, is dead.
     pub(super) fn check_holds(&mut self, key: &RowKey, subject: OriginIndex, now: Now) {
         if key.rule.companion_kind() == Some(CompanionKind::Holds) && self.is_dead(subject) {
             self.hold_scan.schedule(now);

@@ -33,28 +33,28 @@ impl Replication {
 
     fn handle_token_request(&mut self, requester: OriginIndex, key: &RowKey, ask: TokenRequest, now: Now) -> TokenReply {
         if key.window.start > now.wall {
-            // The peer's clock is ahead. There will be something to give.
+            // The peer's clock is ahead. There will be tokens to grant once the window starts.
             return transfer::zero_grant(false);
         }
         if key.window.end <= now.wall {
             return transfer::zero_grant(true);
         }
         let Some(row) = self.find_or_insert(key, now) else {
-            // No row, no rights: there is none to be had where the table is full.
+            // The table is full, and without a row there are no tokens.
             return transfer::zero_grant(true);
         };
         let (transfers, known) = self.borrow_transfers();
         transfers.handle_request(known, requester, row, ask, now)
     }
 
-    /// Lets rights move: `shares` says what this replica holds, and what rows begin with from now on. Called once,
-    /// before anything else happens; without it rows carry grants, and nobody is asked or given anything.
+    /// Enables token transfers. `shares` holds this replica's shares, which new rows start with. Call it once, before any other
+    /// method. Without it, rows still carry grants, but no tokens are requested or granted.
     pub fn set_bounded(&mut self, shares: Arc<ShareTable>) {
         self.counters.set_shares(Box::new(Arc::clone(&shares)));
         self.transfers.set_shares(shares);
     }
 
-    /// Lets `escrow` do what is due at `now`, and tells the rows what came of it. Cheap when nothing is due.
+    /// Advances `escrow` to `now`, and applies the result to the rows. Cheap when no deadline has passed.
     pub fn advance_escrow(&mut self, escrow: &mut Escrow, now: UnixMillis) -> EscrowChanges {
         if escrow.awaits_release()
             && let Some(version) = self.released_version()
@@ -65,7 +65,7 @@ impl Replication {
             return EscrowChanges::default();
         }
         let outcome = escrow.advance(now, self);
-        // Rows that exist are told here. New ones ask the table of shares, which has been replaced before.
+        // Existing rows are updated here. New rows read the share table, which has already been replaced.
         if !outcome.inherited.is_empty() {
             self.inherit(&outcome.inherited);
         }
@@ -78,33 +78,31 @@ impl Replication {
         outcome
     }
 
-    /// A share of the windows that start at `start` was decided: rows that were made before get theirs, and
-    /// whoever was told that there is nothing here hears that there is.
+    /// Applies a newly decided share to the existing rows of the windows that begin at `start`, and notifies the peers that
+    /// were told that this node has no tokens.
     pub fn reassess(&mut self, start: UnixMillis) {
         let (transfers, known) = self.borrow_transfers();
         transfers.apply_share(known, start);
     }
 
-    /// From now on the rows of these replicas are this one's own, whose wills it has executed: it spends what
-    /// they held and did not consume.
+    /// Takes over the rows of `replicas`, whose handoffs this replica has completed, and may spend their unused tokens.
     ///
-    /// It does not matter whether [`ShareTable::replace`] was called with their memberships before or after: a
-    /// row that is made begins with this replica's own share, and what it inherited is added here alone, where
-    /// it is known what the others consumed. Rows that look for rights are told at once; the others when they
-    /// run low.
+    /// [`ShareTable::replace`] may be called with their memberships before or after this. A new row starts with this replica's
+    /// own share. Inherited tokens are added only by replication, which knows what the other replicas consumed. Rows that are
+    /// waiting for tokens are updated immediately, and the others when they run low.
     pub fn inherit(&mut self, replicas: &[ReplicaId]) {
         let (transfers, known) = self.borrow_transfers();
         transfers.inherit(known, replicas);
     }
 
-    /// These replicas have inherited: that they were empty proves nothing any more.
+    /// Records that these replicas have inherited tokens, so their earlier `empty` replies no longer apply.
     pub fn note_heirs(&mut self, heirs: &[ReplicaId]) {
         let (transfers, known) = self.borrow_transfers();
         transfers.record_successors(known, heirs);
     }
 }
 
-/// What wills have to know of logs.
+/// The log state that handoffs depend on.
 impl LogProgress for Replication {
     fn held(&self, log: &ReplicaId) -> u64 {
         Replication::held(self, log)

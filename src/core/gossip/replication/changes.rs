@@ -1,4 +1,4 @@
-//! Takes in the rows that request threads changed or wait for.
+//! Processes the rows that request threads have changed or are waiting for.
 
 use weir_rules::{CompanionKind, Now, SyncMode, UnixMillis};
 
@@ -9,19 +9,19 @@ use crate::gossip::push::urgency::{RowChange, PushUrgency};
 use crate::gossip::rows::row::RowState;
 use crate::table::{RowRef, RowView};
 
-/// Most changed rows taken in at once, so that frames from peers are not kept waiting.
+/// The maximum changed rows processed per call, so that frames from peers are not delayed.
 const CHANGES_MAX: usize = 1 << 14;
 
-/// Requests taken in one go that wanted rights: as many as the list holds.
+/// The maximum token or lease demands processed per call: the capacity of their queue.
 const DEMANDS_MAX: usize = 1 << 12;
 
 impl Replication {
-    /// Takes in the rows that request threads changed.
+    /// Processes the rows that request threads have changed.
     pub(super) fn take_changes(&mut self, now: Now) {
         self.take_changes_with(false, now);
     }
 
-    /// Like [`Replication::take_changes`]. The levels of buckets wait for the tick unless they `are_levels_due`.
+    /// Like [`Replication::take_changes`]. Bucket levels are pushed immediately if `push_levels` is true, else on the tick.
     pub(super) fn take_changes_with(&mut self, push_levels: bool, now: Now) {
         for _ in 0..CHANGES_MAX {
             let Some(row) = self.counters.take_changed() else {
@@ -48,7 +48,7 @@ impl Replication {
         self.has_backlog = true;
     }
 
-    /// Looks for the rights that requests found too few of, and for the leases that they wait for.
+    /// Requests the tokens that requests lacked, and the leases that they are waiting for.
     pub(super) fn take_demands(&mut self, now: Now) {
         for _ in 0..DEMANDS_MAX {
             let Some(row) = self.counters.waiting().take_demand_change() else {
@@ -85,7 +85,7 @@ impl Replication {
         }
     }
 
-    /// Lists `row` for the push that its unsent hits call for.
+    /// Queues `row` for a push according to the urgency of its unsent hits.
     pub(super) fn queue_unsent(&mut self, row: RowRef, view: &RowView, now: Now) {
         if !view.replicated || view.own <= view.published {
             return;
@@ -132,7 +132,7 @@ impl Replication {
         self.unsent.enqueue(row, urgency, &mut self.rows);
     }
 
-    /// Counts a due row toward the load, and returns whether pushes are batched.
+    /// Counts an urgent row toward the load, and returns whether pushes are batched.
     fn record_push(&mut self, view: &RowView, now: Now) -> bool {
         if view.limit.is_none() || self.counters.lead().nodes() <= UNBATCHED_NODES_MAX {
             return false;
@@ -149,7 +149,7 @@ impl Replication {
             .set_batching(is_loaded && self.leases.covers_all_nodes());
     }
 
-    /// Returns when a companion row is sent. It is never held back.
+    /// Returns how soon a companion row is pushed. It is never held back.
     fn companion_urgency(&self, kind: CompanionKind, view: &RowView, now: Now) -> PushUrgency {
         let is_significant = || {
             let parent = self.counters.find(&self.counters.parent(&view.key)?)?;
@@ -172,8 +172,8 @@ impl Replication {
         }
     }
 
-    /// What was held back of a window, since its client was far from the limit, is released once the next one brings
-    /// that client half of the way there. Until then, no row of either can matter.
+    /// Queues the held-back row of the previous sliding window once the client has used half of its limit. Until then, neither
+    /// row can affect a decision.
     pub(super) fn release_previous(&mut self, view: &RowView, now: Now) {
         let Some(limit) = view.limit.filter(|_| view.slides()) else {
             return;
@@ -190,7 +190,7 @@ impl Replication {
         }
     }
 
-    /// Makes `row` the tenant of its slot here, and drops the state of an evicted predecessor.
+    /// Creates the replication state of `row`, and drops that of an evicted row in the same slot.
     pub(super) fn track_row(&mut self, row: RowRef, window_end: UnixMillis) {
         if let Some(old) = self.rows.insert(row, window_end) {
             self.record_removal(old.row_ref(row.slot), &old);

@@ -18,52 +18,52 @@ use crate::table::RowRef;
 use crdts::{CmRDT, Dot, GCounter};
 
 impl Replication {
-    /// This replica.
+    /// Returns the ID of this replica.
     #[must_use]
     pub fn me(&self) -> &ReplicaId {
         self.origins.me()
     }
 
-    /// How many replicas share the limits: live, recently live (looked at every tick), and at least the
-    /// configured minimum.
+    /// Returns the number of replicas that share the limits: the live and recently live ones, counted on each tick, and at
+    /// least the configured minimum.
     #[must_use]
     pub fn replicas(&self) -> u32 {
         self.origins.replicas()
     }
 
-    /// Whether something is due that the pacer still holds back.
+    /// Returns whether an urgent push is waiting for the pacer.
     #[must_use]
     pub fn has_due(&self) -> bool {
         self.unsent.has_urgent()
     }
 
-    /// Whether restored rows are still to be told.
+    /// Returns whether any rows restored from a snapshot have yet to be sent to peers.
     #[must_use]
     pub fn has_untold(&self) -> bool {
         !self.restored.is_empty()
     }
 
-    /// Whether requests may be decided by what is known of the peers: not after this node stood still, until it has heard
-    /// of one again.
+    /// Returns whether requests may be decided by the known counts of peers. It is false after a stall of this node, until it
+    /// hears from a peer again.
     #[must_use]
     pub fn is_in_touch(&self) -> bool {
         self.leases.are_usable()
     }
 
-    /// Whether this node has held, since joining, all that its first peers claimed and anybody could still give;
-    /// true at once when there is no peer.
+    /// Returns whether this node has received all counts that its first peers claimed and that are still available. Always true
+    /// without peers.
     #[must_use]
     pub fn is_caught_up(&self) -> bool {
         self.catch_up.is_done() || !self.origins.has_peers()
     }
 
-    /// Whether it waited in vain for something that a peer claimed when it joined, or for any peer's word.
+    /// Returns whether catching up timed out while waiting for counts that a peer claimed, or for the first digest.
     #[must_use]
     pub fn misses_counts(&self) -> bool {
         self.catch_up.has_timed_out()
     }
 
-    /// Whether every live peer has said, by digest, that it holds all that this node counted.
+    /// Returns whether every live peer has acknowledged all of this node's counts in a digest.
     #[must_use]
     pub fn is_acknowledged(&self) -> bool {
         let newest = self.logs.get(LOCAL).confirmed();
@@ -75,15 +75,15 @@ impl Replication {
                 .all(|(_, origin)| origin.acknowledged() >= newest)
     }
 
-    /// The end of our log, once everything that was counted before [`Replication::handle_leave`] stands in it:
-    /// what a will names as its final version. `None` before, and while not leaving.
+    /// Returns the final version of the local log for the handoff record, once the log contains all hits counted before
+    /// [`Replication::handle_leave`]. Returns `None` until then, or if the node is not leaving.
     #[must_use]
     pub fn released_version(&self) -> Option<Version> {
         let is_released = self.is_leaving && !self.has_more_changes && self.unsent.is_empty();
         is_released.then(|| self.logs.get(LOCAL).confirmed())
     }
 
-    /// Up to where nothing of the log of `replica` is missing here; of our own log, its newest version.
+    /// Returns the version up to which the log of `replica` is complete on this node; for the local log, its newest version.
     #[must_use]
     pub fn held(&self, replica: &ReplicaId) -> Version {
         match self.origins.index_of(replica) {
@@ -102,21 +102,21 @@ impl Replication {
             .map_or(0, Origin::row_count)
     }
 
-    /// The counts of `row` by replica: ours as counted so far, and each peer's as heard.
+    /// Returns the counts of `row` by replica: the current local count, and the last one received for each peer.
     #[must_use]
     pub fn counts(&self, row: RowRef) -> Vec<(ReplicaId, u64)> {
         self.view().counts(row)
     }
 
-    /// What each replica is known to have granted of `row`, in bounded mode: it is in that replica's count, and
-    /// admitted by nobody before it is in another's.
+    /// Returns the tokens of `row` that each replica is known to have granted in bounded mode. They are part of the grantor's
+    /// count, but are admitted hits only once they are in another replica's count.
     #[must_use]
     pub fn granted(&self, row: RowRef) -> Vec<(ReplicaId, u64)> {
         self.view().granted(row)
     }
 
-    /// The replicated state of `row` as the textbook G-Counter (Shapiro et al. 2011), to be compared or merged
-    /// outside of this core: docs/internals/adr/0020.
+    /// Returns the replicated state of `row` as a standard G-Counter (Shapiro et al. 2011), for comparison or merging outside
+    /// this crate (docs/internals/adr/0020).
     #[cfg(feature = "g-counter")]
     #[must_use]
     pub fn g_counter(&self, row: RowRef) -> GCounter<ReplicaId> {
@@ -127,20 +127,20 @@ impl Replication {
         counter
     }
 
-    /// What the windows that are over came to.
+    /// Returns the audit results of finished windows.
     #[must_use]
     pub fn audit(&self) -> &Arc<AuditReport> {
         self.audit.report()
     }
 
-    /// The peers as seen from here, live first, in the order of their ids.
+    /// Returns the status of all peers, live ones first, then by ID.
     #[must_use]
     pub fn peers(&self, now: Now) -> Vec<PeerStatus> {
         let all = self.origins.sorted().map(|(index, _)| index);
         self.view().peers(all, now)
     }
 
-    /// As [`Replication::peers`], but only those among `replicas`: former replicas can be thousands.
+    /// Like [`Replication::peers`], but only for `replicas`, because there can be thousands of former replicas.
     #[doc(hidden)]
     #[must_use]
     pub fn peers_among<'a>(
@@ -165,13 +165,13 @@ impl Replication {
         self.leases.handovers()
     }
 
-    /// What this replica claims of every log, its own first.
+    /// Returns this replica's claim on each log, the local log first.
     #[must_use]
     pub fn claims(&self) -> Vec<LogClaim> {
         self.view().claims()
     }
 
-    /// How much this replica keeps.
+    /// Returns the sizes of the replication state.
     #[must_use]
     pub fn kept(&self) -> StateSizes {
         let sizes = self.view().sizes();
@@ -184,7 +184,7 @@ impl Replication {
         }
     }
 
-    /// Totals for metrics.
+    /// Returns the replication totals for metrics.
     #[must_use]
     pub fn stats(&self) -> ReplicationStats {
         let (repairs, digests) = self.outbox.sent_counts();
@@ -197,13 +197,13 @@ impl Replication {
         }
     }
 
-    /// Totals for metrics.
+    /// Returns the token transfer totals for metrics.
     #[must_use]
     pub fn transfer_stats(&self) -> TransferStats {
         self.transfers.stats()
     }
 
-    /// Whether rights are looked for, or something is to be said of them.
+    /// Returns whether any token request or reply is pending.
     #[cfg(test)]
     pub(crate) fn has_transfers_under_way(&self) -> bool {
         self.transfers.poll_timeout().is_some()

@@ -11,7 +11,7 @@ use crate::gossip::rows::row::MergeResult;
 use crate::table::RowRef;
 
 impl Replication {
-    /// Merges the deltas of one frame, and asks for more if they end a truncated reply.
+    /// Merges the deltas of one frame, and requests more if they end a truncated reply.
     pub(super) fn handle_deltas(&mut self, sender: Option<OriginIndex>, deltas: &[Delta], now: Now) {
         let mut is_useful = false;
         for delta in deltas {
@@ -28,11 +28,11 @@ impl Replication {
         self.catch_up.check(&self.origins, &self.logs, now.monotonic);
     }
 
-    /// Merges the rows of a delta, and claims its interval once all in front of it is held. Returns whether the delta
-    /// was new and could be recorded.
+    /// Merges the rows of a delta, and claims its interval once all earlier versions are held. Returns whether the delta was
+    /// new and could be recorded.
     fn handle_delta(&mut self, sender: Option<OriginIndex>, delta: &Delta, now: Now) -> bool {
         if delta.rows.is_empty() && self.origins.index_of(&delta.log).is_none() {
-            // Nothing to hold, and no claim worth remembering about a replica that nothing is left of.
+            // An empty delta of an unknown replica has no rows to store and no claim worth tracking.
             return false;
         }
         let Some(log) = self.origins.register(&delta.log).filter(|log| *log != LOCAL) else {
@@ -82,7 +82,7 @@ impl Replication {
         held.is_some_and(|held| held.count() > row.count && held.version() <= row.version)
     }
 
-    /// Merges one row into the table. `None` when nothing is held of it: refused, or its window is over.
+    /// Merges one row into the table. Returns `None` if the row is not stored because it was rejected or has expired.
     fn merge_row(
         &mut self,
         sender: Option<OriginIndex>,
@@ -130,7 +130,7 @@ impl Replication {
         })
     }
 
-    /// Takes in what `subject` counted of a row, and lets decisions see it.
+    /// Merges the `count` of `subject` into `row`, and makes the increase visible to rate limit decisions.
     pub(super) fn merge_count(&mut self, row: RowRef, subject: OriginIndex, count: u64, now: Now) -> MergeResult {
         let Some(state) = self.rows.get_mut(row) else {
             return MergeResult::Unchanged;
@@ -167,7 +167,7 @@ impl Replication {
         Some(row)
     }
 
-    /// A row that found no place is counted against whoever sent it, and is a hole in the log it stands in.
+    /// Counts a rejected row against its sender, and records a hole in its log.
     fn reject_row(
         &mut self,
         sender: Option<OriginIndex>,
@@ -186,21 +186,21 @@ impl Replication {
         }
     }
 
-    /// A count rose without a place in `log` to show for it: it is adopted when the log's owner dies, or when there
-    /// are too many.
+    /// Records a count that rose without a position in `log`. It is adopted when the log's owner dies, or when there are too
+    /// many such counts.
     pub(super) fn add_unlogged(&mut self, log: OriginIndex, pending: PendingRow) {
         if !self.logs.get_mut(log).push_unlogged(pending) {
             self.adopt(log);
         }
     }
 
-    /// Takes over what nobody is told of under the name of a dead replica.
+    /// Adopts the rows of `log` that no claim covers, so that they are relayed in the local log.
     pub(super) fn adopt(&mut self, log: OriginIndex) {
         let orphans = self.logs.get_mut(log).take_unclaimed(&self.rows);
         self.unsent.adopt(orphans);
     }
 
-    /// Takes over the count that `subject`, which is dead, has in `row`, if that is still here.
+    /// Adopts the count of the dead replica `subject` in `row`, if the row still exists.
     pub(super) fn adopt_row(&mut self, row: RowRef, subject: OriginIndex) {
         let adopted = self.rows.get(row).map(|_| PendingRow {
             row,
@@ -210,8 +210,8 @@ impl Replication {
         self.unsent.adopt(adopted);
     }
 
-    /// Membership says that a replica is gone. Its rows stay; those that no claim covers are put into our
-    /// own log, since their owner will not repair them any more.
+    /// Handles the death of a replica. Its rows remain. Those that no claim covers are added to the local log, because their
+    /// owner can no longer repair them.
     pub(super) fn handle_death(&mut self, index: OriginIndex) {
         self.logs.handle_death(index);
         self.adopt(index);

@@ -1,6 +1,6 @@
 //! The replication state machine: takes events, and returns the datagrams to send.
 //!
-//! Its parts own their state and know nothing of each other's; here stands who is told of what, and in which order.
+//! Its components own their state and are independent. This module dispatches events to them in the right order.
 
 mod abandoned_holds;
 mod bounded;
@@ -51,48 +51,48 @@ use crate::table::RowRef;
 /// The replication state machine of one node.
 pub struct Replication {
     config: ReplicationConfig,
-    /// The table that requests count in.
+    /// The counter table that request threads update.
     counters: Arc<Counters>,
-    /// Who counts.
+    /// The known replicas.
     origins: Origins,
-    /// Who counted how much of each row.
+    /// The count of each replica in each row.
     rows: RowStore,
-    /// Where rows stand in each replica's log, and what is missing there.
+    /// The version log of each replica, and its gaps.
     logs: ReplicaLogs,
-    /// Which rows leave when.
+    /// The rows that wait for a push.
     unsent: PushQueue,
     push_load: PushLoad,
-    /// Frames that leave.
+    /// The outgoing frames.
     outbox: Outbox,
     digests: DigestWriter,
     continuations: Continuations,
     deferred_digests: DeferredDigests,
     catch_up: CatchUp,
-    /// How rights to bounded rows move.
+    /// The token transfers of bounded mode.
     transfers: TokenTransfers,
     /// Burst protection in gossip mode.
     leases: Leases,
     confirmations: Confirmations,
-    /// What is left to tell of a former life.
+    /// The counts from a snapshot that have yet to be sent to peers.
     restored: RestoredRows,
     hold_scan: abandoned_holds::HoldScan,
-    /// What windows that are over came to.
+    /// The audit of finished windows.
     audit: Audit,
-    /// What the clocks say of this node.
+    /// Detects steps of this node's wall clock.
     clock_watch: ClockMonitor,
     rng: SmallRng,
     next_tick: Duration,
-    /// Something was left for the next call.
+    /// Whether work was left for the next call.
     has_backlog: bool,
-    /// Rows may have changed that were not taken in yet.
+    /// Whether changed rows may still be waiting to be processed.
     has_more_changes: bool,
     is_leaving: bool,
     stats: ReplicationStats,
 }
 
 impl Replication {
-    /// A machine for replica `me` over `counters`. `seed` feeds its only randomness: when it ticks and whom
-    /// it sends digests.
+    /// Creates the state machine of replica `me` over `counters`. `seed` determines all its randomness: the jitter of ticks and
+    /// the choice of digest recipients.
     #[must_use]
     pub fn new(me: ReplicaId, counters: Arc<Counters>, config: ReplicationConfig, seed: u64) -> Self {
         Self {
@@ -124,10 +124,10 @@ impl Replication {
         }
     }
 
-    // What happens.
+    // Inputs.
 
-    /// Membership changed: these are the other live replicas now. Rows of replicas that vanish stay
-    /// until their windows end.
+    /// Sets the other live replicas after a membership change. The rows of replicas that disappear remain until their windows
+    /// end.
     pub fn handle_membership(&mut self, live: &[(ReplicaId, SocketAddr)], now: Now) {
         let replicas = self.replicas();
         let diff = self.origins.handle_membership(live, now.monotonic);
@@ -142,7 +142,7 @@ impl Replication {
         self.unsent.scale_interval(self.origins.fanout_ratio().max(1));
         self.origins.update_sharing(now.monotonic);
         if self.replicas() > replicas {
-            // Each may hold back less now.
+            // With more replicas, each may hold back fewer hits.
             self.rows.rescan_all();
             self.has_backlog = true;
         }
@@ -153,10 +153,10 @@ impl Replication {
         self.flush_transfers(now);
     }
 
-    /// A frame arrived, already opened and so known to come from a holder of the cluster key.
+    /// Handles a received frame. The caller has decrypted it, which proves that the sender holds the cluster key.
     ///
     /// # Errors
-    /// A frame that does not decode or breaks a bound changed nothing and names the reason.
+    /// Returns the reason if the frame does not decode or exceeds a bound. The state is then unchanged.
     pub fn handle_datagram(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
         let handled = if codec::has_leases(frame) {
             self.handle_leases(frame, now)
@@ -175,7 +175,7 @@ impl Replication {
         Ok(())
     }
 
-    /// Whoever says it is believed: the frame was sealed under the cluster key.
+    /// Records a frame from `sender`, and returns its index. The ID is trusted, because the cluster key authenticated it.
     fn record_sender(
         &mut self,
         sender: &ReplicaId,
@@ -201,9 +201,9 @@ impl Replication {
         Ok(())
     }
 
-    /// The thread that hears of peers has read its socket, to the last datagram if it `heard_all`: called in each of its
-    /// turns, or never. Requests are decided by what is known from then on, unless this node stood still: then they wait
-    /// until it has heard of a peer again. Returns what is worth a line in the log.
+    /// Handles one iteration of the gossip thread, after it has read its socket (completely if `is_drained`). Call it in every
+    /// iteration or never. It renews the heartbeat that lets requests use the known counts. After a stall, requests wait until
+    /// a peer has been heard from again. Returns the events to log.
     pub fn handle_turn(&mut self, is_drained: bool, now: Now) -> Vec<TimeNotice> {
         let has_peers = self.origins.has_peers();
         let mut turn = self.clock_watch.poll(self.config.grace, now);
@@ -230,7 +230,7 @@ impl Replication {
         turn.notices
     }
 
-    /// Takes in what request threads counted since the last call, and sends what is due.
+    /// Processes the hits that request threads have counted since the last call, and pushes the urgent ones.
     pub fn handle_local_change(&mut self, now: Now) {
         self.take_changes(now);
         self.take_demands(now);
@@ -238,7 +238,7 @@ impl Replication {
         self.flush_transfers(now);
     }
 
-    /// [`Replication::poll_timeout`] has passed.
+    /// Runs the timers. Call it when the time from [`Replication::poll_timeout`] has passed.
     pub fn handle_timeout(&mut self, now: Now) {
         self.take_changes(now);
         self.take_demands(now);
@@ -258,9 +258,8 @@ impl Replication {
         }
     }
 
-    /// Stops holding anything back and pushes all that is unsent: on leaving. From here on every timeout
-    /// asks the peers how far they hold our log, until [`Replication::is_acknowledged`]. No rights are asked for or
-    /// granted any more.
+    /// Starts leaving the cluster: pushes all unsent rows, including held-back ones, and stops requesting and granting tokens.
+    /// Every timeout then asks the peers how much of the local log they hold, until [`Replication::is_acknowledged`].
     pub fn handle_leave(&mut self, now: Now) {
         self.leases.handle_leave(&self.counters, now);
         self.flush_transfers(now);
@@ -275,16 +274,15 @@ impl Replication {
         self.next_tick = now.monotonic;
     }
 
-    // What to do.
+    // Outputs.
 
     /// The next datagram to send, if any.
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         self.outbox.pop()
     }
 
-    /// When (on the monotonic clock) [`Replication::handle_timeout`] wants to be called: for the next
-    /// tick, for due rows that the pacer holds, for a gap that was not filled, for rights that were asked for in
-    /// vain, or for a backlog of ended rows.
+    /// Returns the monotonic time at which to call [`Replication::handle_timeout`]: for the next tick, paced urgent rows, an
+    /// unfilled gap, an unanswered token request, or a backlog of ended rows.
     #[must_use]
     pub fn poll_timeout(&self) -> Duration {
         let deadlines = [
@@ -300,10 +298,10 @@ impl Replication {
         deadlines.into_iter().flatten().fold(self.next_tick, Duration::min)
     }
 
-    // What the rest of the node decides.
+    // Settings.
 
-    /// Sets the version of the frames sent from here on: the newest that every live peer understands.
-    /// Outside of what this node speaks, the nearest that it does.
+    /// Sets the version of outgoing frames, which should be the newest that every live peer supports. It is clamped to the
+    /// versions that this node supports.
     pub fn set_frame_version(&mut self, version: u8) {
         self.outbox.set_frame_version(version);
         self.transfers.set_supported(self.outbox.supports_transfers());
@@ -357,7 +355,7 @@ impl Replication {
         (&mut self.leases, known)
     }
 
-    /// The transfers, and what they go by.
+    /// Borrows the transfers mutably, together with the state that they read.
     fn borrow_transfers(&mut self) -> (&mut TokenTransfers, KnownState<'_>) {
         let known = KnownState {
             counters: &self.counters,

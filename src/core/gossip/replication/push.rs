@@ -16,7 +16,7 @@ use crate::gossip::rows::origin::{LOCAL, Origin};
 use crate::gossip::send::compose::{SizedDelta, DeltaBuilder};
 use crate::table::{RowRef, RowView};
 
-/// The most logs that [`Replication::push_all`] lists: 36 kB with the longest node IDs.
+/// The maximum number of logs that [`Replication::push_all`] lists: 36 kB with the longest node IDs.
 const LISTED_LOGS_MAX: usize = 400;
 
 impl Replication {
@@ -42,7 +42,7 @@ impl Replication {
         (!self.has_more_changes && !self.has_untold()).then(|| list_page(entries))
     }
 
-    /// Pushes what is due, as soon as the pacer lets it.
+    /// Pushes the urgent rows if the pacer allows it.
     pub(super) fn flush_urgent(&mut self, now: Now) {
         if let Some(urgent) = self.unsent.take_urgent(now.monotonic) {
             self.stats.pushes_due += 1;
@@ -51,8 +51,8 @@ impl Replication {
         }
     }
 
-    /// Pushes everything that is unsent and not held back: what is due to every peer, the rest to so many
-    /// of them that bulk stays cheap.
+    /// Pushes all unsent rows that are not held back: urgent rows to every peer, and the others to at most `push_fanout` peers,
+    /// which keeps bulk traffic cheap.
     pub(super) fn flush_dirty(&mut self, now: Now) {
         let (urgent, dirty) = self.unsent.take_all();
         self.stats.pushes_tick += u64::from(!urgent.is_empty() || !dirty.is_empty());
@@ -62,7 +62,7 @@ impl Replication {
         self.push_rows(dirty, &targets, now);
     }
 
-    /// Gives `rows` the next versions of our log and pushes them, together with what was adopted.
+    /// Appends `rows` and the adopted rows to the local log, and pushes them to the addresses in `to`.
     pub(super) fn push_rows(&mut self, rows: Vec<RowRef>, to: &Arc<[SocketAddr]>, now: Now) {
         let after = self.logs.get(LOCAL).confirmed();
         for row in rows {
@@ -74,7 +74,7 @@ impl Replication {
         let newest = self.logs.get(LOCAL).confirmed();
         if newest > after {
             let interval = Interval { after, to: newest };
-            // The outbox drops and counts the one frame too many. Peers get the rest by repair.
+            // The outbox drops and counts the one excess frame. Peers get the rest by repair.
             let max = self.outbox.free_slots() + 1;
             for SizedDelta { delta, .. } in self.compose(LOCAL, interval, max) {
                 self.outbox.push_delta(delta, to, now);
@@ -131,7 +131,7 @@ impl Replication {
     fn publish_adopted(&mut self, pending: PendingRow) {
         let state = self.rows.get_mut(pending.row);
         let peer = state.and_then(|state| state.peer_mut(pending.subject));
-        // Adopted before, with this count: whoever is told of our log is told of it.
+        // If this count was adopted before, the local log already carries it.
         if let Some(peer) = peer.filter(|peer| !peer.is_adopted()) {
             peer.set_adopted();
             self.logs.get_mut(LOCAL).append(pending.row, pending.subject);
@@ -139,13 +139,13 @@ impl Replication {
         }
     }
 
-    /// Returns a range of a log as at most `most` deltas that fit a frame each.
+    /// Returns a range of a log as at most `max` deltas, each of which fits in a frame.
     pub(super) fn compose(&self, log: OriginIndex, interval: Interval, max: usize) -> Vec<SizedDelta> {
         let composer = DeltaBuilder::new(self.view(), log, self.outbox.body_bytes_max());
         composer.map_or_else(Vec::new, |composer| composer.compose(interval, max))
     }
 
-    /// Sends all that was asked and answered since the last call.
+    /// Sends the token transfers and lease messages that were queued since the last call.
     pub(super) fn flush_transfers(&mut self, now: Now) {
         for (peer, transfers) in self.transfers.take_outgoing() {
             if let Some(address) = self.origins.get(peer).and_then(Origin::address) {

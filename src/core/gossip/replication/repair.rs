@@ -14,7 +14,7 @@ use crate::gossip::send::compose::FramePacker;
 use crate::replica::ReplicaId;
 
 impl Replication {
-    /// Sends the peer the rows that it lacks by one page of its digest, and asks for those that this node lacks.
+    /// Handles one digest page: sends the peer the rows that it lacks, and requests those that this node lacks.
     pub(super) fn handle_digest(
         &mut self,
         sender: &ReplicaId,
@@ -41,7 +41,7 @@ impl Replication {
             .origins
             .get(peer)
             .is_some_and(|origin| origin.has_recent_digest(now.monotonic));
-        // A node that is catching up asks at its own pace.
+        // A node that is catching up sends requests at its own pace.
         if digest.wants_reply || lacks && !was_sent && self.is_caught_up() {
             let pages = self.digests.reply_to(digest, &self.origins, &self.logs);
             self.send_pages(peer, &pages, now);
@@ -93,7 +93,7 @@ impl Replication {
         }
     }
 
-    /// Asks for the rest of a truncated reply, once that has arrived.
+    /// Requests the rest of a truncated reply once its frames have arrived.
     pub(super) fn continue_repair(&mut self, now: Now) {
         if let Some((peer, log)) = self.continuations.take_ready(now.monotonic) {
             let page = self.digests.page_from(&log, &self.origins, &self.logs);
@@ -180,8 +180,8 @@ impl Replication {
         }
     }
 
-    /// Sends digests to peers that have just appeared: to so few that a newcomer hears from a handful of
-    /// nodes, and not from all of a large cluster at once. It asks by itself what nobody tells it.
+    /// Sends digests to a few of the peers that have just `joined`, so that a new node hears from a handful of nodes and not
+    /// from a whole large cluster at once. A node that is not contacted sends its own requests.
     pub(super) fn greet_peers(&mut self, joined: Vec<OriginIndex>, now: Now) {
         let fanout = self.config.digest_fanout.max(1);
         let others = self.origins.peer_addrs().len() - joined.len();
@@ -197,7 +197,7 @@ impl Replication {
         }
     }
 
-    /// Asks the owners of logs with a gap for what is missing in it.
+    /// Requests the missing ranges of logs with a gap from their owners.
     pub(super) fn request_gaps(&mut self, now: Now) {
         if self.logs.poll_timeout().is_none_or(|at| at > now.monotonic) {
             return;
@@ -214,7 +214,7 @@ impl Replication {
         }
     }
 
-    /// Has refused rows of the logs of `owners` sent again once there is room for them.
+    /// Causes the rejected rows in the logs of `owners` to be resent once the table has space for them.
     pub(super) fn repair_holes(&mut self, owners: &[OriginIndex], now: Now) {
         let has_room = self.counters.live_rows() < self.counters.capacity() / 8 * 7;
         for (log, pending) in self.logs.repair_holes(owners, has_room, now) {

@@ -11,9 +11,9 @@ use crate::gossip::rows::row::MergeResult;
 use crate::gossip::snapshot;
 
 impl Replication {
-    /// What is known of the rows in `slots` slots from `from` on, of reported windows and those of at least `length` that still matter
-    /// (one that slides does until the next one ends): one element for each replica that counted. A row without a
-    /// subject was counted here and never told to anybody. Returns where to go on, too, or `None` at the end of the table.
+    /// Exports the unexpired rows in `slots` table slots starting at `from`, with one element per replica that counted. Only
+    /// windows that are reported or at least `min_length` long are included; a sliding window expires when the next one ends. A
+    /// row without a subject was counted locally and never sent. Also returns the next slot, or `None` at the end of the table.
     #[must_use]
     pub fn kept_rows(
         &self,
@@ -25,8 +25,8 @@ impl Replication {
         snapshot::export_rows(self.view(), from, slots, min_length, now)
     }
 
-    /// Takes in what [`Replication::kept_rows`] gave, in this life or another one, and returns how many rows found a
-    /// place. To be called before the first frame arrives. What no peer tells of by itself, they are told of later.
+    /// Imports rows from [`Replication::kept_rows`] of any incarnation, and returns how many were stored. Call it before the
+    /// first frame arrives. Counts that no peer reports are sent to the peers later.
     pub fn restore(&mut self, rows: &[DeltaRow], now: Now) -> usize {
         rows.iter().filter(|row| self.restore_row(row, now)).count()
     }

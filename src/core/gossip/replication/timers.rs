@@ -11,14 +11,14 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{LOCAL, Origin};
 use crate::table::capacity_loss::CapacityLoss;
 
-/// Most ended rows looked at in one go, for the same reason.
+/// The maximum ended rows processed per call, so that frames from peers are not delayed.
 const SWEEP_MAX: usize = 1 << 12;
 
-/// While leaving, peers are asked this often how far they hold our log.
+/// The tick interval while leaving, at which peers are asked how much of the local log they hold.
 const LEAVE_TICK: Duration = Duration::from_millis(20);
 
 impl Replication {
-    /// Everything that happens once a tick.
+    /// Runs the periodic work of one tick, and schedules the next.
     pub(super) fn tick(&mut self, now: Now) {
         self.origins.update_sharing(now.monotonic);
         let maintained = self.origins.next_maintained();
@@ -51,17 +51,17 @@ impl Replication {
         } else {
             self.config.tick
         };
-        // A tenth of jitter keeps nodes that started together from ticking together.
+        // A jitter of ±5% keeps nodes that started together from ticking together.
         let mut pause = tick.mul_f64(self.rng.random_range(0.95..1.05));
         if self.digests.is_idle(now.monotonic) {
-            // In step with the rounds of membership, which began with this clock: one waking serves both.
+            // Aligns the tick with the membership rounds, which use the same clock, so that one wakeup serves both.
             pause = tick - Duration::from_nanos_u128(now.monotonic.as_nanos() % tick.as_nanos().max(1));
         }
         self.next_tick = now.monotonic + pause;
     }
 
-    /// Adopts what dead replicas left behind and no relay has gone on with for a while: late frames of
-    /// theirs, or the beginning of a repair whose relay died as well.
+    /// Adopts the unclaimed rows of dead replicas whose logs no relay has continued for a while. They come from late frames, or
+    /// from a partial repair whose relay has died too.
     fn adopt_orphans(&mut self, logs: &[OriginIndex], now: Now) {
         for &log in logs.iter().filter(|log| **log != LOCAL) {
             let is_live = self.origins.get(log).is_some_and(Origin::is_live);
@@ -71,8 +71,8 @@ impl Replication {
         }
     }
 
-    /// Puts restored rows that nobody has told of into our own log: their replicas are gone, and this node may be the
-    /// only one that remembers.
+    /// Adds the restored rows that no peer has reported to the local log. Their replicas are dead, and this node may have the
+    /// only copy.
     pub(super) fn adopt_restored(&mut self, now: Now) {
         let is_caught_up = self.is_caught_up();
         for (row, subject) in self
@@ -86,8 +86,8 @@ impl Replication {
         }
     }
 
-    /// Releases what is left of ended windows and what may no longer be held back, and forgets rows whose
-    /// grace is over.
+    /// Queues the unsent hits of ended windows and of rows that may no longer be held back, and removes the rows whose grace
+    /// period is over.
     pub(super) fn sweep_rows(&mut self, now: Now) {
         let expired = now.wall.minus(self.config.grace);
         self.counters.note_time(now.wall);
@@ -122,7 +122,7 @@ impl Replication {
         }
     }
 
-    /// After the wall clock was set back: forgets rows of windows that have not begun, a part of the table at a time.
+    /// Incrementally removes the rows of windows that have not started yet, after the wall clock was set back.
     fn drop_future_rows(&mut self, now: Now) {
         let Some(from) = self.clock_watch.purge_cursor(now.monotonic) else {
             return;

@@ -2,10 +2,10 @@
 
 use super::row::RowState;
 
-/// States that are allocated together: 256 KiB, so that growing copies nothing and leaves little unused.
+/// The number of states allocated together (256 KiB), so that growth copies nothing and wastes little memory.
 const CHUNK_LEN: usize = 4096;
 
-/// States by an index that stays theirs until they are removed.
+/// A slab of row states. The index of a state is stable until the state is removed.
 #[derive(Debug, Default)]
 pub(crate) struct RowArena {
     chunks: Vec<Vec<RowState>>,
@@ -14,7 +14,7 @@ pub(crate) struct RowArena {
 }
 
 impl RowArena {
-    /// States held.
+    /// Returns the number of stored states.
     pub(crate) fn len(&self) -> usize {
         self.len
     }
@@ -29,7 +29,7 @@ impl RowArena {
         self.chunks.get_mut(at / CHUNK_LEN)?.get_mut(at % CHUNK_LEN)
     }
 
-    /// Takes `state` in and returns its index.
+    /// Stores `state` and returns its index.
     pub(crate) fn insert(&mut self, state: RowState) -> u32 {
         self.len += 1;
         if let Some(index) = self.vacant.pop() {
@@ -47,13 +47,13 @@ impl RowArena {
         u32::try_from(before + chunk.len() - 1).expect("no more rows than slots, which u32 counts")
     }
 
-    /// Takes the state at `index` out; its index is another's from then on.
+    /// Removes and returns the state at `index`. The index may then be reused.
     pub(crate) fn remove(&mut self, index: u32) -> Option<RowState> {
         let state = std::mem::take(self.get_mut(index)?);
         self.vacant.push(index);
         self.len -= 1;
         if self.len == 0 {
-            // A quiet hour gives the memory of the busy one back.
+            // Frees the memory of a past peak once the arena is empty.
             *self = Self::default();
         }
         Some(state)

@@ -6,7 +6,7 @@ use crate::counters::Counters;
 use crate::gossip::rows::origin::Origins;
 use crate::gossip::rows::store::RowStore;
 
-/// The table that requests spend from, and the known rows and replicas.
+/// A read-only view of the counter table, the replicated rows and the known replicas.
 #[derive(Clone, Copy)]
 pub(crate) struct KnownState<'a> {
     pub(crate) counters: &'a Counters,

@@ -1,4 +1,4 @@
-//! The replicas that rows come from, this node among them: which are alive, and which still have counts.
+//! The registry of replicas that counts come from, including this node: which are alive, and which still have counts.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -17,56 +17,56 @@ use crate::gossip::config::ReplicationConfig;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::replica::ReplicaId;
 
-/// This node's own place among the origins.
+/// The index of this node.
 pub(crate) const LOCAL: OriginIndex = OriginIndex(0);
 
-/// Stands for the count that a row inherited after an eviction. No replica has this index.
+/// A pseudo-index for the count that a row inherited after an eviction. No replica has this index.
 pub(crate) const INHERITED: OriginIndex = OriginIndex(u16::MAX);
 
-/// Most replicas known at once, including dead ones whose rows still count: 89 new pods a day under a yearly quota.
+/// The maximum number of known replicas, including dead ones with live rows: 89 new pods a day under a yearly quota.
 pub(crate) const ORIGINS_MAX: usize = 1 << 15;
 
-/// So many of them are reserved for replicas that membership shows: twice the largest cluster.
+/// The part of [`ORIGINS_MAX`] that is reserved for live members: twice the largest cluster.
 const RESERVED_FOR_MEMBERS: usize = 2_048;
 
 /// A dead replica is part of every round of repair for this long. Its log rarely changes afterwards.
 const RECENTLY_ACTIVE: Duration = Duration::from_secs(60);
 
-/// Most other dead replicas that one tick looks after.
+/// The maximum number of inactive replicas that one tick maintains.
 const MAINTAINED_PER_TICK: usize = 128;
 
 /// How long a dead replica without rows is remembered, so that a late frame finds it.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
-/// A dead replica still counts as one that shares the limit for this long: it may only be slow.
+/// A dead replica still counts as sharing the limit for this long, because it may only be slow.
 const RECENTLY_LIVE: Duration = Duration::from_secs(10);
 
 /// Two buckets of this length hold the clock offset samples.
 const OFFSET_BUCKET: Duration = Duration::from_secs(10);
 
-/// Digests to one peer leave at least this far apart, but for the next after a paused answer: two nodes
-/// that lack something of each other must not answer digests with digests at the speed of the network.
+/// The minimum interval between digests to one peer, except to continue a truncated reply. Without it, two nodes that each lack
+/// rows of the other would exchange digests at network speed.
 const DIGEST_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
-/// One replica.
+/// The state of one known replica.
 #[derive(Debug)]
 pub(crate) struct Origin {
     id: ReplicaId,
-    /// What grants name it by.
+    /// The hash of the replica ID, which identifies the replica in grants.
     hash: u64,
-    /// Where it is reached while it lives.
+    /// The replica's address; `None` unless it is live.
     address: Option<SocketAddr>,
     live_until: Option<Duration>,
     last_heard: Option<Duration>,
     clock_offset: ClockOffset,
-    /// Rows that carry a count of it.
+    /// The number of rows with a count from this replica.
     row_count: usize,
-    /// Rows that it sent and that were refused.
+    /// The number of rows from this replica that were rejected.
     rejected_rows: u64,
-    /// Up to where it holds our own log, by its last digest.
+    /// The version of the local log that the replica has acknowledged in a digest.
     acknowledged: Version,
     digest_sent_at: Option<Duration>,
-    /// When its last digest came, if that was the same as this node's.
+    /// The arrival time of the replica's last digest, if it equaled this node's.
     in_sync_at: Option<Duration>,
 }
 
@@ -91,57 +91,57 @@ impl Origin {
         &self.id
     }
 
-    /// What grants name it by.
+    /// Returns the hash that identifies the replica in grants.
     pub(crate) fn hash(&self) -> u64 {
         self.hash
     }
 
-    /// Where it is reached while it lives.
+    /// Returns the replica's address, or `None` unless it is live.
     pub(crate) fn address(&self) -> Option<SocketAddr> {
         self.address
     }
 
-    /// Membership says it is alive.
+    /// Returns whether membership reports the replica as alive.
     pub(crate) fn is_live(&self) -> bool {
         self.address.is_some()
     }
 
-    /// When the last frame came from it.
+    /// Returns the arrival time of the replica's last frame.
     pub(crate) fn last_heard(&self) -> Option<Duration> {
         self.last_heard
     }
 
-    /// Milliseconds that its wall clock is ahead of ours.
+    /// Returns how many milliseconds the replica's wall clock is ahead of the local one.
     pub(crate) fn clock_offset_ms(&self) -> Option<i64> {
         self.clock_offset.millis()
     }
 
-    /// Rows that carry a count of it.
+    /// Returns the number of rows with a count from this replica.
     pub(crate) fn row_count(&self) -> usize {
         self.row_count
     }
 
-    /// Rows that it sent and that were refused.
+    /// Returns the number of rows from this replica that were rejected.
     pub(crate) fn rejected_rows(&self) -> u64 {
         self.rejected_rows
     }
 
-    /// Up to where it holds our own log, by its last digest.
+    /// Returns the version of the local log that the replica has acknowledged in a digest.
     pub(crate) fn acknowledged(&self) -> Version {
         self.acknowledged
     }
 
-    /// Notes that it says that it holds our own log up to `version`.
+    /// Records that the replica holds the local log up to `version`.
     pub(crate) fn acknowledge(&mut self, version: Version) {
         self.acknowledged = self.acknowledged.max(version);
     }
 
-    /// When it was last sent a digest.
+    /// Returns when the replica was last sent a digest.
     pub(crate) fn digest_sent_at(&self) -> Option<Duration> {
         self.digest_sent_at
     }
 
-    /// When its last digest came, if that was the same as this node's.
+    /// Returns the arrival time of the replica's last digest, if it equaled this node's.
     pub(crate) fn in_sync_at(&self) -> Option<Duration> {
         self.in_sync_at
     }
@@ -150,17 +150,17 @@ impl Origin {
         self.in_sync_at = at;
     }
 
-    /// Notes that a row that it sent found no place here.
+    /// Counts a rejected row from this replica.
     pub(crate) fn record_rejection(&mut self) {
         self.rejected_rows += 1;
     }
 
-    /// Notes that it is sent a digest.
+    /// Records that the replica was sent a digest at `now`.
     pub(crate) fn record_digest_sent(&mut self, now: Duration) {
         self.digest_sent_at = Some(now);
     }
 
-    /// Whether it was sent a digest so recently that another one would tell it nothing.
+    /// Returns whether the replica was sent a digest so recently that another would be redundant.
     pub(crate) fn has_recent_digest(&self, now: Duration) -> bool {
         self.digest_sent_at.is_some_and(|at| at + DIGEST_INTERVAL_MIN > now)
     }
@@ -176,7 +176,7 @@ struct ClockOffset {
 }
 
 impl ClockOffset {
-    /// Takes in the time that a peer wrote into a frame.
+    /// Adds a sample from the timestamp `sent_at` in a peer's frame.
     fn sample(&mut self, sent_at: UnixMillis, now: Now) {
         let bucket = now.monotonic.as_secs() / OFFSET_BUCKET.as_secs();
         if bucket != self.bucket {
@@ -188,22 +188,22 @@ impl ClockOffset {
         self.current = Some(self.current.map_or(ahead, |known| known.max(ahead)));
     }
 
-    /// Milliseconds that the peer's clock is ahead.
+    /// Returns how many milliseconds the peer's clock is ahead.
     fn millis(self) -> Option<i64> {
         self.current.max(self.previous)
     }
 }
 
-/// What a change of membership came to.
+/// The replicas whose liveness changed in a membership update.
 #[derive(Debug, Default)]
 pub(crate) struct MemberDiff {
-    /// They lived before.
+    /// The replicas that are no longer live.
     pub(crate) left: Vec<OriginIndex>,
-    /// They did not.
+    /// The replicas that have become live.
     pub(crate) joined: Vec<OriginIndex>,
 }
 
-/// All replicas by a small index, this node at [`LOCAL`].
+/// All known replicas, addressed by a small index. This node is at [`LOCAL`].
 #[derive(Debug)]
 pub(crate) struct Origins {
     slots: Vec<Option<Origin>>,
@@ -214,9 +214,9 @@ pub(crate) struct Origins {
     active: Vec<OriginIndex>,
     /// The slot at which [`Origins::next_maintained`] continues.
     maintenance_cursor: usize,
-    /// How often a replica was ignored at the bound, since [`Origins::take_ignored`].
+    /// The number of times that a replica was ignored because the registry was full, since [`Origins::take_ignored`].
     ignored: u64,
-    /// Live peers' addresses, and those of them that bulk goes to.
+    /// The addresses of all live peers, and of the subset that nonurgent changes are pushed to.
     peer_addrs: Arc<[SocketAddr]>,
     push_addrs: Arc<[SocketAddr]>,
     push_fanout: usize,
@@ -226,7 +226,7 @@ pub(crate) struct Origins {
 }
 
 impl Origins {
-    /// This node alone.
+    /// Creates a registry that contains only this node.
     pub(crate) fn new(me: ReplicaId, config: &ReplicationConfig) -> Self {
         Self {
             by_id: BTreeMap::from([(me.clone(), LOCAL)]),
@@ -243,7 +243,7 @@ impl Origins {
         }
     }
 
-    /// Membership shows these replicas as alive, and no others.
+    /// Sets the live replicas, marks all others as dead, and returns the changes.
     pub(crate) fn handle_membership(&mut self, live: &[(ReplicaId, SocketAddr)], now: Duration) -> MemberDiff {
         let living: BTreeMap<&ReplicaId, SocketAddr> = live.iter().map(|(id, at)| (id, *at)).collect();
         let mut diff = MemberDiff::default();
@@ -280,9 +280,9 @@ impl Origins {
         diff
     }
 
-    /// The live peers that rank first for this node by rendezvous hash (Thaler and Ravishankar
-    /// 1998). The same ones as long as they live, so that they hold our log without gaps; each node ranks
-    /// the others differently, so that the pushes of all form a random graph.
+    /// Returns the live peers that rank first for this node by rendezvous hash (Thaler and Ravishankar 1998). The set is stable
+    /// while they live, so they hold the local log without gaps. Each node ranks its peers differently, so the pushes of all
+    /// nodes form a random graph.
     fn choose_push_addrs(&self) -> Arc<[SocketAddr]> {
         let me = &self.me().node;
         let mut ranked: Vec<_> = self
@@ -298,32 +298,32 @@ impl Origins {
         targets.map(|(_, address)| address).collect()
     }
 
-    /// Where every live peer is reached.
+    /// Returns the addresses of all live peers.
     pub(crate) fn peer_addrs(&self) -> &Arc<[SocketAddr]> {
         &self.peer_addrs
     }
 
-    /// Where those are reached that bulk is pushed to.
+    /// Returns the addresses of the peers that nonurgent changes are pushed to.
     pub(crate) fn push_addrs(&self) -> &Arc<[SocketAddr]> {
         &self.push_addrs
     }
 
-    /// Whether anybody else lives.
+    /// Returns whether any peer is live.
     pub(crate) fn has_peers(&self) -> bool {
         !self.peer_addrs.is_empty()
     }
 
-    /// How many times more live peers there are than bulk is pushed to.
+    /// Returns the number of live peers divided by the push fanout, rounded down.
     pub(crate) fn fanout_ratio(&self) -> u32 {
         u32::try_from(self.peer_addrs.len() / self.push_fanout.max(1)).unwrap_or(u32::MAX)
     }
 
-    /// Whether every peer is pushed everything.
+    /// Returns whether the push fanout covers all live peers.
     pub(crate) fn fits_fanout(&self) -> bool {
         self.peer_addrs.len() <= self.push_fanout
     }
 
-    /// Counts anew how many replicas share the limits: this one, the live and the recently live.
+    /// Recounts the replicas that share the limits: this one, the live ones and the recently live ones.
     pub(crate) fn update_sharing(&mut self, now: Duration) {
         let lived_within =
             |origin: &Origin, time| origin.is_live() || origin.live_until.is_some_and(|at| at + time > now);
@@ -341,7 +341,7 @@ impl Origins {
         self.sharing_replicas = u32::try_from(1 + others.count()).unwrap_or(u32::MAX);
     }
 
-    /// How many replicas share the limits, as far as counted, and at least the configured minimum.
+    /// Returns the number of replicas that share the limits as last counted, and at least the configured minimum.
     pub(crate) fn replicas(&self) -> u32 {
         self.sharing_replicas.max(self.min_replicas)
     }
@@ -350,7 +350,7 @@ impl Origins {
         self.by_id.get(id).copied()
     }
 
-    /// A frame came from `id`, which wrote it at `sent_at` by its own clock, if that is a usable sample.
+    /// Records a frame from `id`, and returns its index if it is known. `sent_at` is the sender's timestamp, if usable.
     pub(crate) fn record_frame(
         &mut self,
         id: &ReplicaId,
@@ -367,7 +367,7 @@ impl Origins {
         Some(sender)
     }
 
-    /// The index of a replica that a frame names, made if need be; `None` at the bound.
+    /// Returns the index of a replica that a frame names, adding it if necessary. Returns `None` if the registry is full.
     pub(crate) fn register(&mut self, id: &ReplicaId) -> Option<OriginIndex> {
         self.index_or_insert(id, ORIGINS_MAX - RESERVED_FOR_MEMBERS)
     }
@@ -393,7 +393,7 @@ impl Origins {
         Some(index)
     }
 
-    /// Returns how often a replica was ignored at the bound since the last call.
+    /// Returns how often a replica was ignored because the registry was full, since the last call.
     pub(crate) fn take_ignored(&mut self) -> u64 {
         std::mem::take(&mut self.ignored)
     }
@@ -406,13 +406,13 @@ impl Origins {
         self.slots.get_mut(usize::from(index.0))?.as_mut()
     }
 
-    /// This node.
+    /// Returns the state of this node.
     pub(crate) fn local(&self) -> &Origin {
         self.get(LOCAL)
             .expect("our own origin is made first and never dropped")
     }
 
-    /// This replica.
+    /// Returns the ID of this replica.
     pub(crate) fn me(&self) -> &ReplicaId {
         &self.local().id
     }
@@ -429,7 +429,7 @@ impl Origins {
         self.by_id.len() - self.active.len()
     }
 
-    /// Returns the replicas that this tick looks after: the active ones, and some of the others in turn.
+    /// Returns the replicas to maintain in this tick: the active ones, and some of the others, round robin.
     pub(crate) fn next_maintained(&mut self) -> Vec<OriginIndex> {
         let from = self.maintenance_cursor;
         let to = self.slots.len().min(from + MAINTAINED_PER_TICK);
@@ -449,14 +449,14 @@ impl Origins {
         self.by_id.range(..id).next_back().map(|(id, _)| id)
     }
 
-    /// Every replica in the order of ids.
+    /// Returns all replicas, ordered by ID.
     pub(crate) fn sorted(&self) -> impl Iterator<Item = (OriginIndex, &Origin)> {
         self.by_id
             .values()
             .filter_map(|index| Some((*index, self.get(*index)?)))
     }
 
-    /// Every replica above `id` in the order of ids; all of them for `None`.
+    /// Returns the replicas with an ID greater than `id`, in order, or all replicas for `None`.
     pub(crate) fn above(&self, id: Option<&ReplicaId>) -> impl Iterator<Item = (OriginIndex, &Origin)> {
         let from = id.map_or(Bound::Unbounded, Bound::Excluded);
         self.by_id
@@ -464,12 +464,12 @@ impl Origins {
             .filter_map(|(_, index)| Some((*index, self.get(*index)?)))
     }
 
-    /// The others that are alive.
+    /// Returns the live peers.
     pub(crate) fn live(&self) -> impl Iterator<Item = (OriginIndex, &Origin)> {
         self.active().filter(|(_, origin)| origin.is_live())
     }
 
-    /// A row carries a count of `subject`, by what became of it in a merge.
+    /// Increments the row count of `subject` if `merge` added its first count to a row.
     pub(crate) fn record_merge(&mut self, subject: OriginIndex, merge: MergeResult) {
         if matches!(merge, MergeResult::New(_))
             && let Some(origin) = self.get_mut(subject)
@@ -478,7 +478,7 @@ impl Origins {
         }
     }
 
-    /// A row is gone, and with it the counts that it carried.
+    /// Decrements the row count of each replica that had a count in the `removed` row.
     pub(crate) fn record_removal(&mut self, removed: &RowState) {
         for peer in removed.peers() {
             if let Some(origin) = self.get_mut(peer.origin()) {
@@ -487,8 +487,8 @@ impl Origins {
         }
     }
 
-    /// Drops the dead `among` these replicas that nothing is left of, and returns the indices that are free now. `told_at` says when something
-    /// of a replica's log last came; `None` as long as rows stand in it.
+    /// Removes the replicas in `among` that have long been dead and have no rows, and returns their freed indices.
+    /// `last_delta_at` returns the arrival time of the last delta of a log, or `None` while that log has live rows.
     pub(crate) fn remove_expired(
         &mut self,
         among: &[OriginIndex],

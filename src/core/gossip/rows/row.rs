@@ -8,16 +8,16 @@ use crate::gossip::codec::Version;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::table::RowRef;
 
-/// What one peer says of a row: its count, and its place in the peer's log as far as that is claimed.
+/// One peer's count in a row, and the confirmed position of that count in the peer's log.
 ///
-/// Count and peer share a word: at a million keys and three nodes every word of a row costs 16 MB.
+/// The count and the peer index share a word: with a million keys and three nodes, each word of a row costs 16 MB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PeerRow {
     packed: u64,
     version: Version,
 }
 
-/// Set in [`PeerRow::packed`] once the count is adopted; a count that rises starts without it.
+/// The flag in [`PeerRow::packed`] that marks an adopted count. It is cleared when the count rises.
 const ADOPTED: u64 = 1 << 15;
 const ORIGIN_MASK: u64 = ADOPTED - 1;
 const _: () = assert!(ORIGINS_MAX <= 1 << 15, "an origin fits beside the mark");
@@ -34,12 +34,12 @@ impl PeerRow {
         OriginIndex((self.packed & ORIGIN_MASK) as u16)
     }
 
-    /// Whether our own log carries this count: adopted from a dead replica, and told on.
+    /// Returns whether this count of a dead replica was adopted into the local log.
     pub(crate) fn is_adopted(self) -> bool {
         self.packed & ADOPTED != 0
     }
 
-    /// Notes that our own log carries this count.
+    /// Marks this count as adopted into the local log.
     pub(crate) fn set_adopted(&mut self) {
         self.packed |= ADOPTED;
     }
@@ -48,37 +48,37 @@ impl PeerRow {
         self.packed >> 16
     }
 
-    /// Its newest place in the peer's log, as far as that is claimed; 0 while it has none.
+    /// Returns the row's newest confirmed version in the peer's log, or 0 if it has none.
     pub(crate) fn version(self) -> Version {
         self.version
     }
 
-    /// Notes that it stands at `version` of the peer's log, which is claimed up to there.
+    /// Records that the row is at the confirmed `version` of the peer's log.
     pub(crate) fn raise_version(&mut self, version: Version) {
         self.version = self.version.max(version);
     }
 }
 
-/// One row.
+/// The replication state of one row.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RowState {
     epoch: u32,
-    /// Stands in the list of rows that the next tick pushes.
+    /// Whether the row is queued for the next tick.
     is_dirty: bool,
-    /// Stands in the list of rows that are due.
+    /// Whether the row is queued for an urgent push.
     is_urgent: bool,
-    /// Stands in the list of small counts that are sent after a delay.
+    /// Whether the row is queued as a small count that is sent after a delay.
     is_deferred: bool,
-    /// When its window ends; where windows slide, the next one: until then it counts.
+    /// The time until which the row counts: the end of its window, or of the next one for sliding windows.
     window_end: UnixMillis,
-    /// Its newest place in our own log; 0 while it was never released.
+    /// The row's newest version in the local log; 0 if it was never released.
     local_version: Version,
     /// The peers' counts, sorted by origin: a long window can have those of thousands of former replicas.
     peers: SmallVec<[PeerRow; 2]>,
 }
 
 impl RowState {
-    /// The state of `row`, of which nothing is known yet.
+    /// Creates the empty state of `row`.
     pub(crate) fn new(row: RowRef, window_end: UnixMillis) -> Self {
         Self {
             epoch: row.epoch,
@@ -87,12 +87,12 @@ impl RowState {
         }
     }
 
-    /// Whether this is the state of `row`, and not of another tenant of its slot.
+    /// Returns whether this is the state of `row`, and not of another row that uses the same slot.
     pub(crate) fn belongs_to(&self, row: RowRef) -> bool {
         self.epoch == row.epoch
     }
 
-    /// The row that this was the state of, in `slot`.
+    /// Returns a reference to the row that this state belongs to, given its `slot`.
     pub(crate) fn row_ref(&self, slot: u32) -> RowRef {
         RowRef {
             slot,
@@ -100,32 +100,32 @@ impl RowState {
         }
     }
 
-    /// When its window ends; where windows slide, the next one.
+    /// Returns the end of the row's window, or of the next one for sliding windows.
     pub(crate) fn window_end(&self) -> UnixMillis {
         self.window_end
     }
 
-    /// Its newest place in our own log; 0 while it was never released.
+    /// Returns the row's newest version in the local log, or 0 if it was never released.
     pub(crate) fn local_version(&self) -> Version {
         self.local_version
     }
 
-    /// Notes that our own log carries it at `version` from now on.
+    /// Sets the row's newest version in the local log.
     pub(crate) fn set_local_version(&mut self, version: Version) {
         self.local_version = version;
     }
 
-    /// Marks it as due; false if it was.
+    /// Marks the row as urgent. Returns false if it already was.
     pub(crate) fn mark_urgent(&mut self) -> bool {
         !std::mem::replace(&mut self.is_urgent, true)
     }
 
-    /// Marks it for the next tick; false if it leaves by then anyway.
+    /// Marks the row for the next tick. Returns false if it is already dirty or urgent.
     pub(crate) fn mark_dirty(&mut self) -> bool {
         !self.is_urgent && !std::mem::replace(&mut self.is_dirty, true)
     }
 
-    /// Sets whether it is in the deferred list, and returns whether that is a change.
+    /// Sets whether the row is in the deferred queue, and returns whether that is a change.
     pub(crate) fn set_deferred(&mut self, is_deferred: bool) -> bool {
         std::mem::replace(&mut self.is_deferred, is_deferred) != is_deferred
     }
@@ -134,22 +134,22 @@ impl RowState {
         self.window_end = window_end;
     }
 
-    /// Notes that it stands in no list any more.
+    /// Clears the urgent and dirty flags.
     pub(crate) fn clear_queued(&mut self) {
         (self.is_urgent, self.is_dirty) = (false, false);
     }
 
-    /// What every peer says of it.
+    /// Returns the counts of all peers.
     pub(crate) fn peers(&self) -> &[PeerRow] {
         &self.peers
     }
 
-    /// What `origin` says of this row.
+    /// Returns the count of `origin` in this row.
     pub(crate) fn peer(&self, origin: OriginIndex) -> Option<&PeerRow> {
         self.peers.get(self.position(origin).ok()?)
     }
 
-    /// See [`RowState::peer`].
+    /// Returns the count of `origin` in this row for modification.
     pub(crate) fn peer_mut(&mut self, origin: OriginIndex) -> Option<&mut PeerRow> {
         let at = self.position(origin).ok()?;
         self.peers.get_mut(at)
@@ -159,7 +159,7 @@ impl RowState {
         self.peers.binary_search_by_key(&origin, |peer| peer.origin())
     }
 
-    /// Takes in a peer's count: the pointwise maximum, as `crdts::GCounter` merges. Says what changed.
+    /// Merges a peer's count by pointwise maximum, like `crdts::GCounter`, and returns what changed.
     pub(crate) fn merge(&mut self, origin: OriginIndex, count: u64) -> MergeResult {
         let peer = match self.position(origin) {
             Ok(at) => &mut self.peers[at],
@@ -184,14 +184,14 @@ impl RowState {
     }
 }
 
-/// What a merge did.
+/// The result of merging a peer's count into a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MergeResult {
-    /// The peer had no count here before, and now has this one.
+    /// The peer had no count in the row, and now has this one.
     New(u64),
     /// The peer's count rose by this much.
     Raised(u64),
-    /// Nothing new.
+    /// The count was not higher than the known one.
     Unchanged,
 }
 

@@ -1,4 +1,4 @@
-//! The rows that replication knows. Kept beside the counter table, by slot, and touched by the gossip thread alone.
+//! The replication state of all rows, indexed by counter table slot. Only the gossip thread uses it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,14 +10,14 @@ use super::row::RowState;
 use crate::gossip::log::version_log::LogEntry;
 use crate::table::RowRef;
 
-/// All rows by slot, and by the end of their window.
+/// The replication state of all rows, indexed by slot and by the end of their window.
 #[derive(Debug, Default)]
 pub(crate) struct RowStore {
-    /// By slot: one more than the index of its state, or zero.
+    /// For each slot, the arena index of its state plus one, or zero if it has none.
     indices: Vec<u32>,
     states: RowArena,
     windows: BTreeMap<UnixMillis, WindowRows>,
-    /// Slots below this one wait for another look.
+    /// The slots below this one have yet to be rescanned.
     rescan_below: usize,
 }
 
@@ -25,48 +25,48 @@ pub(crate) struct RowStore {
 #[derive(Debug, Default)]
 struct WindowRows {
     slots: Vec<u32>,
-    /// How many of them were looked at since the window ended.
+    /// The number of slots that were processed since the window ended.
     visited: usize,
-    /// How many of them have lost their row since.
+    /// The number of slots whose row has been removed.
     vacant: usize,
 }
 
-/// So many vacant slots of one window are not worth a pass over the others.
+/// The number of vacant slots that a window may list before a purge is worthwhile.
 const VACANT_MAX: usize = 256;
 
 impl RowStore {
-    /// Rows known now.
+    /// Returns the number of rows.
     pub(crate) fn row_count(&self) -> usize {
         self.states.len()
     }
 
-    /// Windows listed, and the places listed under them.
+    /// Returns the number of indexed windows, and the total number of slots listed under them.
     pub(crate) fn window_sizes(&self) -> (usize, usize) {
         let lengths = self.windows.values().map(|rows| rows.slots.len());
         (self.windows.len(), lengths.sum())
     }
 
-    /// The state of `row` if it is still the slot's tenant here.
+    /// Returns the state of `row`, unless another row has taken its slot.
     pub(crate) fn get(&self, row: RowRef) -> Option<&RowState> {
         self.states
             .get(self.state_index(row.slot)?)
             .filter(|state| state.belongs_to(row))
     }
 
-    /// See [`RowStore::get`].
+    /// Like [`RowStore::get`], but returns a mutable reference.
     pub(crate) fn get_mut(&mut self, row: RowRef) -> Option<&mut RowState> {
         self.states
             .get_mut(self.state_index(row.slot)?)
             .filter(|state| state.belongs_to(row))
     }
 
-    /// The tenant of `slot` as far as known here.
+    /// Returns the row that this store has in `slot`, and its state.
     pub(crate) fn by_slot(&self, slot: u32) -> Option<(RowRef, &RowState)> {
         let state = self.states.get(self.state_index(slot)?)?;
         Some((state.row_ref(slot), state))
     }
 
-    /// The row that stands at a place of a log, unless its slot has another tenant by now.
+    /// Returns the row that a log entry refers to, unless another row has taken its slot.
     pub(crate) fn by_entry(&self, entry: LogEntry) -> Option<(RowRef, &RowState)> {
         self.by_slot(entry.slot()).filter(|(row, _)| entry.refers_to(*row))
     }
@@ -75,7 +75,7 @@ impl RowStore {
         self.indices.get(slot as usize)?.checked_sub(1)
     }
 
-    /// Makes `row` the tenant of its slot; returns the state of the one before, if it was another.
+    /// Creates the state of `row` if it has none. Returns the state of the row that it replaces in its slot, if any.
     pub(crate) fn insert(&mut self, row: RowRef, window_end: UnixMillis) -> Option<RowState> {
         if self.get(row).is_some() {
             return None;
@@ -98,7 +98,7 @@ impl RowStore {
         None
     }
 
-    /// Keeps a row from [`RowStore::take_expired`] until a later time.
+    /// Postpones the expiry of `row` in [`RowStore::take_expired`] to `window_end`.
     pub(crate) fn postpone(&mut self, row: RowRef, window_end: UnixMillis) {
         if let Some(state) = self.get_mut(row) {
             state.set_window_end(window_end);
@@ -106,8 +106,8 @@ impl RowStore {
         }
     }
 
-    /// One of the rows of a window is gone. Rows that come and go within a long window must not leave
-    /// their slots listed for its length.
+    /// Counts a removed row of a window, and purges vacant slots once there are many. Otherwise short-lived rows would stay
+    /// listed for the whole length of a long window.
     fn vacate(&mut self, window_end: UnixMillis) {
         let Some(rows) = self.windows.get_mut(&window_end) else {
             return;
@@ -116,7 +116,7 @@ impl RowStore {
         if rows.vacant < VACANT_MAX.max(rows.slots.len() / 2) {
             return;
         }
-        // Of an ended window all are looked at once more: late rows come and go there as well.
+        // All rows of an ended window are processed again, because late rows are added and removed there too.
         (rows.vacant, rows.visited) = (0, 0);
         let mut slots = std::mem::take(&mut rows.slots);
         slots.sort_unstable();
@@ -127,7 +127,7 @@ impl RowStore {
         }
     }
 
-    /// Drops `row`; returns what was known of it.
+    /// Removes `row` and returns its state.
     pub(crate) fn remove(&mut self, row: RowRef) -> Option<RowState> {
         self.get(row)?;
         let old = self.states.remove(self.state_index(row.slot)?)?;
@@ -138,19 +138,19 @@ impl RowStore {
         Some(old)
     }
 
-    /// Starts another look at every row.
+    /// Starts a rescan of all rows.
     pub(crate) fn rescan_all(&mut self) {
         self.rescan_below = self.indices.len();
     }
 
-    /// The next rows to look at again, from up to `most` slots.
+    /// Returns the next rows of the rescan, from at most `max` slots.
     pub(crate) fn take_rescan(&mut self, max: usize) -> Vec<RowRef> {
         let to = self.rescan_below;
         self.rescan_below = to.saturating_sub(max);
         self.rows_in(self.rescan_below..to).collect()
     }
 
-    /// Up to `most` rows of windows that ended by `now` and were not handed out since.
+    /// Returns at most `max` rows of windows that ended by `now`, skipping those that were already returned.
     pub(crate) fn take_ended(&mut self, now: UnixMillis, max: usize) -> Vec<RowRef> {
         let mut ended = Vec::new();
         for (end, rows) in self.windows.range_mut(..=now) {
@@ -169,8 +169,8 @@ impl RowStore {
         self.resolve_slots(ended)
     }
 
-    /// Up to `most` rows of windows that ended by `end`, but for those whose end `is_kept`; they are handed out once, to
-    /// be forgotten.
+    /// Returns at most `max` rows of windows that ended by `end`, except windows for which `is_retained` is true. Each row is
+    /// returned once, for the caller to remove.
     pub(crate) fn take_expired(
         &mut self,
         end: UnixMillis,
@@ -200,13 +200,13 @@ impl RowStore {
             .collect()
     }
 
-    /// The tenant of `slot` if its window ends at `window_end`.
+    /// Returns the row in `slot` if its window ends at `window_end`.
     fn row_ending_at(&self, slot: u32, window_end: UnixMillis) -> Option<RowRef> {
         let (row, state) = self.by_slot(slot)?;
         (state.window_end() == window_end).then_some(row)
     }
 
-    /// Whether any of the `take_…` functions has more to hand out.
+    /// Returns whether any of the `take_…` methods has more rows to return.
     pub(crate) fn has_backlog(
         &self,
         ended: UnixMillis,
@@ -220,7 +220,7 @@ impl RowStore {
                 .any(|(end, rows)| *end <= expired && !is_retained(*end) || rows.visited < rows.slots.len())
     }
 
-    /// Every row known.
+    /// Returns all rows.
     pub(crate) fn all(&self) -> impl Iterator<Item = RowRef> {
         self.rows_in(0..self.indices.len())
     }

@@ -13,26 +13,26 @@ use crate::gossip::status::StateView;
 use crate::replica::ReplicaId;
 use crate::table::RowView;
 
-/// A delta, and the bytes that it takes in a frame at most.
+/// A delta, and an upper bound of its encoded size in bytes.
 #[derive(Debug)]
 pub(crate) struct SizedDelta {
     pub(crate) delta: Delta,
     pub(crate) bytes: usize,
 }
 
-/// Cuts one stretch of one log into deltas.
+/// Splits one range of a log into deltas.
 pub(crate) struct DeltaBuilder<'a> {
     state: StateView<'a>,
     owner: OriginIndex,
     owner_id: &'a ReplicaId,
     log: &'a ReplicaLog,
-    /// Bytes for the rows of a delta, and around them.
+    /// The bytes available for the rows of a delta, and the bytes of its header.
     row_bytes_max: usize,
     overhead: usize,
-    /// What is left of the stretch.
+    /// The remaining range, `(after, to]`.
     after: Version,
     to: Version,
-    /// The delta that is being filled: its rows, which of them stands where, and their groups.
+    /// The delta under construction: its rows, their indices by slot and subject, and their groups.
     rows: Vec<DeltaRow>,
     row_indices: HashMap<(u32, OriginIndex), usize>,
     groups: SmallVec<[(OriginIndex, u64, UnixMillis); 8]>,
@@ -41,7 +41,7 @@ pub(crate) struct DeltaBuilder<'a> {
 }
 
 impl<'a> DeltaBuilder<'a> {
-    /// For the log of `owner`; a frame has `room` bytes for deltas. `None` where that replica is not known.
+    /// Creates a builder for the log of `owner` and frames with `bytes_max` bytes for deltas; `None` if `owner` is unknown.
     pub(crate) fn new(parts: StateView<'a>, owner: OriginIndex, bytes_max: usize) -> Option<Self> {
         let owner_id = parts.origins.get(owner)?.id();
         let overhead = codec::delta_bytes(owner_id);
@@ -62,10 +62,10 @@ impl<'a> DeltaBuilder<'a> {
         })
     }
 
-    /// Returns `interval` as at most `most` deltas that fit a frame each.
+    /// Returns `interval` as at most `max` deltas, each of which fits in a frame.
     ///
-    /// A row that has moved to a later position is still sent at the position that it left, until the log is compacted.
-    /// The position of an evicted row is empty.
+    /// A row that has moved to a later position is still sent at the position that it left, until the log is compacted. The
+    /// position of an evicted row is empty.
     pub(crate) fn compose(mut self, interval: Interval, max: usize) -> Vec<SizedDelta> {
         (self.after, self.to) = (interval.after, interval.to);
         self.add_entries(max);
@@ -103,7 +103,7 @@ impl<'a> DeltaBuilder<'a> {
         self.finish_delta(end);
     }
 
-    /// The row already stands in this delta at a place it has left since: it moves to this one.
+    /// Moves the row to the version of `entry` if the current delta already contains it. Returns whether it did.
     fn move_row(&mut self, entry: &LogEntry, count: u64) -> bool {
         let Some(at) = self.row_indices.get(&(entry.slot(), entry.subject())) else {
             return false;
@@ -128,7 +128,7 @@ impl<'a> DeltaBuilder<'a> {
     }
 
     fn row_bytes(&self, entry: &LogEntry, count: u64, grants: &[Grant], view: &RowView) -> usize {
-        // A row may move to a later place of its delta, so it is charged at the last.
+        // A row may move to a later version within its delta, so its size is computed for the last version.
         let row = codec::row_bytes(self.to - self.after, count) + codec::grants_bytes(grants);
         let is_known = self.groups.contains(&Self::group(entry, view));
         if is_known {
@@ -189,7 +189,7 @@ impl<'a> DeltaBuilder<'a> {
     }
 }
 
-/// Deltas packed into frames: in version 1 one a frame, later as many as fit.
+/// Packs deltas into frames: one per frame in version 1, and as many as fit in later versions.
 pub(crate) struct FramePacker {
     frames: Vec<Vec<Delta>>,
     bytes_max: usize,
@@ -198,7 +198,7 @@ pub(crate) struct FramePacker {
 }
 
 impl FramePacker {
-    /// Frames in which deltas may take `room` bytes.
+    /// Creates a packer for frames with `bytes_max` bytes for deltas.
     pub(crate) fn new(bytes_max: usize, frame_version: u8) -> Self {
         Self {
             frames: Vec::new(),
@@ -228,7 +228,7 @@ impl FramePacker {
         self.bytes_left = self.bytes_left.saturating_sub(bytes);
     }
 
-    /// All frames; the last says that there `is_more`.
+    /// Returns all frames, and marks the last one as `paused` if the reply `is_truncated`.
     pub(crate) fn finish(mut self, is_truncated: bool) -> Vec<Vec<Delta>> {
         if let Some(last) = self.frames.last_mut().and_then(|frame| frame.last_mut()) {
             last.paused = is_truncated;

@@ -1,4 +1,4 @@
-//! Frames that wait to be sent: in the version that every live peer understands, none larger than a datagram may be.
+//! The queue of outgoing frames. Each is encoded in a version that every live peer supports, and fits in a datagram.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -16,17 +16,17 @@ use crate::gossip::codec::{
 use crate::gossip::config::ReplicationConfig;
 use crate::replica::ReplicaId;
 
-/// Most frames that wait: the push of 1.6 million rows. Further frames are dropped, and repair makes up for them.
+/// The maximum number of queued frames: a push of 1.6 million rows. Further frames are dropped, and repaired later.
 const FRAMES_MAX: usize = 1 << 15;
-/// Above this many, no digest or repair is added. Both are repeated anyway, and would delay lease messages.
+/// No digest or repair is queued above this length. Both are repeated anyway, and would delay lease messages.
 const FRAMES_FOR_REPAIR_MAX: usize = 1 << 12;
 
 /// One datagram to send: the same frame to every address in `to`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transmit {
-    /// Where to: advertised addresses of replicas.
+    /// The advertised addresses of the recipients.
     pub to: Arc<[SocketAddr]>,
-    /// The frame, not yet sealed.
+    /// The encoded frame, not yet encrypted.
     pub payload: Vec<u8>,
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct LeaseBatch {
     pub(crate) wants_echo: bool,
     pub(crate) condition: NodeCondition,
     pub(crate) layout: ArbiterLayout,
-    /// The probe fills a datagram.
+    /// Whether the probe is padded to fill a datagram.
     pub(crate) is_padded: bool,
 }
 
@@ -71,37 +71,37 @@ impl Outbox {
         }
     }
 
-    /// Speaks `version` from here on; outside of what this node speaks, the nearest that it does.
+    /// Sets the version of outgoing frames, clamped to the versions that this node supports.
     pub(crate) fn set_frame_version(&mut self, version: u8) {
         self.frame_version = version.clamp(FRAME_VERSION_MIN, FRAME_VERSION);
     }
 
-    /// The version that is spoken.
+    /// Returns the version of outgoing frames.
     pub(crate) fn frame_version(&self) -> u8 {
         self.frame_version
     }
 
-    /// Whether frames of this version can move rights.
+    /// Returns whether the current frame version supports token transfers.
     pub(crate) fn supports_transfers(&self) -> bool {
         self.frame_version >= FRAME_VERSION_TOKENS
     }
 
-    /// Bytes that deltas or transfers of one frame may take.
+    /// Returns the bytes available for deltas or transfers in one frame.
     pub(crate) fn body_bytes_max(&self) -> usize {
         self.body_bytes_max
     }
 
-    /// The next frame to send.
+    /// Removes and returns the next frame to send.
     pub(crate) fn pop(&mut self) -> Option<Transmit> {
         self.frames.pop_front()
     }
 
-    /// Frames that wait.
+    /// Returns the number of queued frames.
     pub(crate) fn len(&self) -> usize {
         self.frames.len()
     }
 
-    /// Returns how many more frames can wait.
+    /// Returns how many more frames can be queued.
     pub(crate) fn free_slots(&self) -> usize {
         FRAMES_MAX - self.frames.len()
     }
@@ -116,12 +116,12 @@ impl Outbox {
         self.repair_pacer.ready_at()
     }
 
-    /// Repairs and digests sent since start.
+    /// Returns the numbers of repair frames and digest pages sent since the start.
     pub(crate) fn sent_counts(&self) -> (u64, u64) {
         (self.repairs_sent, self.digests_sent)
     }
 
-    /// Pushes `delta` to everybody in `to`.
+    /// Queues `delta` for every address in `to`.
     pub(crate) fn push_delta(&mut self, delta: Delta, to: &Arc<[SocketAddr]>, now: Now) {
         self.send(Body::Deltas(vec![delta]), Arc::clone(to), now);
     }
@@ -151,7 +151,7 @@ impl Outbox {
         has_room
     }
 
-    /// Sends asks for rights and answers, as many a frame as fit.
+    /// Sends token requests and replies, packing as many into each frame as fit.
     pub(crate) fn send_transfers(&mut self, transfers: Vec<Transfer>, to: SocketAddr, now: Now) {
         let to: Arc<[_]> = Arc::from([to]);
         let mut frame = Vec::new();
@@ -169,7 +169,7 @@ impl Outbox {
         self.send(Body::Transfers(frame), to, now);
     }
 
-    /// Sends what is confirmed, and what is to be, as many a frame as fit.
+    /// Sends confirmations, packing as many into each frame as fit.
     pub(crate) fn send_confirmations(&mut self, confirmations: &[Confirmation], to: SocketAddr, now: Now) {
         let to: Arc<[_]> = Arc::from([to]);
         for part in confirmations.chunks((self.body_bytes_max / CONFIRMATION_BYTES_MAX).max(1)) {
@@ -231,7 +231,7 @@ impl Outbox {
             sent_at: now.wall,
             body,
         };
-        // Whoever fills frames puts one delta into a frame of version 1.
+        // Callers put only one delta into a frame of version 1.
         if let Some(payload) = codec::encode_as(&frame, self.frame_version) {
             self.enqueue(to, payload);
         }

@@ -1,8 +1,8 @@
-//! A pacer: so many at once after a quiet time, then one an interval (GCRA, ITU-T I.371).
+//! A rate limiter for outgoing messages (GCRA, ITU-T I.371).
 
 use std::time::Duration;
 
-/// See the module.
+/// Allows `burst` messages at once after an idle period, and then one per `interval`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pacer {
     interval: Duration,
@@ -19,18 +19,18 @@ impl Pacer {
         }
     }
 
-    /// Changes how far apart they go.
+    /// Sets the interval between messages.
     pub(crate) fn set_interval(&mut self, interval: Duration) {
         self.interval = interval;
     }
 
-    /// The earliest time at which [`Pacer::try_acquire`] says yes.
+    /// Returns the earliest time at which [`Pacer::try_acquire`] succeeds.
     pub(crate) fn ready_at(&self) -> Duration {
         let tolerance = self.interval * self.burst.saturating_sub(1);
         self.arrival_time.saturating_sub(tolerance)
     }
 
-    /// Whether one may go now; if so it is counted.
+    /// Returns whether a message may be sent now, and counts it if so.
     pub(crate) fn try_acquire(&mut self, now: Duration) -> bool {
         let ready = now >= self.ready_at();
         if ready {
@@ -39,7 +39,7 @@ impl Pacer {
         ready
     }
 
-    /// Counts one, even if it is early.
+    /// Counts a message, even if it exceeds the rate.
     pub(crate) fn charge(&mut self, now: Duration) {
         self.arrival_time = self.arrival_time.max(now) + self.interval;
     }

@@ -1,4 +1,4 @@
-//! The level of a token bucket on its arbiter: its copy in the replicated register, and when peers need it. Pure.
+//! The arbiter's side of a token bucket's level: loads and saves its replicated register, and decides when to push it. Pure.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::lease::pool::ledger::PoolLedger;
 use crate::table::register::Registers;
 
 impl PoolLedger {
-    /// Applies a change of a bucket at `now`.
+    /// Applies a change of the bucket's burst or rate at `now`.
     pub(crate) fn resize(&mut self, shape: PoolShape, registers: Registers<'_>, now: UnixMillis) {
         if self.shape != shape && shape.is_bucket() {
             let old = std::mem::replace(&mut self.shape, shape);
@@ -19,22 +19,22 @@ impl PoolLedger {
         }
     }
 
-    /// Reads the register of a bucket.
+    /// Merges the bucket's replicated level into the balance.
     pub(crate) fn load(&mut self, registers: Registers<'_>, now: UnixMillis) {
         if self.shape.is_bucket() {
             self.balance.merge(self.shape, registers.level(now));
         }
     }
 
-    /// Writes the register of a bucket, as [`Registers::save_balance`] does.
+    /// Saves the bucket's level in its replicated register with [`Registers::save_balance`].
     pub(crate) fn save(&mut self, registers: Registers<'_>, horizon: Duration, now: UnixMillis) {
         if self.shape.is_bucket() {
             registers.save_balance(&mut self.balance, self.shape, horizon, now);
         }
     }
 
-    /// Returns whether peers need the level at once, and records that: it outlasts a `timeout` of this node and has fallen
-    /// significantly, or it determines their `Retry-After`.
+    /// Returns whether the level must be pushed to peers immediately, and records the push. That is the case if the refill
+    /// takes longer than `timeout`, and the level has fallen significantly or determines the peers' `Retry-After`.
     pub(crate) fn take_urgent_level(&mut self, timeout: Duration, now: UnixMillis) -> bool {
         let (level, shape) = (self.balance.without_holds(), self.shape);
         let is_empty = level.wait_time(shape, 1) > SAVE_THRESHOLD;

@@ -1,7 +1,7 @@
 //! The size of a pool, and the arithmetic of a token bucket (docs/internals/adr/0067). Pure, in integers.
 //!
 //! Only final costs lower the level of a bucket. The tokens of a request that may still be refunded are held: they reduce the
-//! room, but not the level. The refill restores the level first, and then pays for the holds.
+//! available tokens, but not the level. The refill restores the level first, and then covers the holds.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ use crate::table::register::BucketLevel;
 /// key for at least as long.
 pub(crate) const SAVE_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// Threads read the clock at slightly different times. A clock that is further behind was set back.
+/// The tolerance for threads that read the clock at slightly different times. A clock further behind was set back.
 const CLOCK_JITTER: Duration = Duration::from_secs(1);
-/// Timers fire late, and a full bucket discards its refill. Queued requests therefore keep the tokens of up to this long.
+/// Queued requests may use up to this many milliseconds of refill that overflows a full bucket, because timers fire late.
 const CATCH_UP_MILLIS: i128 = 50;
-/// The debt of a bucket is at most the refill of 31 days, which a register can record, or else one burst.
+/// The maximum debt of a bucket as refill time: 31 days, which a register can record. At least one burst is allowed.
 const DEBT_MILLIS_MAX: i128 = 31 * 86_400_000;
 
 /// The parameters of a token bucket or a concurrency limit.
@@ -57,12 +57,12 @@ impl PoolShape {
         self.time_for(self.units(tokens))
     }
 
-    /// Returns the final costs that a node may leave unreported, and its arbiter unreplicated: together a quarter of the burst.
+    /// Returns the tokens that a node may leave unreported, and its arbiter unreplicated: together a quarter of the burst.
     pub(crate) fn report_threshold(self) -> u64 {
         (self.capacity / 8).max(1)
     }
 
-    /// A balance is kept in units of which a token has `period_millis`, so that each millisecond adds exactly `rate`.
+    /// Converts `tokens` to balance units. A token is `period_millis` units, so each millisecond adds exactly `rate` units.
     fn units(self, tokens: u64) -> i128 {
         i128::from(tokens) * i128::from(self.period_millis)
     }
@@ -75,7 +75,7 @@ impl PoolShape {
         self.refill_units(nanos) / 1_000_000
     }
 
-    /// Rounds down.
+    /// Returns the nanoseconds needed to refill `units`, rounded down.
     fn nanos_for(self, units: i128) -> u64 {
         u64::try_from(units.max(0) * 1_000_000 / i128::from(self.rate.max(1))).unwrap_or(u64::MAX)
     }
@@ -86,22 +86,22 @@ impl PoolShape {
     }
 }
 
-/// The tokens that a bucket lacks. The default is a full bucket.
+/// The state of a token bucket, stored as its deficit. The default is a full bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Balance {
-    /// By final costs. Negative while queued requests have yet to take tokens that were due to them.
+    /// The deficit from final costs, in units. Negative while queued requests have yet to take tokens refilled for them.
     missing: i128,
-    /// The part of the open holds that the refill has not paid for.
+    /// The units of the open holds that the refill has not covered yet.
     held: i128,
     refilled_at: UnixMillis,
     /// The replicated level as it was last read or written.
     pub(crate) saved: BucketLevel,
-    /// A reset, a new shape or the refund of a final cost has made the replicated level obsolete.
+    /// Whether a reset, a new shape or the refund of a final cost has made the replicated level obsolete.
     pub(crate) needs_epoch: bool,
 }
 
 impl Balance {
-    /// Refills the bucket. Requests that cost `queued` in all have waited in a queue since the last refill.
+    /// Refills the bucket up to `now`. `queued` is the total cost of the requests that were queued since the last refill.
     pub(crate) fn refill(&mut self, shape: PoolShape, queued: u64, now: UnixMillis) {
         self.missing -= shape.refill_units(now.0.saturating_sub(self.refilled_at.0));
         if self.missing < 0 {
@@ -123,19 +123,19 @@ impl Balance {
         self.held += shape.units(tokens);
     }
 
-    /// Makes held `tokens` final, which leaves the room unchanged.
+    /// Converts held `tokens` to final costs. The available tokens do not change.
     pub(crate) fn commit(&mut self, shape: PoolShape, tokens: u64) {
         let unpaid = self.held.min(shape.units(tokens));
         self.held -= unpaid;
         self.add_missing(shape, unpaid);
     }
 
-    /// Refunds all holds except for the `open` ones. A hold that the refill has paid for returns nothing, or it would add to the burst.
+    /// Refunds all holds except for `open` tokens. A hold that the refill has covered returns nothing, or the burst would grow.
     pub(crate) fn cap_holds(&mut self, shape: PoolShape, open: u64) {
         self.held = self.held.min(shape.units(open));
     }
 
-    /// Takes `tokens` without a hold, even if the bucket lacks them. If negative, returns final tokens.
+    /// Takes `tokens` without a hold, even if the bucket lacks them. A negative value refunds final costs.
     pub(crate) fn charge(&mut self, shape: PoolShape, tokens: i64) {
         let units = shape.units(tokens.unsigned_abs());
         if tokens < 0 {
@@ -164,7 +164,7 @@ impl Balance {
         }
     }
 
-    /// Lowers the level to that of a holder, which is full in `nanos`, without its tokens that are still `uncharged`.
+    /// Lowers the level to that of a holder whose bucket is full in `nanos`, ignoring the holder's `uncharged` tokens.
     pub(crate) fn lower_to(&mut self, shape: PoolShape, nanos: u64, uncharged: u64, now: UnixMillis) {
         let missing = shape.units_in_nanos(nanos) - shape.units(uncharged);
         // The holder may not know of an epoch that has just begun.
@@ -174,7 +174,7 @@ impl Balance {
         }
     }
 
-    /// Replaces the level and the holds by those of the arbiter, each given as the nanoseconds of its refill.
+    /// Replaces the deficit and the holds with the arbiter's, each given as its refill time in nanoseconds.
     pub(crate) fn replace(&mut self, shape: PoolShape, [missing, held]: [u64; 2], now: UnixMillis) {
         (self.missing, self.held, self.refilled_at) = (shape.units_in_nanos(missing), shape.units_in_nanos(held), now);
         self.needs_epoch = false;
@@ -196,7 +196,7 @@ impl Balance {
         self.add_missing(to, missing.min(to.units(to.capacity) + debt));
     }
 
-    /// Forgets everything but the time.
+    /// Resets to a full bucket, keeping the time of the last refill.
     pub(crate) fn clear(&mut self) {
         *self = Self {
             refilled_at: self.refilled_at,
@@ -212,20 +212,20 @@ impl Balance {
         self.refilled_at.plus(shape.time_for(self.missing + self.held))
     }
 
-    /// Returns the room in whole tokens.
+    /// Returns the number of whole tokens available.
     pub(crate) fn tokens(self, shape: PoolShape) -> u64 {
         let room = shape.units(shape.capacity) - self.missing - self.held;
         u64::try_from(room / i128::from(shape.period_millis.max(1))).unwrap_or(0)
     }
 
-    /// Returns whether the bucket has room for the implicit leases of all `nodes`, and is half full. Always true for slots.
+    /// Returns whether the bucket is at least half full and covers the implicit leases of all `nodes`. Always true for slots.
     pub(crate) fn has_headroom(self, shape: PoolShape, nodes: u64) -> bool {
         let leases = shape.units(size::implicit(shape.capacity, nodes) * nodes);
         let burst = shape.units(shape.capacity);
         burst - self.missing - self.held >= leases.max(burst / 2)
     }
 
-    /// Returns the time until requests that cost `tokens` in all can have been served.
+    /// Returns the time until the bucket can serve requests with a total cost of `tokens`.
     pub(crate) fn wait_time(self, shape: PoolShape, tokens: u64) -> Duration {
         shape.time_for(self.missing + self.held + shape.units(tokens) - shape.units(shape.capacity))
     }

@@ -14,7 +14,7 @@ impl Pool {
         self.balance.refill_until(self.shape, self.queued_cost(), then);
     }
 
-    /// Reads the register of a bucket, unless this node has a more recent level.
+    /// Merges the bucket's replicated level, unless this node has a more recent one.
     pub(crate) fn load(&mut self, registers: Registers<'_>, sharing: Sharing, now: UnixMillis) {
         let is_current = if sharing.is_shared() {
             self.knows_level(sharing, now)
@@ -35,7 +35,7 @@ impl Pool {
         }
     }
 
-    /// Records the level of a bucket that this node decides alone, for snapshots and for nodes that join.
+    /// Saves the level of a bucket that is not shared with peers, for snapshots and for nodes that join.
     pub(crate) fn save(&mut self, registers: Registers<'_>, now: UnixMillis) {
         if self.is_owner && self.shape.is_bucket() {
             self.charged = self.spent();
@@ -43,7 +43,8 @@ impl Pool {
         }
     }
 
-    /// Changes the shape of a bucket that this node decides alone. Unless this pool has the level, the register has it in the first shape.
+    /// Changes the shape of an unshared bucket. If this pool does not own the level, it is read from the register in shape
+    /// `from`.
     pub(crate) fn convert_shape(&mut self, registers: Registers<'_>, [from, to]: [PoolShape; 2], now: UnixMillis) {
         self.update(if self.is_owner { self.shape } else { from }, now);
         self.load(registers, Sharing::default(), now);
@@ -51,7 +52,7 @@ impl Pool {
         self.save(registers, now);
     }
 
-    /// Records the level as far as this node knows it, before the bucket moves to another ID.
+    /// Saves the level that this node knows, before the bucket moves to another ID.
     pub(crate) fn export_level(&mut self, registers: Registers<'_>, now: UnixMillis) {
         self.balance.needs_epoch &= std::mem::take(&mut self.is_owner);
         self.merge_level(registers, now);
@@ -63,7 +64,7 @@ impl Pool {
         self.balance.without_holds().tokens(self.shape) >= cost
     }
 
-    /// Dates the next report's costs, so that the arbiter does not count them as refilled.
+    /// Records the time of the costs in the next report, so that the arbiter does not count them as refilled.
     pub(crate) fn record_spend_time(&mut self, now: UnixMillis) {
         self.spent_at = self.spent_at.max(now);
     }

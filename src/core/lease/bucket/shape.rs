@@ -12,7 +12,7 @@ use crate::counters::Counters;
 use crate::lease::pool::{Pool, PoolKey, Sharing};
 use crate::table::register::Registers;
 
-/// Changed limits of clients are collected for this long, because each update reads all of them.
+/// Changes of per-client limits are batched for this long, because each update reads all of them.
 const CLIENT_UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The buckets of all rules, by ID.
@@ -23,19 +23,19 @@ pub(crate) struct Bucket {
     pub(crate) id: RuleId,
     pub(crate) shape: PoolShape,
     pub(crate) mode: SyncMode,
-    /// The rule's family ID, if clients can have limits of their own.
+    /// The rule's family ID, if per-client limits can override the rule.
     pub(crate) family: Option<RuleId>,
 }
 
-/// The shapes of all buckets at one time, with the runtime limits of clients.
+/// A snapshot of the shapes of all buckets, including per-client runtime limits.
 ///
-/// A register implies a number of tokens only together with a rate. Nodes apply a change at different times, so only the arbiter
-/// of a key converts its register, and uses it in these shapes whatever the holders report.
+/// A register gives a number of tokens only together with a rate. Nodes apply a change at different times, so only the arbiter
+/// of a key converts its register. It interprets the register with these shapes, regardless of what the holders report.
 #[derive(Default)]
 pub(crate) struct BucketShapes {
     buckets: Arc<Buckets>,
     clients: BTreeMap<PoolKey, PoolShape>,
-    /// The version of the clients' limits, and the first end of one.
+    /// The version of the per-client limits, and the earliest expiry among them.
     version: u64,
     expires_at: Option<UnixMillis>,
     updated_at: UnixMillis,
@@ -47,7 +47,7 @@ impl BucketShapes {
         Some(self.clients.get(&key).copied().unwrap_or(base))
     }
 
-    /// Returns the shapes at `now`, if they may differ from these.
+    /// Returns a new snapshot at `now`, or `None` if this one is still current.
     pub(crate) fn refreshed(&self, counters: &Counters, now: UnixMillis) -> Option<Self> {
         let (store, new_buckets) = (
             counters.client_store(),
@@ -88,12 +88,13 @@ impl BucketShapes {
         })
     }
 
-    /// Returns whether a bucket has an ID that `former` lacks.
+    /// Returns whether any bucket has an ID that `old` lacks.
     pub(crate) fn has_new_ids(&self, old: &Self) -> bool {
         self.buckets.keys().any(|id| !old.buckets.contains_key(id))
     }
 
-    /// Converts the levels of the buckets whose shape has changed since `former`, if this node `arbitrates` them or decides alone.
+    /// Converts the levels of the buckets whose shape differs from `old`, if this node `arbitrates` them or they are not
+    /// shared.
     pub(crate) fn convert_levels(
         &self,
         old: &Self,
@@ -131,7 +132,7 @@ impl BucketShapes {
                     convert_level((registers, from), (registers, to), true, now);
                 }
             } else if has_same_rule && registers.level(now).full_at > now {
-                // Only the client's limit has changed. Its next request may find no pool that knows the former shape.
+                // Only the client's limit has changed. Its next request may find no pool that knows the old shape.
                 let convert = |pool: &mut Pool, _| pool.convert_shape(registers, [from, to], now);
                 counters.pools().with_pool(key, Some((from, now)), convert);
             }
@@ -140,7 +141,7 @@ impl BucketShapes {
 }
 
 impl Bucket {
-    /// Returns its shape with the runtime limit of the client `key`.
+    /// Returns the bucket's shape for the client `key`, with its runtime limit applied.
     pub(crate) fn shape_of(self, counters: &Counters, key: KeyHash, now: UnixMillis) -> PoolShape {
         client_shape(self.shape, self.family, counters, key, now)
     }
@@ -156,8 +157,8 @@ impl Bucket {
         keys
     }
 
-    /// Takes over the levels of `previous`, the same bucket before a change of its rule. Every node copies them to a new ID.
-    /// Otherwise the arbiters convert those of a shared bucket.
+    /// Takes over the levels of `previous`, the same bucket before its rule changed. If the ID changed, every node copies them.
+    /// Otherwise the arbiters convert the levels of a shared bucket.
     pub(crate) fn inherit_levels(self, previous: Self, counters: &Counters, now: UnixMillis) {
         if previous.id != self.id {
             counters.pools().save_levels(previous, counters, now);
@@ -192,8 +193,8 @@ impl Bucket {
     }
 }
 
-/// Gives the bucket in `target` the missing tokens of the one in `source`. Under another ID, nodes that changed earlier may
-/// have used it already, so its level only falls unless it `is_obsolete` or has missed an epoch.
+/// Copies the deficit of the bucket in `source` to the one in `target`. Under a new ID, nodes that changed earlier may already
+/// have used the target, so its level only falls, unless it `is_obsolete` or has missed an epoch.
 fn convert_level(
     (source, from): (Registers<'_>, PoolShape),
     (target, to): (Registers<'_>, PoolShape),
@@ -207,7 +208,7 @@ fn convert_level(
     target.save_balance(&mut balance, to, Duration::ZERO, now);
 }
 
-/// Returns the shape of a pool with the runtime limit that the client `key` of the rule `family` has.
+/// Returns the `base` shape of a pool, or its override if the client `key` has a runtime limit in the rule `family`.
 pub(crate) fn client_shape(
     base: PoolShape,
     family: Option<RuleId>,
@@ -223,7 +224,7 @@ pub(crate) fn client_shape(
     custom.unwrap_or(base)
 }
 
-/// Returns the shape of a client's `limit`, if that replaces the `usual` one.
+/// Returns the shape of a client's `limit` if it can override the `base` shape.
 fn override_shape(base: PoolShape, limit: &WindowLimit) -> Option<PoolShape> {
     match limit.kind() {
         LimitKind::Bucket { burst } if base.is_bucket() => {

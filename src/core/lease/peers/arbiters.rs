@@ -17,7 +17,7 @@ use crate::gossip::log::version_log::OriginIndex;
 /// does little more per key than every node does to merge its count: docs/internals/adr/0024.
 const NODES_PER_ARBITER: usize = 16;
 
-/// A node that is not suspected.
+/// A node that can be chosen as an arbiter, because it is not suspected of having failed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate {
     pub(crate) node: OriginIndex,
@@ -26,22 +26,22 @@ pub(crate) struct Candidate {
     pub(crate) is_ready: bool,
 }
 
-/// One node for each key. The default has none.
+/// The assignment of each key to its arbiter. The default has no arbiters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Arbiters {
-    /// By group, each with its hash.
+    /// The arbiter of each group, with the hash of its replica ID.
     nodes: Vec<(OriginIndex, u64)>,
-    /// As in version 0.3.0, they are the first candidates, and share the keys by rendezvous hashing.
+    /// Whether the scheme of version 0.3.0 applies: the first candidates share the keys by rendezvous hashing.
     is_legacy: bool,
 }
 
-/// Returns the layout of a node that knows of this many `nodes`.
+/// Returns the layout for a cluster of `nodes` nodes.
 pub(crate) fn layout_of(nodes: usize, has_legacy: bool) -> ArbiterLayout {
     ArbiterLayout::new(nodes.div_ceil(NODES_PER_ARBITER), has_legacy)
 }
 
-/// Returns the layout to use, given this node's and those that peers have `stated`. Version 0.3.0 follows only its own members,
-/// so a node that has such a peer does the same.
+/// Returns the layout to use, given the `local` one and those that peers have `announced`. Version 0.3.0 uses only its own
+/// member list, so a node with such a peer does the same.
 pub(crate) fn common_layout(local: ArbiterLayout, announced: impl Iterator<Item = ArbiterLayout>) -> ArbiterLayout {
     if local.is_legacy() {
         local
@@ -51,7 +51,7 @@ pub(crate) fn common_layout(local: ArbiterLayout, announced: impl Iterator<Item 
 }
 
 impl Arbiters {
-    /// Chooses among the `candidates`, oldest first: ready ones before others, and then the members of a group.
+    /// Chooses each group's arbiter from `candidates` (oldest first), preferring ready nodes and then members of the group.
     pub(crate) fn choose(candidates: &[Candidate], layout: ArbiterLayout) -> Self {
         let (groups, is_legacy) = (layout.groups(), layout.is_legacy());
         let mut candidates = candidates.to_vec();

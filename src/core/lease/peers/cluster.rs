@@ -9,9 +9,9 @@ use crate::gossip::log::version_log::OriginIndex;
 pub(crate) struct Cluster<'a> {
     /// The nodes that answer, the arbiter included, in ascending order. The unused leases of all others are written off.
     pub(crate) reachable: &'a [OriginIndex],
-    /// Those of them that answer late. No request waits for them, so their unused leases are written off too.
+    /// The reachable nodes that answer late. No request waits for them, so their unused leases are written off too.
     pub(crate) lagging: &'a [OriginIndex],
-    /// The number of nodes from which the implicit leases follow, reachable or not.
+    /// The cluster size that implicit leases are computed from, including unreachable nodes.
     pub(crate) nodes: u64,
     /// The longest that a reachable node takes to answer.
     pub(crate) timeout: Duration,
@@ -20,12 +20,12 @@ pub(crate) struct Cluster<'a> {
 }
 
 impl Cluster<'_> {
-    /// Returns whether requests wait for the answers of `node`.
+    /// Returns whether `node` is reachable and not lagging, so that requests wait for its replies.
     pub(crate) fn is_responsive(self, node: OriginIndex) -> bool {
         self.reachable.binary_search(&node).is_ok() && !self.lagging.contains(&node)
     }
 
-    /// Returns the nodes that requests wait for.
+    /// Returns the nodes that are reachable and not lagging.
     pub(crate) fn responsive(self) -> impl Iterator<Item = OriginIndex> {
         let reachable = self.reachable.iter().copied();
         reachable.filter(move |node| !self.lagging.contains(node))

@@ -7,27 +7,27 @@ use weir_rules::UnixMillis;
 use crate::gossip::codec::{NodeCondition, ArbiterLayout};
 use crate::lease::window::size::peer_timeout;
 
-/// Assumed until the first echo: between two continents.
+/// The round-trip time assumed until the first echo, typical of a path between continents.
 const ROUND_TRIP_DEFAULT: Duration = Duration::from_millis(100);
-/// A later echo comes from a peer that was paused.
+/// The cap on round-trip samples. A slower echo comes from a peer that was paused.
 const SAMPLE_MAX: Duration = Duration::from_secs(1);
 /// Added to retransmission intervals for the scheduling delays of both nodes.
 const RETRY_MARGIN: Duration = Duration::from_millis(10);
 /// A silent peer is probed this many times within its timeout, so packet loss does not make it a suspect.
 const PROBES_PER_TIMEOUT: u32 = 8;
-/// The least probes before suspicion. This node may have been the one that stalled.
+/// The minimum number of unanswered probes before a peer is suspected, since this node may be the one that stalled.
 const PROBES_MIN: u32 = 5;
-/// This many full-size probes are lost in a row once in 400 times at 20% packet loss.
+/// The consecutive losses of full-size probes that are tolerated. At 20% packet loss, they occur once in 400 times.
 const LARGE_LOSSES_MAX: u32 = 6;
-/// A frame that was sent longer before the newest one comes from a clock that was set back.
+/// The maximum reordering of frames. A timestamp further behind the newest comes from a clock that was set back.
 const REORDERING_MAX: Duration = Duration::from_secs(1);
 
-/// Returns the time after which a request is sent again. One that needs a recall takes two round trips.
+/// Returns the retransmission interval of a lease request. A request that needs a recall takes two round trips.
 pub(crate) fn retry_interval(round_trip: Duration) -> Duration {
     2 * round_trip + RETRY_MARGIN
 }
 
-/// See the module.
+/// The measured state of the network path to one peer, and the condition that the peer has announced.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Link {
     round_trip: Option<Duration>,
@@ -36,18 +36,18 @@ pub(crate) struct Link {
     is_suspected: bool,
     /// Full-size probes since the last one that was answered.
     large_unanswered: u32,
-    /// When a frame last arrived while one of the nodes was not ready.
+    /// The last time that a frame arrived while either node was not ready.
     slow_at: Option<Duration>,
     condition: NodeCondition,
     layout: ArbiterLayout,
     announced_at: UnixMillis,
-    /// Its frames state no condition.
+    /// Whether the peer is an older version whose frames carry no condition.
     is_legacy: bool,
     /// The time of a change of this node's condition or layout, until an echo shows that the peer knows of it.
     unconfirmed_since: Option<Duration>,
 }
 
-/// The time since the first probe without an echo.
+/// The probes that were sent since the last echo.
 #[derive(Clone, Copy, Debug)]
 struct UnansweredProbes {
     since: Duration,
@@ -92,12 +92,12 @@ impl Link {
             (self.layout, self.is_legacy) = (layout, condition.is_none());
         }
         if self.condition == NodeCondition::Lagging {
-            // Its echoes are late or lost, and it still uses its leases.
+            // The echoes of a lagging peer are late or lost, but it still uses its leases.
             (self.unanswered, self.is_suspected) = (None, false);
         }
     }
 
-    /// The condition or the layout of this node has changed.
+    /// Records that this node's condition or layout has changed, which the peer must confirm with an echo.
     pub(crate) fn await_confirmation(&mut self, now: Duration) {
         self.unconfirmed_since = Some(now);
     }
@@ -106,18 +106,18 @@ impl Link {
         self.unconfirmed_since.is_none()
     }
 
-    /// Returns whether it needs an echo that no outstanding probe will bring.
+    /// Returns whether the link needs an echo, and no probe is outstanding.
     pub(crate) fn needs_probe(&self) -> bool {
         self.unanswered.is_none() && (self.unconfirmed_since.is_some() || self.round_trip.is_none())
     }
 
-    /// Returns for how long a suspect has not answered.
+    /// Returns how long the peer has not answered, or `None` if it is not suspected.
     pub(crate) fn suspected_for(&self, now: Duration) -> Option<Duration> {
         let probes = self.unanswered.filter(|_| self.is_suspected)?;
         Some(now.saturating_sub(probes.since))
     }
 
-    /// A frame has arrived while one of the nodes is not ready. Lost probes then say nothing about the path.
+    /// Records that a frame arrived while either node was not ready. Lost probes then say nothing about the path.
     pub(crate) fn record_slow(&mut self, now: Duration) {
         (self.slow_at, self.large_unanswered) = (Some(now), 0);
     }
@@ -135,12 +135,12 @@ impl Link {
         self.large_unanswered > LARGE_LOSSES_MAX && !self.is_suspected
     }
 
-    /// Returns when [`Link::handle_timeout`] is due.
+    /// Returns when [`Link::handle_timeout`] must be called.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         self.unanswered.map(|probes| probes.retry_at)
     }
 
-    /// Returns the timestamp of a probe that is sent now.
+    /// Records a probe that is sent now, and returns its timestamp.
     pub(crate) fn probe(&mut self, is_large: bool, now: Duration) -> u64 {
         let probe_at = now + self.expected_round_trip() * 5 / 4 + 2 * RETRY_MARGIN;
         self.unanswered.get_or_insert(UnansweredProbes {
@@ -148,7 +148,7 @@ impl Link {
             count: 0,
             retry_at: probe_at,
         });
-        // The lowest bit tells the sizes apart.
+        // The lowest bit marks a full-size probe.
         let timestamp = u64::try_from(now.as_micros()).unwrap_or(u64::MAX) & !1 | u64::from(is_large);
         if is_large {
             self.large_unanswered = self.large_unanswered.saturating_add(1);
@@ -179,7 +179,7 @@ impl Link {
         (self.unanswered, self.is_suspected) = (None, false);
     }
 
-    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects no peer.
+    /// Returns whether to send another probe. A node that `is_behind` in reading its socket suspects no peer.
     pub(crate) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
         let Some(probes) = self.unanswered.as_mut().filter(|probes| probes.retry_at <= now) else {
@@ -187,7 +187,7 @@ impl Link {
         };
         self.is_suspected |= !is_behind && probes.count >= PROBES_MIN && now >= probes.since + timeout;
         probes.count = probes.count.saturating_add(1);
-        // A suspect is back in use soon after an outage, however long its path.
+        // A suspected peer is used again soon after an outage, regardless of its round-trip time.
         let interval = if self.is_suspected {
             peer_timeout(Duration::ZERO)
         } else {

@@ -17,7 +17,7 @@ use weir_rules::Now;
 use crate::counters::Counters;
 use peer_set::Peers;
 
-/// The inputs that every type of lease borrows to handle one event.
+/// The peers, counters and time that each type of lease needs to handle one event.
 pub(crate) struct Context<'a> {
     pub(crate) peers: &'a mut Peers,
     pub(crate) counters: &'a Counters,

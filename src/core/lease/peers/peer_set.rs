@@ -15,21 +15,21 @@ use crate::gossip::send::outbox::{LeaseBatch, Outbox};
 use crate::gossip::send::pacer::Pacer;
 use crate::lease::window::size::peer_timeout;
 
-/// One peer per interval gets a full-size probe, in turn.
+/// The interval between full-size probes, which go to the peers round robin.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// Bounds the probes to new peers, and the repeated ones.
+/// The maximum probes per tick to new peers, and the maximum repeated probes.
 const PROBES_PER_TICK: usize = 16;
-/// Under sustained load a node sends its requests for leases once per interval, after a burst of so many.
+/// Under sustained load, lease requests are sent once per this interval, after an initial burst of [`BATCH_BURST`].
 const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 const BATCH_BURST: u32 = 16;
 /// The slots of a silent node are written off after this time, even if other nodes still hear from it.
 pub(crate) const WRITE_OFF_AFTER: Duration = Duration::from_secs(3);
 
-/// See the module.
+/// The peers that take part in leases: their links, the current arbiters, and the queued messages.
 #[derive(Default)]
 pub(crate) struct Peers {
-    /// The smallest and the largest number of nodes of the last second. Nodes learn of a change at different times, so an arbiter
-    /// derives the implicit leases from the first, and a holder its own from the second.
+    /// The smallest and the largest cluster size in the last second. Nodes learn of a change at different times, so an arbiter
+    /// computes implicit leases from the smallest, and a holder computes its own from the largest.
     pub(crate) size_range: (u64, u64),
     /// Messages between the holder and the arbiter in this node.
     pub(crate) loopback: Vec<(RowKey, LeaseMessage)>,
@@ -46,17 +46,17 @@ pub(crate) struct Peers {
     arbiters: Arbiters,
     /// The arbiters that peers would choose without this node.
     standbys: Arbiters,
-    /// Of this node, as it was last announced.
+    /// The last announced condition of this node.
     condition: NodeCondition,
-    /// By this node's members, and whether peers have yet to be told.
+    /// The layout computed from this node's members, and whether it has yet to be announced.
     layout: ArbiterLayout,
     is_layout_new: bool,
     changed_at: UnixMillis,
-    /// Some peer does not know conditions.
+    /// Whether any peer is an older version that does not support conditions.
     has_legacy: bool,
     max_round_trip: Duration,
     outgoing: BTreeMap<OriginIndex, LeaseBatch>,
-    /// Something in `outgoing` cannot wait for a batch.
+    /// Whether a message in `outgoing` must be sent without waiting for a batch.
     is_urgent: bool,
     batch_pacer: Option<Pacer>,
     last_client: Option<KeyHash>,
@@ -82,7 +82,7 @@ impl Peers {
         gone
     }
 
-    /// The oldest ready nodes arbitrate, so a node that joins displaces none and an arbiter has caught up long ago.
+    /// Chooses the oldest ready nodes as arbiters, so that a joining node displaces none and every arbiter has caught up.
     fn choose_arbiters(&mut self, origins: &Origins) {
         let answering = self.links.iter().filter(|(_, link)| !link.is_suspected());
         self.reachable = std::iter::once(LOCAL)
@@ -128,12 +128,12 @@ impl Peers {
         self.arbiters.for_key(key).unwrap_or(LOCAL)
     }
 
-    /// Returns the arbiter of a client if this node fails.
+    /// Returns the node that would arbitrate `key` if this node failed.
     pub(crate) fn standby(&self, key: KeyHash) -> Option<OriginIndex> {
         self.standbys.for_key(key)
     }
 
-    /// Returns whether this node has left a client to another arbiter, which all peers learn with its next frame.
+    /// Returns whether this node is not ready and has left `key` to another arbiter. Peers learn that from its next frame.
     pub(crate) fn has_declined(&self, key: KeyHash) -> bool {
         self.condition != NodeCondition::Ready && self.arbiter(key) != LOCAL
     }
@@ -168,12 +168,12 @@ impl Peers {
         self.links.values().all(Link::has_confirmed)
     }
 
-    /// Returns whether this node states that it lags.
+    /// Returns whether this node has announced that it is lagging.
     pub(crate) fn is_lagging(&self) -> bool {
         self.condition == NodeCondition::Lagging
     }
 
-    /// Returns the view of an arbiter that derives the implicit leases from this many `nodes`.
+    /// Returns the cluster as this node sees it as an arbiter.
     pub(crate) fn cluster(&self) -> Cluster<'_> {
         Cluster {
             reachable: &self.reachable,
@@ -184,7 +184,7 @@ impl Peers {
         }
     }
 
-    /// Returns the time in which a change of this node reaches the others, and the counts that they admit until then return.
+    /// Returns the time for an announcement of this node to reach its peers, and for the hits admitted until then to arrive.
     pub(crate) fn settling_time(&self) -> Duration {
         retry_interval(self.max_round_trip)
     }
@@ -335,7 +335,7 @@ impl Peers {
         suspect
     }
 
-    /// Measures new peers, and checks the others in turn.
+    /// Probes new peers, and sends full-size probes to the others round robin.
     pub(crate) fn handle_tick(&mut self, now: Duration) {
         self.update_round_trip();
         let awaited = self.links.iter().filter(|(_, link)| link.needs_probe());

@@ -15,35 +15,35 @@ use crate::gossip::clock_steps::TimeNotice;
 use crate::gossip::codec::NodeCondition;
 use crate::gossip::heartbeat::{BEAT_INTERVAL, STALL_THRESHOLD};
 
-/// After a stall of this length the socket may have overflowed. A node also reads its socket for no longer than this.
+/// The stall duration after which the socket may have overflowed. It also limits the time spent draining the socket.
 const LONG_STALL: Duration = Duration::from_millis(500);
 /// The longest that requests wait for a peer's counts after a long stall. Peers may have declared this node dead.
 const CATCH_UP_MAX: Duration = Duration::from_secs(3);
 /// A node whose socket has not been empty for this long is lagging.
 const BACKLOG_MAX: Duration = Duration::from_millis(150);
-/// The timer that tells a pause from idle time.
+/// The interval of the timer that distinguishes a pause from idle time.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
-/// A decision can wait for an arbiter five times, so shorter pauses delay it by less than 300 ms.
+/// The shortest pause that counts. A decision can wait for an arbiter five times, so shorter ones add less than 300 ms.
 const PAUSE_MIN: Duration = Duration::from_millis(60);
 /// A node is throttled after this many pauses, if it has run for at most this long between them.
 const THROTTLED_PAUSES: u32 = 4;
 const CPU_QUOTA_MAX: Duration = Duration::from_millis(90);
-/// How long each condition outlasts its cause. Every change of the second can move keys to another arbiter.
+/// How long the lagging and recovering conditions outlast their cause. Each change of the latter can move keys.
 const LAGGING_PERIOD: Duration = Duration::from_secs(1);
 const RECOVERY_PERIOD: Duration = Duration::from_secs(5);
 
-/// See the module.
+/// Detects stalls, socket backlog and CPU throttling of the gossip thread.
 #[derive(Debug, Default)]
 pub(crate) struct StallDetector {
-    /// `None` without peers.
+    /// The time of the gossip thread's last iteration; `None` without peers.
     last_iteration: Option<Now>,
     /// The end of a long stall, until this node has caught up.
     resumed_at: Option<Duration>,
     drained_at: Duration,
     phase: StallPhase,
-    /// Peers may have written off this node's leases during the stall.
+    /// Whether peers may have written off this node's leases during the stall.
     may_be_suspected: bool,
-    /// The next turn is due then, at the latest.
+    /// The deadline for the next iteration.
     check_at: Option<Duration>,
     has_new_probe: bool,
     /// The number of pauses in a row, and the end of the last.
@@ -57,11 +57,11 @@ pub(crate) struct StallDetector {
 enum StallPhase {
     #[default]
     Running,
-    /// It reads the datagrams that arrived during a stall.
+    /// The node is reading the datagrams that arrived during a stall.
     Draining { since: Duration },
-    /// It waits for a peer to send the counts that it has missed.
+    /// The node is waiting for a peer to send the counts that it has missed.
     CatchingUp,
-    /// It waits for the counts that peers admit until they hear from it again.
+    /// The node is waiting for the hits that peers admit until they hear from it again.
     Settling { until: Duration },
 }
 
@@ -70,11 +70,11 @@ enum StallPhase {
 pub(crate) struct GossipStatus {
     pub(crate) has_peers: bool,
     pub(crate) is_socket_empty: bool,
-    /// This node holds all that a peer held when it was last asked.
+    /// Whether this node holds all counts that a peer held when it was last asked.
     pub(crate) is_caught_up: bool,
 }
 
-/// The consequences of a turn.
+/// The actions that the stall detector requires after an iteration of the gossip thread.
 #[derive(Debug, Default)]
 pub(crate) struct StallActions {
     pub(crate) must_give_up_leases: bool,
@@ -83,7 +83,7 @@ pub(crate) struct StallActions {
 }
 
 impl StallDetector {
-    /// Records a turn of the gossip thread. After this node has given up its leases, requests wait for the `settling` time.
+    /// Records an iteration of the gossip thread. After this node gives up its leases, requests wait for the `settling` time.
     pub(crate) fn handle_iteration(
         &mut self,
         status: GossipStatus,
@@ -153,7 +153,7 @@ impl StallDetector {
         (self.lagging_until, self.recovering_until) = (now + LAGGING_PERIOD, now + RECOVERY_PERIOD);
     }
 
-    /// Counts the `gap` before this turn if a timer was due in it, and sets the next timer.
+    /// Counts the `gap` before this iteration as a pause if it is long and a timer was set, and sets the next timer.
     fn count_pauses(&mut self, gap: Duration, now: Duration) {
         if now > self.paused_until + CPU_QUOTA_MAX + gap {
             self.pauses = 0;
@@ -181,7 +181,7 @@ impl StallDetector {
             || self.last_iteration.is_some_and(|last| now > last.monotonic + STALL_THRESHOLD)
     }
 
-    /// Returns whether requests could use leases at the last turn.
+    /// Returns whether requests could use leases as of the last iteration.
     pub(crate) fn is_running(&self) -> bool {
         self.phase == StallPhase::Running
     }

@@ -27,7 +27,7 @@ const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
 /// All holders have reported to a new arbiter after this time: membership declares a crashed node dead in about 3 s.
 const TAKEOVER_PERIOD: Duration = Duration::from_secs(5);
 
-/// Pools have no windows. Their messages carry this one, for which no node creates a row.
+/// The placeholder window in the messages of pools, which have no windows. No node creates a row for it.
 const DUMMY_WINDOW: Window = Window {
     start: UnixMillis(0),
     end: UnixMillis(1_000),
@@ -43,20 +43,20 @@ pub(crate) struct PoolLeases {
     /// Ledgers that have changed since their last allocation.
     unallocated: BTreeSet<PoolKey>,
     standby: Standby,
-    /// As of the last review.
+    /// The cluster size and the standbys as of the last review.
     nodes: u64,
     standbys: Arbiters,
     pub(crate) implicit_from: Duration,
-    /// When keys may last have come from another ledger.
+    /// The last time that this node may have taken over keys from another ledger.
     taken_over_at: Option<Duration>,
-    /// A level has been saved that peers need before the next tick.
+    /// Whether a level was saved that peers need before the next tick.
     pub(crate) has_urgent_level: bool,
-    /// This node is shutting down, so every level is saved.
+    /// Whether this node is shutting down, so that every level is saved.
     pub(crate) is_leaving: bool,
 }
 
 impl PoolLeases {
-    /// `node` is gone, and its index may be reused.
+    /// Removes a departed `node` from all ledgers, so that its index can be reused.
     pub(crate) fn forget(&mut self, node: OriginIndex) {
         self.ledgers.values_mut().for_each(|ledger| ledger.forget(node));
         self.standby.forget(node);
@@ -72,7 +72,7 @@ impl PoolLeases {
         self.ledgers.values_mut().for_each(PoolLedger::take_over);
     }
 
-    /// The members, their conditions or the arbiters may have changed.
+    /// Reevaluates all pools after the members, their conditions or the arbiters may have changed.
     pub(crate) fn review_all(&mut self, cx: &mut Context<'_>, arbiters_changed: bool) {
         let (nodes, standbys) = (cx.peers.nodes(), cx.peers.standbys());
         let nodes_changed = std::mem::replace(&mut self.nodes, nodes) != nodes;
@@ -122,7 +122,7 @@ impl PoolLeases {
                 }
             }
             if shapes.has_new_ids(&self.shapes) {
-                // Its holders may have copied levels from another ID.
+                // The holders of the new bucket may have copied levels from another ID.
                 self.taken_over_at = Some(cx.now.monotonic);
             }
             self.shapes = shapes;
@@ -171,7 +171,7 @@ impl PoolLeases {
             return;
         }
         let ledgers = &self.ledgers;
-        // Beyond the bound the requests time out, and their node reports it.
+        // If there are too many ledgers, the requests time out, and their node reports that.
         let has_room = ledgers.len() < 2 * cx.counters.pools().capacity();
         match ledgers.get(&key) {
             Some(known) if known.shape.is_bucket() != report.shape.is_bucket() => return,
@@ -179,7 +179,7 @@ impl PoolLeases {
             _ => {}
         }
         let local_shape = self.shapes.get(key).filter(|_| report.shape.is_bucket());
-        // The register of a bucket has every level that outlasts this time.
+        // Every level that takes longer than this to refill is in the bucket's register.
         let period = if report.shape.is_bucket() {
             SAVE_THRESHOLD + cx.peers.timeout()
         } else {

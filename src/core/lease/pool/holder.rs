@@ -1,4 +1,4 @@
-//! This node as a holder of token buckets and concurrency limits: when it reports, and to whom.
+//! This node as a holder of token buckets and concurrency limits: decides when to report, and to which node.
 
 use super::PoolKey;
 use super::arbiter::{PoolLeases, registers, send};
@@ -13,16 +13,16 @@ use crate::lease::peers::Context;
 use crate::lease::peers::link::backoff;
 use crate::lease::peers::peer_set::Peers;
 
-/// A pool with an account.
+/// The reporting state of a pool for which this node has an explicit lease (an account).
 pub(crate) struct PoolHolding {
     arbiter: OriginIndex,
-    /// Reports since the last grant.
+    /// The number of reports sent since the last grant.
     attempts: u32,
-    /// The standby that knows slots of this node, and their number.
+    /// The standby that this node's slots were last reported to, and the number of those slots.
     standby: Option<(OriginIndex, u64)>,
 }
 
-/// The reason for looking at a pool.
+/// The event that causes a pool to be reviewed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReviewTrigger {
     Change,
@@ -31,14 +31,14 @@ pub(crate) enum ReviewTrigger {
 }
 
 impl PoolLeases {
-    /// Reports the pools that requests wait for.
+    /// Sends reports for the pools that requests are waiting for.
     pub(crate) fn handle_changes(&mut self, cx: &mut Context<'_>) {
         for key in cx.counters.pools().take_unreported(false) {
             self.review(cx, key, ReviewTrigger::Change);
         }
     }
 
-    /// Sends the reports that are due, and sets the timer of the next.
+    /// Sends the pending reports of one pool, and sets the timer for the next.
     pub(crate) fn review(&mut self, cx: &mut Context<'_>, key: PoolKey, trigger: ReviewTrigger) {
         let has_account = cx.counters.pools().with_pool(key, None, |pool, sharing| {
             if sharing.is_shared() {
@@ -63,7 +63,7 @@ impl PoolLeases {
         }
     }
 
-    /// Tells the standby of an arbiter about the `slots` that this node holds, and withdraws them from the previous one.
+    /// Reports the `slots` that this node holds as an arbiter to its standby, and withdraws them from the previous standby.
     fn update_standby(
         &mut self,
         peers: &mut Peers,

@@ -2,7 +2,7 @@
 
 use weir_rules::{KeyHash, RuleId};
 
-/// One key of one limit.
+/// Identifies a pool by its limit and client key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct PoolKey {
     pub(crate) rule: RuleId,

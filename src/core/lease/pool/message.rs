@@ -16,34 +16,34 @@ pub(crate) const IDLE_MILLIS_MAX: u64 = 1_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct PoolReport {
     pub(crate) shape: PoolShape,
-    /// Increases with every report and every request of the node.
+    /// A serial number that increases with every report and every request of the node.
     pub(crate) serial: u64,
     /// Identifies the account. Zero in a report to a node that is not the sender's arbiter: the answer to its recall, or
     /// without a `round`, an arbiter's own slots for its standby.
     pub(crate) term: u64,
-    /// Of the last recall that the node received.
+    /// The ID of the last recall round that the node received.
     pub(crate) round: u64,
     /// Slots in use, or tokens that have been spent or are held.
     pub(crate) used: i64,
-    /// The last [`PoolGrant::charged`] that it has received.
+    /// The last [`PoolGrant::charged`] that the node has received.
     pub(crate) charged: i64,
     /// Slots or tokens that the node may use without asking.
     pub(crate) unused: u64,
-    /// The highest [`PoolGrant::granted`] that it has received in this term.
+    /// The highest [`PoolGrant::granted`] that the node has received in this term.
     pub(crate) granted: u64,
-    /// The cost of all waiting requests, and of the next: the first in the rule's queue, or else the cheapest.
+    /// The total cost of the waiting requests, and the cost of the next: the first in the rule's queue, or else the cheapest.
     pub(crate) demand: u64,
     pub(crate) next_cost: u64,
-    /// The level as it knows it, including its own final costs.
+    /// The nanoseconds until the bucket is full by the node's estimate, including its own final costs.
     pub(crate) nanos_to_full: u64,
-    /// The time since it last spent a token.
+    /// The milliseconds since the node last spent a token.
     pub(crate) idle_millis: u64,
     pub(crate) has_mixed_costs: bool,
-    /// Some waiting requests are in the rule's queue.
+    /// Whether any waiting request is in the rule's queue.
     pub(crate) has_queued: bool,
-    /// Some are not, and need a decision now.
+    /// Whether any waiting request is outside the rule's queue, and needs a decision now.
     pub(crate) needs_decision: bool,
-    /// The node wants to return to its implicit lease.
+    /// Whether the node wants to return to its implicit lease.
     pub(crate) is_closing: bool,
     pub(crate) refunds: Refunds,
 }
@@ -62,7 +62,7 @@ impl PoolReport {
 pub(crate) struct Refunds {
     /// The part of [`PoolReport::used`] that is held.
     pub(crate) pending: u64,
-    /// All tokens that holds have returned.
+    /// The total tokens that were refunded from holds.
     pub(crate) refunded: u64,
 }
 
@@ -80,10 +80,10 @@ impl<Context> Decode<Context> for Refunds {
 
 bincode::impl_borrow_decode!(Refunds);
 
-/// The answer of an arbiter.
+/// An arbiter's reply to a [`PoolReport`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct PoolGrant {
-    /// Of the newest report that the arbiter has.
+    /// The serial number of the newest report that the arbiter has received.
     pub(crate) serial: u64,
     pub(crate) term: u64,
     /// All slots or tokens granted in this term.
@@ -92,15 +92,15 @@ pub(crate) struct PoolGrant {
     pub(crate) charged: i64,
     /// The level: the time until the bucket is full, without its holds.
     pub(crate) nanos_to_full: u64,
-    /// The slots in use on other nodes. For a bucket, the nanoseconds of refill that go to holds, and to the queues of other nodes
-    /// before this one's is empty.
+    /// The slots in use on other nodes. For a bucket, the nanoseconds of refill that go to holds, and to the queues of other
+    /// nodes until the recipient's queue is empty.
     pub(crate) used_by_others: u64,
     /// Requests older than this serial number are denied if they cost more than `available`.
     pub(crate) denied_before: u64,
     pub(crate) available: u64,
-    /// The node may keep unused slots and tokens. Otherwise it returns them at once.
+    /// Whether the node may keep unused slots and tokens. Otherwise it returns them at once.
     pub(crate) may_keep: bool,
-    /// The node holds exactly an implicit lease.
+    /// Whether the node has returned to exactly an implicit lease.
     pub(crate) is_closed: bool,
 }
 

@@ -46,7 +46,7 @@ const SHARDS: usize = 64;
 const ROWS_PER_POOL: u32 = 4;
 /// A small `limits.max_keys` must not limit the number of keys with requests in flight.
 const POOLS_PER_SHARD_MIN: usize = 1 << 10;
-/// Old pools that each new one checks for removal: normally, and in a full shard.
+/// The number of old pools checked for removal on each insert: normally, and in a full shard.
 const SWEPT_PER_INSERT: usize = 2;
 const SWEPT_WHEN_FULL: usize = 32;
 
@@ -55,11 +55,11 @@ const SWEPT_WHEN_FULL: usize = 32;
 pub(crate) struct PoolLimit {
     pub(crate) shape: PoolShape,
     pub(crate) mode: SyncMode,
-    /// The rule's family ID, if clients can have limits of their own.
+    /// The rule's family ID, if per-client limits can override the rule.
     pub(crate) family: Option<RuleId>,
 }
 
-/// See the module.
+/// The bounded, sharded table of all token buckets and concurrency limits on this node.
 pub(crate) struct Pools {
     shards: Box<[Mutex<Shard>]>,
     shard_capacity: usize,
@@ -78,22 +78,22 @@ pub(crate) struct Pools {
 #[derive(Default)]
 struct Shard {
     pools: HashMap<PoolKey, Box<ShardEntry>>,
-    /// Every key once, in the order of removal checks.
+    /// All keys of the shard, in the order in which they are checked for removal.
     order: VecDeque<PoolKey>,
 }
 
 struct ShardEntry {
     pool: Pool,
-    /// Its limit was last in gossip mode.
+    /// Whether the pool's limit was last in gossip mode.
     is_gossip: bool,
-    /// The requests that refer to it.
+    /// The number of requests that refer to the pool.
     ref_count: u32,
-    /// The most urgent list that it is in.
+    /// The most urgent report queue that the pool is in.
     queued_as: ReportUrgency,
 }
 
 impl Pools {
-    /// Returns a table that matches a counter table of `rows`.
+    /// Creates a table sized for a counter table of `rows` rows.
     pub(crate) fn new(rows: u32) -> Self {
         Self {
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
@@ -109,12 +109,12 @@ impl Pools {
         }
     }
 
-    /// Returns the most pools that the table holds.
+    /// Returns the maximum number of pools.
     pub(crate) fn capacity(&self) -> usize {
         self.shard_capacity * SHARDS
     }
 
-    /// Returns how many levels of buckets that were not full had room neither here nor in a register.
+    /// Returns how many levels of partly empty buckets were lost because neither this table nor a register had space.
     pub(crate) fn levels_dropped(&self) -> u64 {
         self.levels_dropped.load(Relaxed)
     }
@@ -165,7 +165,8 @@ impl Pools {
                 entry.pool.resize(shape);
                 entry.pool.handle_membership(self.sharing(is_gossip));
             }
-            // The register has been converted to the rule's shape. A client's limit converts it only in the next turn of gossip.
+            // The register has been converted to the rule's shape. A per-client limit is applied only in the next gossip
+            // iteration.
             if !self.is_shared(is_gossip) && shape == limit.shape {
                 let registers = Registers::for_pool(counters, key, limit.mode);
                 entry.pool.load(registers, Sharing::default(), now);
@@ -181,13 +182,13 @@ impl Pools {
         }
     }
 
-    /// Returns the buckets of the current rules, unless those are `known`.
+    /// Returns the buckets of the current rules, or `None` if they are still the `known` ones.
     pub(crate) fn buckets_if_changed(&self, known: &Arc<Buckets>) -> Option<Arc<Buckets>> {
         let buckets = self.buckets.load();
         (!Arc::ptr_eq(&buckets, known)).then(|| Arc::clone(&buckets))
     }
 
-    /// Records that a bucket moves from one ID to another. Returns whether it has had the new one before.
+    /// Records that a bucket moves from one ID to another. Returns whether the new ID was used before.
     pub(crate) fn replace_id(&self, from: RuleId, to: RuleId) -> bool {
         let mut former_ids = self.former_ids.lock().unwrap_or_else(PoisonError::into_inner);
         former_ids.insert(from);
@@ -215,7 +216,7 @@ impl Pools {
         !self.urgent.is_empty()
     }
 
-    /// Returns the pools that the arbiter must hear of now, or by this tick, in key order.
+    /// Returns the pools to report to their arbiters, sorted by key: the nonurgent ones if `is_tick`, else the urgent ones.
     pub(crate) fn take_unreported(&self, is_tick: bool) -> Vec<PoolKey> {
         let list = if is_tick { &self.next_tick } else { &self.urgent };
         let mut keys: Vec<_> = (0..list.len()).filter_map(|_| list.pop()).collect();
@@ -224,7 +225,7 @@ impl Pools {
         keys
     }
 
-    /// Calls `work` on a pool for the gossip thread. `new` creates a missing pool.
+    /// Calls `work` on a pool for the gossip thread. If `new` is set, a missing pool is created from it.
     pub(crate) fn with_pool<T>(
         &self,
         key: PoolKey,
@@ -265,7 +266,7 @@ impl Pools {
         }
     }
 
-    /// Lists a pool for the gossip thread if necessary. Returns whether that thread must be woken.
+    /// Queues a pool for a report by the gossip thread if necessary. Returns whether that thread must be woken.
     fn queue_report(&self, key: PoolKey, entry: &mut ShardEntry) -> bool {
         let urgency = entry.pool.report_urgency();
         let is_urgent = urgency == ReportUrgency::Now;
@@ -273,7 +274,7 @@ impl Pools {
             entry.queued_as = urgency;
             if is_urgent { &self.urgent } else { &self.next_tick }.push(key);
         }
-        // A request that was dropped may have listed it, without waking that thread.
+        // A dropped request may have queued the pool without waking the gossip thread.
         is_urgent
     }
 
@@ -330,7 +331,7 @@ impl ShardEntry {
 }
 
 impl Shard {
-    /// Removes and returns the next pool in order if no request refers to it and it `may_go`.
+    /// Removes and returns the next pool in order if no request refers to it and it `is_evictable`.
     fn sweep(&mut self, is_evictable: impl Fn(&Pool) -> bool) -> Option<Box<ShardEntry>> {
         let key = self.order.pop_front()?;
         let is_removable = self

@@ -19,7 +19,7 @@ use crate::lease::peers::cluster::Cluster;
 
 const WITHIN_CAPACITY: &str = "the slots in use or the tokens spent stay within the capacity";
 const NOW: UnixMillis = UnixMillis(0);
-/// Bounds the state space.
+/// The maximum reports per node, which bounds the state space.
 const REPORTS_MAX: u8 = 3;
 
 #[derive(Clone, Debug)]
@@ -30,13 +30,13 @@ struct PoolModel {
     requests: u8,
     /// The costs of each node's requests, repeated as necessary.
     costs: &'static [u64],
-    /// The requests wait in the rule's queue.
+    /// The rule's queue, if requests wait in one.
     queue: Option<QueueLimit>,
-    /// Node 0, the arbiter, stalls at any moment, and each other node turns to node 1 at its own time.
+    /// Whether node 0, the arbiter, can stall at any moment. Each other node then switches to node 1 independently.
     has_stall: bool,
     /// Breaks the rule that an arbiter reports its own slots to its standby.
     has_no_standby: bool,
-    /// Holds become final at any time.
+    /// Whether holds can become final at any time.
     has_commits: bool,
 }
 
@@ -46,7 +46,7 @@ struct Node {
     ledger: PoolLedger,
     arbiter: usize,
     serial: u64,
-    /// The ticket and the cost of its last request that had to wait.
+    /// The ticket and the cost of the node's last request that had to wait.
     waiting: Option<(u64, u64)>,
     requested: u8,
     reports: u8,

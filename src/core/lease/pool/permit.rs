@@ -19,7 +19,7 @@ pub(crate) struct PoolRef {
     pub(crate) key: PoolKey,
     pub(crate) shape: PoolShape,
     pub(crate) mode: SyncMode,
-    /// The tokens of an admitted request stay held until [`PoolRef::settle`].
+    /// Whether the tokens of an admitted request stay held until [`PoolRef::settle`].
     pub(crate) has_holds: bool,
 }
 
@@ -27,20 +27,20 @@ pub(crate) struct PoolRef {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PoolStatus {
     pub(crate) available: u64,
-    /// When a bucket is full, and when it has tokens for the given cost.
+    /// The times at which a bucket is full, and at which it has tokens for the requested cost.
     pub(crate) full_at: UnixMillis,
     pub(crate) fits_at: UnixMillis,
     pub(crate) slots_used: u64,
-    /// A bucket has tokens for that cost if its holds are refunded.
+    /// Whether a bucket would have tokens for the requested cost if its holds were refunded.
     pub(crate) fits_without_holds: bool,
 }
 
 /// How a request proceeds if this node has no slot or token for it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum WaitPolicy {
-    /// It is decided by the last word of the arbiter.
+    /// The request does not wait, and is decided by the arbiter's last reply.
     Never,
-    /// It waits for the arbiter's decision.
+    /// The request waits for the arbiter's decision.
     ForArbiter,
     InQueue(QueueLimit),
 }
@@ -161,7 +161,7 @@ fn pool_status(pool: &Pool, cost: u64, sharing: Sharing, now: UnixMillis) -> Poo
     }
 }
 
-/// See the module.
+/// One request for slots or tokens of a pool, waiting or decided. Dropping it returns what it was granted.
 pub(crate) struct PoolRequest {
     counters: Arc<Counters>,
     pool: PoolRef,
@@ -176,7 +176,7 @@ pub(crate) struct PoolRequest {
 }
 
 impl PoolRequest {
-    /// Asks `pool` for `cost`. Returns `None` if the table of pools is full.
+    /// Requests `cost` slots or tokens from `pool`. Returns `None` if the table of pools is full.
     pub(crate) fn new(
         counters: &Arc<Counters>,
         pool: PoolRef,
@@ -218,7 +218,7 @@ impl PoolRequest {
         self.advance(now, |pool, sharing| pool.poll(ticket, waker, sharing, now))
     }
 
-    /// Ends its time in the rule's queue. The next answer of the arbiter decides it.
+    /// Removes the request from the rule's queue. The arbiter's next reply decides it.
     pub(crate) fn leave_queue(&mut self, now: UnixMillis) {
         let ticket = self.ticket;
         self.advance(now, |pool, sharing| {
@@ -227,7 +227,8 @@ impl PoolRequest {
         });
     }
 
-    /// Decides it by the arbiter's last answer. If that `is_overdue`, all nodes may get here, so each admits one request until the next.
+    /// Decides the request by the arbiter's last reply. If the next `is_overdue`, all nodes may do this, so each admits only
+    /// one request until it arrives.
     pub(crate) fn decide_unleased(&mut self, is_overdue: bool, now: UnixMillis) {
         let (ticket, cost) = (self.ticket, self.cost);
         self.advance(now, |pool, sharing| {
@@ -272,12 +273,12 @@ impl PoolRequest {
         self.status
     }
 
-    /// Returns whether replication must be woken, and resets that.
+    /// Returns and clears the flag that replication must be woken.
     pub(crate) fn take_wake(&mut self) -> bool {
         std::mem::take(&mut self.wakes_replication)
     }
 
-    /// Leaves the pool. Granted tokens stay spent or held if the request `is_admitted`. Returns whether replication must be woken.
+    /// Ends the request. Granted tokens stay spent or held if it `is_admitted`. Returns whether replication must be woken.
     fn finish(&mut self, is_admitted: bool) -> bool {
         let (ticket, cost, state) = (self.ticket, std::mem::take(&mut self.cost), self.state);
         if cost > 0 {
@@ -319,7 +320,7 @@ impl fmt::Debug for PoolRequest {
 pub struct Permit(SmallVec<[Box<PoolRequest>; 1]>);
 
 impl Permit {
-    /// Returns whether it holds no slot.
+    /// Returns whether the permit holds no slot.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -342,7 +343,7 @@ impl Permit {
         self.0.push(Box::new(request));
     }
 
-    /// The request is admitted: its tokens are spent, and only slots remain.
+    /// Marks the request as admitted: its tokens are spent, and the permit keeps only its slots.
     pub(crate) fn commit(&mut self) {
         self.0.retain(|request| {
             let is_bucket = request.pool.shape.is_bucket();

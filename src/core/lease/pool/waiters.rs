@@ -6,7 +6,7 @@ use std::task::Waker;
 
 use weir_rules::UnixMillis;
 
-/// See the module. A request that is neither waiting nor denied has been served.
+/// The wait queue of one pool. A request that is neither waiting nor denied has been served.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Waiters {
     waiting: VecDeque<Waiter>,
@@ -18,12 +18,12 @@ pub(crate) struct Waiters {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Waiter {
-    /// Increases with the time of arrival.
+    /// The ID of the request, which increases in the order of arrival.
     pub(crate) ticket: u64,
     pub(crate) cost: u64,
-    /// It waits in the rule's queue, and is not denied when the pool is exhausted.
+    /// Whether the request waits in the rule's queue, and so is not denied when the pool is exhausted.
     pub(crate) is_queued: bool,
-    /// The end of its time in that queue.
+    /// The time at which its wait in the rule's queue ends.
     pub(crate) deadline: UnixMillis,
     pub(crate) waker: Option<Waker>,
 }
@@ -82,7 +82,7 @@ impl Waiters {
         self.has_mixed_costs
     }
 
-    /// Returns whether a waiting request may have another cost.
+    /// Returns whether some waiting request may have a cost other than `cost`.
     pub(crate) fn has_other_cost(&self, cost: u64) -> bool {
         let last = self.waiting.back();
         last.is_some_and(|last| self.has_mixed_costs || last.cost != cost)
@@ -102,14 +102,14 @@ impl Waiters {
             .is_some()
     }
 
-    /// Takes a request out of the rule's queue, so that the next answer decides it.
+    /// Takes a request out of the rule's queue, so that the arbiter's next reply decides it.
     pub(crate) fn unqueue(&mut self, ticket: u64) {
         if let Some(at) = self.position(ticket) {
             self.queued -= usize::from(std::mem::take(&mut self.waiting[at].is_queued));
         }
     }
 
-    /// Removes a request that has been served or gives up, and wakes it.
+    /// Removes and wakes a request that was served or cancelled.
     pub(crate) fn remove(&mut self, ticket: u64) -> Option<Waiter> {
         let waiter = self.waiting.remove(self.position(ticket)?)?;
         self.cost -= waiter.cost;
@@ -152,8 +152,8 @@ impl Waiters {
         self.deny_where(|waiter| waiter.cost > capacity);
     }
 
-    /// Denies the queued requests that are late, given the cost of those that stay in front of them, if the first or the last one
-    /// is. Returns whether there were any.
+    /// Denies the queued requests for which `is_late` holds, given the cost of the requests that stay ahead of them. Does
+    /// nothing unless the first or the last request is late. Returns whether any was denied.
     pub(crate) fn deny_late(&mut self, is_late: impl Fn(&Waiter, u64) -> bool) -> bool {
         let is_late = |waiter: &Waiter, ahead| waiter.is_queued && is_late(waiter, ahead);
         let (mut ahead, last) = (0, self.waiting.back());
@@ -167,7 +167,7 @@ impl Waiters {
             })
     }
 
-    /// Returns whether it has denied any.
+    /// Denies and wakes the requests that match `is_denied`. Returns whether there were any.
     fn deny_where(&mut self, mut is_denied: impl FnMut(&Waiter) -> bool) -> bool {
         let before = self.len();
         self.waiting.retain(|waiter| {
@@ -183,7 +183,7 @@ impl Waiters {
         self.len() < before
     }
 
-    /// Returns whether a request was denied, and forgets that.
+    /// Returns whether a request was denied, and clears the record of the denial.
     pub(crate) fn take_denial(&mut self, ticket: u64) -> bool {
         self.denied.remove(&ticket)
     }

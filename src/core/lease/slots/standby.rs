@@ -1,4 +1,4 @@
-//! A copy of an arbiter's own slots and holds on the next arbiter of the key, which could not poll it during a stall.
+//! A copy of an arbiter's own slots and holds on the key's next arbiter, which cannot poll the arbiter while it is stalled.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +33,7 @@ impl Standby {
         }
         self.0.remove(&(key, node));
         if slots > 0 {
-            // Most entries of a full table have missed their withdrawal.
+            // Most entries of a full table are stale: the report that would have removed them was lost.
             if self.0.len() >= keys_max {
                 self.0.pop_first();
             }
@@ -45,7 +45,7 @@ impl Standby {
         self.0.get(&(key, node)).map_or(0, |known| known.slots)
     }
 
-    /// `node` is gone, and its index may be reused.
+    /// Removes the reports of a departed `node`, whose index may be reused.
     pub(crate) fn forget(&mut self, node: OriginIndex) {
         self.0.retain(|(_, holder), _| *holder != node);
     }

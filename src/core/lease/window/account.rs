@@ -7,7 +7,7 @@
 use crate::decide::LeaseDemand;
 use crate::gossip::codec::{COUNT_MAX, LeaseGrant, LeaseReport, GrantStatus};
 
-/// The source of serial numbers and terms. One per node, so a row can forget its account and start another.
+/// The generator of serial numbers and terms. There is one per node, so a row can drop its account and open another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct SerialCounter(u64);
 
@@ -18,7 +18,7 @@ impl SerialCounter {
     }
 }
 
-/// The use of a row on this node.
+/// The room, local count and waiting requests of one row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaseUsage {
     pub(crate) room: u64,
@@ -36,12 +36,12 @@ impl LeaseUsage {
     }
 }
 
-/// See the module.
+/// The holder's state for the lease of one row: its term, ceiling and outstanding request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Account {
     term: u64,
     lease: u64,
-    /// The serial number and the wanted count of the newest request without a final answer.
+    /// The serial number and the wanted count of the newest request without a final reply.
     request: Option<(u64, u64)>,
 }
 
@@ -63,17 +63,17 @@ impl Account {
         self.request.is_some()
     }
 
-    /// Returns whether requests wait for hits that the arbiter has not been asked for.
+    /// Returns whether requests are waiting for hits that have not been requested from the arbiter yet.
     pub(crate) fn needs_request(&self, usage: &LeaseUsage) -> bool {
         usage.demand.uncovered > 0 && self.request.is_none_or(|(_, wanted)| wanted < usage.wanted())
     }
 
-    /// Stops waiting for an answer. A late one still raises the lease.
+    /// Stops waiting for a reply. A late reply still raises the lease.
     pub(crate) fn cancel_request(&mut self) {
         self.request = None;
     }
 
-    /// Gives back the hits beyond `kept`. The caller must apply the lower lease before it reads the count for its next report.
+    /// Lowers the lease to `ceiling`. The caller must apply the lower lease before it reads the count for its next report.
     pub(crate) fn release(&mut self, ceiling: u64, serials: &mut SerialCounter) {
         if ceiling < self.lease {
             *self = Self::open(ceiling, serials);
@@ -92,9 +92,9 @@ impl Account {
         true
     }
 
-    /// Returns the next report. If it `is_request`, the account expects an answer.
+    /// Returns the next report for the arbiter. With `is_request`, the account then expects a reply.
     pub(crate) fn report(&mut self, usage: &LeaseUsage, is_request: bool, serials: &mut SerialCounter) -> LeaseReport {
-        // Requests that were decided without a lease may have passed it.
+        // Requests that were decided without a lease may have exceeded it.
         self.lease = self.lease.max(usage.covered());
         let serial = serials.next();
         if is_request {

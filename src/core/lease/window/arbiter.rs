@@ -16,7 +16,7 @@ use crate::lease::peers::peer_set::Peers;
 
 /// An idle ledger is kept until the counts under its grants have been replicated, with a wide margin.
 const LEDGER_IDLE: Duration = Duration::from_secs(2);
-/// Above this many ledgers (about 25 MB), idle ones are dropped after one timeout instead.
+/// Above this many ledgers (about 25 MB), idle ones are dropped after one peer timeout, without [`LEDGER_IDLE`].
 const LEDGERS_MAX: usize = 1 << 16;
 
 impl WindowLeases {
@@ -27,7 +27,7 @@ impl WindowLeases {
         key: RowKey,
         report: LeaseReport,
     ) {
-        // As many ledgers as rows: beyond that the requests time out, and their node reports it.
+        // At most one ledger per row. Beyond that, lease requests time out, which the requesting node reports.
         let has_room = self.ledgers.len() < LEDGERS_MAX.max(cx.counters.capacity() as usize);
         let is_wanted = self.ledgers.get(&key).is_some() || report.is_request && has_room;
         if is_wanted && !cx.peers.has_declined(key.key) {
@@ -37,7 +37,7 @@ impl WindowLeases {
         }
     }
 
-    /// Allocates the ledgers that have changed.
+    /// Runs the allocation of each ledger that has changed, and sends its grants.
     pub(crate) fn allocate_changed(&mut self, peers: &mut Peers, known: KnownState<'_>, now: Now) {
         while let Some(key) = self.changed_ledgers.pop_first() {
             self.allocate(peers, known, key, now);

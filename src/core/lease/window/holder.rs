@@ -14,22 +14,22 @@ use crate::lease::peers::Context;
 use crate::lease::peers::link::backoff;
 use crate::table::{RowRef, RowView};
 
-/// An account, and the state of its request.
+/// The account of one row's lease, with its arbiter and retry count.
 pub(crate) struct HeldLease {
     account: Account,
     arbiter: OriginIndex,
-    /// Retransmissions since the last answer.
+    /// The number of retransmissions since the last reply.
     attempts: u32,
 }
 
-/// The reason for looking at a row.
+/// The reason for reviewing the lease of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReviewCause {
-    /// Its waiting requests, its lease or its arbiter have changed.
+    /// The row's waiting requests, lease or arbiter have changed.
     Demand,
-    /// It has counted hits.
+    /// This node has counted hits in the row.
     Hits,
-    /// Its timer has expired.
+    /// The retransmission timer has expired.
     Retry,
     /// An arbiter has sent [`GrantStatus::Recall`].
     Recall {
@@ -39,7 +39,7 @@ pub(crate) enum ReviewCause {
     },
 }
 
-/// Returns the lease of `reading`, lowered to the bound that an arbiter without a ledger derives from the count.
+/// Returns the row's lease ceiling, capped at the bound that an arbiter without a ledger derives from the count.
 fn ceiling_without_ledger(counters: &Counters, leased: &LeasedRow) -> u64 {
     let most = size::upper_bound(leased.view.own, leased.room, counters.lead().nodes());
     leased.lease.ceiling.min(most)
@@ -54,7 +54,7 @@ fn usage_of(counters: &Counters, row: RowRef, leased: &LeasedRow) -> LeaseUsage 
 }
 
 impl WindowLeases {
-    /// `row`, which is not bounded, has counted hits here or on a peer.
+    /// Handles new hits in `row`, counted by this node or by a peer. The row must not be in bounded mode.
     pub(crate) fn handle_count(&mut self, cx: &mut Context<'_>, row: RowRef, view: &RowView, is_local: bool) {
         if !cx.counters.is_leased(view.key.rule) {
             return;
@@ -69,7 +69,7 @@ impl WindowLeases {
         }
     }
 
-    /// Requests wait for a lease of `row`.
+    /// Requests a lease, if needed, for the requests that wait for `row`.
     pub(crate) fn handle_demand(&mut self, cx: &mut Context<'_>, row: RowRef) {
         self.review_lease(cx, row, ReviewCause::Demand);
     }
@@ -84,7 +84,7 @@ impl WindowLeases {
         }
     }
 
-    /// Applies a message of an arbiter, and wakes or denies the waiting requests.
+    /// Applies a grant or recall from an arbiter, and wakes or denies the waiting requests.
     pub(crate) fn handle_grant(
         &mut self,
         cx: &mut Context<'_>,
@@ -135,7 +135,7 @@ impl WindowLeases {
         self.review_lease(cx, row, trigger);
     }
 
-    /// Denies the waiting requests that the limit has no room for, and reports to the arbiter if necessary.
+    /// Denies the waiting requests that exceed the limit, and reports to the arbiter if necessary.
     pub(crate) fn review_lease(&mut self, cx: &mut Context<'_>, row: RowRef, trigger: ReviewCause) {
         let nodes = cx.counters.lead().nodes();
         let is_recall = matches!(trigger, ReviewCause::Recall { .. });
@@ -144,7 +144,7 @@ impl WindowLeases {
             .leased_row(row, cx.now.wall)
             .filter(|_| is_recall || !cx.counters.lead().is_free());
         let Some(leased) = leased else {
-            // The row is gone, or leases no longer apply to it: the requests decide again.
+            // The row is gone, or leases no longer apply to it, so the waiting requests are evaluated again.
             self.holdings.set_timer(row, None);
             return cx.counters.waiting().rights_came(row, u64::MAX);
         };
@@ -212,7 +212,7 @@ impl WindowLeases {
                 let needed = if preempts { usage.count } else { usage.covered() };
                 account.release(needed + keep, serials);
             }
-            // The rest is too small for any waiting request, and giving it back now voids no grant.
+            // The unused part is too small for any waiting request, and releasing it now voids no grant.
             _ if usage.demand.uncovered > 0 && !had_request => account.release(usage.covered(), serials),
             _ => {}
         }
@@ -240,7 +240,7 @@ impl WindowLeases {
             _ => None,
         };
         if recaller == Some(arbiter) || trigger == ReviewCause::Retry && !must_request {
-            // No answer to an outstanding request is expected any more.
+            // The outstanding request will get no reply.
             account.cancel_request();
         }
         let reply = recaller.map(|to| (to, account.report(&usage, false, serials)));

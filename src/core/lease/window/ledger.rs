@@ -19,34 +19,34 @@ fn deadline(timeout: Duration, now: Duration) -> Duration {
     now + 2 * timeout
 }
 
-/// The messages to send.
+/// The grants to send, each with its recipient.
 pub(crate) type Grants = Vec<(OriginIndex, LeaseGrant)>;
 
-/// See the module.
+/// The arbiter's record of the counts, leases and pending lease requests of all nodes for one row.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Ledger {
     /// The G-Counter of the row: replicated counts, merged with the newer ones in reports.
     counts: VClock<OriginIndex>,
-    /// Sorted by node.
+    /// The nodes that have reported, sorted by node.
     entries: SmallVec<[Holder; 1]>,
-    /// The nodes that wait for an answer, in the order of arrival, each with its deadline, which progress extends.
+    /// The nodes that wait for a reply, in the order of arrival. Each has a deadline, which a partial grant extends.
     queue: SmallVec<[(OriginIndex, Duration); 1]>,
-    /// Sorted by node.
+    /// The outstanding recalls, sorted by node.
     recalls: Vec<Recall>,
-    /// As in the latest request.
+    /// The room (the most hits that the row may count) stated in the latest request.
     room: u64,
 }
 
-/// A node that has reported.
+/// The latest report and the lease of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Holder {
     node: OriginIndex,
     report: LWWReg<LeaseReport, u64>,
-    /// The upper bound of its lease.
+    /// The upper bound of the node's lease.
     lease: u64,
-    /// The count that it reaches when the waiting requests that fit its lease are admitted.
+    /// The node's count once the waiting requests that fit its lease are admitted.
     covered: u64,
-    /// Until then `covered` counts as spent. Afterwards it has been replicated, or the clients have gone.
+    /// The time until which `covered` counts as spent. By then it has been replicated, or the clients have disconnected.
     spent_until: Duration,
 }
 
@@ -57,12 +57,12 @@ struct Recall {
     retry_at: Duration,
 }
 
-/// The hits of one node, or of all.
+/// The leased and spent hits of one node, or of all nodes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Balance {
-    /// The most that can be admitted.
+    /// The most hits that can be admitted.
     leased: u64,
-    /// Admitted, or certain to be.
+    /// The hits that were admitted or are certain to be.
     spent: u64,
 }
 
@@ -119,7 +119,7 @@ impl Ledger {
         }
     }
 
-    /// `node` is gone, and its index may be reused.
+    /// Removes the entry and the request of a departed `node`, whose index may be reused.
     pub(crate) fn forget(&mut self, node: OriginIndex) {
         self.entries.retain(|entry| entry.node != node);
         self.queue.retain(|(queued, _)| *queued != node);
@@ -150,7 +150,7 @@ impl Ledger {
         let entries = queue.iter().filter_map(|(node, _)| self.entry(*node));
         let unmet = entries.filter(|entry| entry.report.val.next_cost <= free && !entry.must_report_again());
         let unmet = unmet.fold(0, |sum: u64, entry| sum.saturating_add(entry.unmet_hits()));
-        // After a recall, at least half of the free hits that nobody waits for are in the pool.
+        // After a recall, the pool holds at least half of the free hits that no request waits for.
         let keep = free.saturating_sub(unmet) / (4 * cluster.nodes);
         let is_renewing = |node| unmet == 0 && queue.iter().any(|(queued, _)| *queued == node);
         let mut targets = self.recall_targets(2 * keep, cluster, now);
@@ -180,7 +180,7 @@ impl Ledger {
             .map(Holder::priority)
             .min();
         for (node, is_repeated) in self.track_recalls(&targets, keep, cluster, now) {
-            // It has had time to spend its lease, so its requests wait for another row.
+            // The node has had time to spend its lease, so its requests must be waiting for another row.
             let yields = |entry: &Holder| first.is_some_and(|first| first < entry.priority());
             let preempts = is_repeated && self.entry(node).is_some_and(yields);
             grants.push((
@@ -222,7 +222,7 @@ impl Ledger {
             + report
                 .wanted
                 .saturating_sub(self.balance(node, cluster, now).spent);
-        // Hits in advance could not be recalled in time from a lagging node.
+        // Spare hits could not be recalled in time from a lagging node.
         let spare =
             size::spare(report.wanted, spent, room, cluster.nodes) * u64::from(cluster.is_responsive(node));
         if outlook.may_lease_spare {
@@ -242,7 +242,7 @@ impl Ledger {
         }
     }
 
-    /// Lets `raise_lease` raise the lease of `node` up to the bound that it is given, and updates `total`.
+    /// Calls `update` with the entry of `node` and the highest lease that it may set, and updates `total`.
     fn raise_lease(
         &mut self,
         node: OriginIndex,
@@ -276,7 +276,7 @@ impl Ledger {
         cluster.reachable.iter().copied().filter(holds).collect()
     }
 
-    /// Tracks a recall for each of `recall_targets`, and returns those to send one to now, each with whether it is a repetition.
+    /// Tracks a recall for each of `targets`. Returns the nodes to send one to now, each with whether it is a retransmission.
     fn track_recalls(
         &mut self,
         targets: &[OriginIndex],
@@ -288,7 +288,7 @@ impl Ledger {
         let mut to_send = Vec::new();
         for &node in targets {
             let sent = earlier.binary_search_by_key(&node, |recall| recall.node).ok();
-            // A recall that leaves at most twice as much still ends the node's place among the holders.
+            // An earlier recall with at most twice this `keep` is still enough to remove the node from the recall targets.
             let sent = sent
                 .map(|at| earlier[at])
                 .filter(|recall| recall.keep <= 2 * keep);
@@ -351,7 +351,7 @@ impl Ledger {
         let count = self.counts.get(&node);
         let entry = self.entry(node);
         if !cluster.is_responsive(node) {
-            // It may read its grants at any time.
+            // A lagging or unreachable node may read its grants at any time.
             let spent = count.max(entry.map_or(0, |entry| entry.covered));
             return Balance { leased: spent, spent };
         }
@@ -370,12 +370,12 @@ impl Ledger {
     }
 }
 
-/// The options for one request in a round of allocation.
+/// The inputs for deciding one node's request in a round of allocation.
 #[derive(Clone, Copy)]
 struct RequestOptions {
-    /// It has just received hits for waiting requests.
+    /// Whether the node has just received hits for its waiting requests.
     has_gained: bool,
-    /// No request waits for hits.
+    /// Whether spare hits may be leased in advance, because no request waits for hits.
     may_lease_spare: bool,
     may_wait: bool,
     may_recall: bool,

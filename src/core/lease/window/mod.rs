@@ -44,7 +44,7 @@ impl WindowLeases {
         self.changed_ledgers.extend(self.ledgers.expired(cx.now.monotonic));
     }
 
-    /// The members, their conditions or the arbiters may have changed.
+    /// Reviews all pending leases and ledgers, after the members, their conditions or the arbiters may have changed.
     pub(crate) fn review_all(&mut self, cx: &mut Context<'_>) {
         for row in self.holdings.expired(Duration::MAX) {
             self.handle_demand(cx, row);

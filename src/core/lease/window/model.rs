@@ -27,7 +27,7 @@ enum Fault {
     IdleLedger,
     /// The arbiter crashes at any moment, and each survivor notices at its own time.
     Crash,
-    /// Node 2 takes node 1 for the arbiter, and the others node 0.
+    /// Node 2 considers node 1 the arbiter, while the others use node 0.
     TwoArbiters,
     /// Node 2 has joined, and the arbiter does not know yet.
     UnknownJoiner,
@@ -40,9 +40,9 @@ struct LeaseModel {
     /// Requests per node.
     requests: u64,
     fault: Fault,
-    /// The arbiter may not round to the cost.
+    /// Whether request costs differ, so that the arbiter may not round grants to the cost.
     has_mixed_costs: bool,
-    /// The waiting requests wait for other rows too.
+    /// Whether the waiting requests also wait for other rows.
     is_conditional: bool,
     /// Breaks the rule that grants of an earlier term are void.
     ignores_terms: bool,
@@ -55,7 +55,7 @@ struct Node {
     reports: u8,
     arbiter: usize,
     ledger: Ledger,
-    /// Its copy of the G-Counter.
+    /// The node's copy of the G-Counter.
     counts: [u64; NODES],
     waiting: u64,
     requests_received: u64,
@@ -73,7 +73,7 @@ impl Node {
 struct State {
     nodes: [Node; NODES],
     network: BTreeSet<(usize, usize, LeaseMessage)>,
-    /// After a crash: the hits and leases of which the next arbiter could not know.
+    /// After a crash: the hits and leases that the next arbiter cannot know about.
     unknown_hits: Option<u64>,
     has_forgotten: bool,
 }
@@ -232,7 +232,7 @@ impl LeaseModel {
     }
 }
 
-/// Bounds the state space.
+/// The most reports per node, which bounds the state space.
 const REPORTS_MAX: u8 = 5;
 
 impl Model for LeaseModel {

@@ -1,8 +1,8 @@
 //! Whether leases apply to a decision, and the number of nodes that share them.
 
-/// The nodes that share a limit through leases.
+/// The number of nodes that share a limit through leases, and this node's rank among them.
 ///
-/// `rank:16 | of:16`, since every decision carries it along.
+/// Packed as `rank:16 | nodes:16`, because every decision carries it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaseScope(u64);
 
@@ -10,10 +10,10 @@ const RANK_SHIFT: u32 = 16;
 const FIELD_MASK: u64 = 0xffff;
 
 impl LeaseScope {
-    /// Not bound by leases: the replicated counts alone decide.
+    /// The scope in which leases do not apply: decisions use only the replicated counts.
     pub const FREE: Self = Self(0);
 
-    /// That of the node at `rank`, from 0, `nodes` so many.
+    /// Returns the scope of the node with the zero-based `rank` among `nodes`. A single node needs no leases.
     #[must_use]
     pub fn new(rank: u16, nodes: u16) -> Self {
         if nodes < 2 {
@@ -29,25 +29,25 @@ impl LeaseScope {
         self
     }
 
-    /// Whether it is not bound by leases.
+    /// Returns whether leases do not apply.
     #[must_use]
     pub fn is_free(self) -> bool {
         self.nodes() == 0
     }
 
-    /// How many nodes there are; zero where it is free.
+    /// Returns the number of nodes, or zero if leases do not apply.
     #[inline]
     pub(crate) fn nodes(self) -> u64 {
         self.0 & FIELD_MASK
     }
 
-    /// Its place among the nodes.
+    /// Returns this node's zero-based position among the nodes.
     #[inline]
     fn rank(self) -> u64 {
         self.0 >> RANK_SHIFT & FIELD_MASK
     }
 
-    /// This node's part of `remaining` hits, if they are divided equally and by rank.
+    /// Returns this node's part of `remaining` hits, if they are divided equally and the remainder goes to the lowest ranks.
     #[must_use]
     pub fn part(self, remaining: u64) -> u64 {
         match self.nodes() {

@@ -14,7 +14,7 @@ const GROWTH_FACTOR: u64 = 4;
 /// stall for many round trips, and suspecting a live arbiter gives its keys a second one.
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 
-/// An explicit lease.
+/// An explicit lease, which is stored with a row and replaces the implicit one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Lease {
     /// The most that this node's count may reach.
@@ -52,7 +52,7 @@ pub(crate) fn is_far_from_limit(count: u64, peers: u64, room: u64, nodes: u64) -
 
 /// Returns the largest lease that a node can hold after it has asked for `count` hits.
 pub(crate) fn upper_bound(count: u64, room: u64, nodes: u64) -> u64 {
-    // A single hit says nothing about more to come, and a limit below the node count has nothing to spare.
+    // A single hit does not predict more traffic, and a limit below the node count has no spare hits.
     let grown = if count < 2 || room < nodes {
         count
     } else {

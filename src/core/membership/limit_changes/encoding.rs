@@ -7,13 +7,13 @@ use crate::membership::limit_changes::{CHANGES_MAX, LimitChange, LimitChanges, N
 use crate::membership::mode::ModeVersion;
 use crate::replica::NodeId;
 
-/// Longest published text that is read: twice what the bounds above can come to.
+/// The longest published text that is parsed: twice the size that the bounds on changes and names allow.
 pub(super) const TEXT_BYTES_MAX: usize = 32 << 10;
 
-/// Most windows of a rule, as the configuration has it.
+/// The most windows of a rule, the same bound as in the configuration.
 const WINDOWS_MAX: usize = 12;
 
-/// One change as it is published. Further fields of later versions are ignored.
+/// The JSON form of one change. Unknown fields from later versions are ignored.
 #[derive(Serialize, Deserialize)]
 struct EncodedChange {
     rule: String,
@@ -27,7 +27,7 @@ struct EncodedChange {
 }
 
 impl LimitChanges {
-    /// As it is published.
+    /// Returns the changes as the JSON text that nodes publish.
     #[must_use]
     pub fn to_text(&self) -> String {
         let encoded = self.0.iter().map(|(rule, change)| EncodedChange {
@@ -45,10 +45,10 @@ impl LimitChanges {
         serde_json::to_string(&encoded.collect::<Vec<_>>()).expect("texts and numbers are JSON")
     }
 
-    /// Reads back what [`LimitChanges::to_text`] wrote. A change that this version does not understand is left out.
+    /// Parses the output of [`LimitChanges::to_text`], skipping changes that this version does not understand.
     ///
     /// # Errors
-    /// It is too long, or no list of changes.
+    /// The text is too long, or is not a JSON array.
     pub fn from_text(text: &str) -> Result<Self, String> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(format!(

@@ -1,7 +1,7 @@
 //! Runtime changes of limits for the whole cluster: one last-writer-wins register per rule.
 //!
-//! Pure. Every node publishes all that it knows, so a change outlives the node that it was made on.
-//! `encoding` has the published text.
+//! Pure. Every node publishes all changes that it knows, so a change outlives the node that it was made on. `encoding` defines
+//! the published text.
 
 mod encoding;
 
@@ -16,16 +16,16 @@ use super::mode::ModeVersion;
 use crate::decide::rules::amendment::Amendment;
 use crate::replica::NodeId;
 
-/// Most rules that are changed at once. Each node says what all of them say, so that the whole is a few kilobytes a
-/// node; what is meant to last belongs into the configuration.
+/// The most rules that can be overridden at once. Every node publishes all changes, so this keeps them to a few kilobytes per
+/// node. Permanent limits belong in the configuration.
 pub(super) const CHANGES_MAX: usize = 32;
-/// Longest name of a rule that can be changed, in bytes.
+/// The longest name of a rule that can be overridden, in bytes.
 pub(super) const NAME_BYTES_MAX: usize = 256;
 
-/// Nodes up to 0.4.0 do not adopt a removal that is older.
+/// The age beyond which nodes up to 0.4.0 do not adopt the removal of an override.
 const REMOVAL_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
-/// A version is the time of the operator's command in milliseconds, followed by three digits that count the changes. All releases
-/// prefer the higher version. An expiry only counts, so it replaces its own change and no later one.
+/// A version is the time of the operator's command in milliseconds, followed by three digits that count the changes. All
+/// releases prefer the higher version. An expiry only increments it, so it replaces its own change and no later one.
 const COUNT_MODULUS: u64 = 1_000;
 
 /// The latest change of one rule.
@@ -33,33 +33,33 @@ const COUNT_MODULUS: u64 = 1_000;
 pub struct LimitChange {
     /// Orders the changes of the rule by the time at which they were made; the highest wins.
     pub version: u64,
-    /// Its windows; `None`: what the configuration says holds again.
+    /// The new limits of the rule; `None` restores the configured ones.
     pub windows: Option<Windows>,
-    /// When some node first saw that every live one knows of it. Where bounded mode is involved, the change holds for
-    /// windows that start after this instant; until there is one, the lower of both limits does.
+    /// The time at which some node first saw that all live nodes know the change. If bounded mode is involved, the change
+    /// applies to windows that start after this time; while it is `None`, the lower of the old and new limits applies.
     pub from: Option<UnixMillis>,
-    /// When it was made, by the clock of the node that it was made on.
+    /// The time of the change, by the clock of the node that made it.
     pub at: UnixMillis,
-    /// That node.
+    /// The node on which the change was made.
     pub by: NodeId,
-    /// When it is taken back, by every node that knows of it. Nodes of the first release leave that to the others.
+    /// The time at which every node that knows the change reverts it. Nodes of the first release rely on the others for that.
     pub until: Option<UnixMillis>,
 }
 
-/// All of them, by the names of the rules.
+/// The latest change of each rule, by rule name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LimitChanges(BTreeMap<String, LimitChange>);
 
-/// Why a rule was not changed. Nothing happened.
+/// The reason why a rule could not be changed. No state was modified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum ChangeError {
-    /// At the bound.
+    /// The maximum number of overridden rules is reached.
     #[error(
         "the maximum of {CHANGES_MAX} rule overrides is reached: remove one with `weir limits unset`, and \
          move permanent limits to the configuration"
     )]
     TooMany,
-    /// Published with each change, a name has a bound.
+    /// The rule name is too long to be published with the change.
     #[error(
         "cannot override a rule whose name is longer than {NAME_BYTES_MAX} bytes; change it in the \
          configuration instead"
@@ -75,8 +75,8 @@ impl LimitChange {
         self.version % COUNT_MODULUS
     }
 
-    /// Of two changes under one version, made on two nodes that had not heard of each other, the later one wins; made
-    /// in the same millisecond, that of the lesser node id. So all nodes pick the same, whatever they hear first.
+    /// Returns whether this change wins over `other`. Between concurrent changes with the same version, the later one wins, and
+    /// then the one with the lower node ID, so all nodes converge in any delivery order.
     fn supersedes(&self, other: &Self) -> bool {
         self.precedence() > other.precedence()
     }
@@ -85,8 +85,8 @@ impl LimitChange {
         (self.version, self.at, Reverse(&self.by))
     }
 
-    /// Takes in since when another node takes the same change for agreed, and returns whether that is new. The
-    /// earliest instant wins, so that all nodes come to the same.
+    /// Merges the agreement time (`from`) of another node's copy of this change, and returns whether it changed. The earliest
+    /// time wins, so all nodes converge.
     fn merge_agreed_time(&mut self, other: &Self) -> bool {
         let is_earlier = other
             .from
@@ -97,7 +97,7 @@ impl LimitChange {
         is_earlier
     }
 
-    /// Nothing is left of it but that it was taken back.
+    /// Returns whether this is a removal that is older than [`REMOVAL_TTL`].
     fn is_old_removal(&self, now: UnixMillis) -> bool {
         self.windows.is_none() && self.at.plus(REMOVAL_TTL) < now
     }
@@ -110,13 +110,13 @@ impl LimitChanges {
         self.0.get(rule)
     }
 
-    /// Every rule that was changed, and how.
+    /// Returns the name and the latest change of each changed rule.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &LimitChange)> {
         self.0.iter().map(|(rule, change)| (rule.as_str(), change))
     }
 
-    /// Sets the windows of `rule`, on node `by` at `now`; `None` takes back what was set. A repeated command changes
-    /// only the version, so that it wins over the changes that this node has not heard of.
+    /// Sets the windows of `rule`, on node `by` at `now`; `None` removes the override. A repeated command changes only the
+    /// version, so that it wins over changes that this node has not received.
     ///
     /// # Errors
     /// [`ChangeError`]; nothing changed.
@@ -130,10 +130,10 @@ impl LimitChanges {
         self.set_until(rule, windows, None, now, by)
     }
 
-    /// The same, taken back at `until`.
+    /// Like [`LimitChanges::set`], but the change expires at `until`.
     ///
     /// # Errors
-    /// The same.
+    /// [`ChangeError`]; nothing changed.
     pub fn set_until(
         &mut self,
         rule: &str,
@@ -173,8 +173,8 @@ impl LimitChanges {
         Ok(())
     }
 
-    /// Takes back what was set until `now` or earlier, and returns whether there was any. All nodes write the same, so
-    /// that it makes no difference who is first.
+    /// Reverts the changes that expire at or before `now`, and returns whether there were any. All nodes write the same
+    /// removal, so it does not matter which is first.
     pub fn end(&mut self, now: UnixMillis) -> bool {
         let mut has_ended = false;
         for change in self.0.values_mut() {
@@ -194,7 +194,7 @@ impl LimitChanges {
         has_ended
     }
 
-    /// Forgets the oldest change that was taken back.
+    /// Drops the oldest removal to make room for another change.
     fn evict_removal(&mut self) -> Result<(), ChangeError> {
         let removals = self.0.iter().filter(|(_, change)| change.windows.is_none());
         let oldest = removals.min_by_key(|(_, change)| change.at);
@@ -203,7 +203,7 @@ impl LimitChanges {
         Ok(())
     }
 
-    /// Takes in what another node says at `now`, and returns whether anything is new.
+    /// Merges the changes of another node at `now`, and returns whether anything changed.
     pub fn merge(&mut self, other: &Self, now: UnixMillis) -> bool {
         let mut has_changed = false;
         for (rule, change) in &other.0 {
@@ -230,7 +230,8 @@ impl LimitChanges {
         has_changed
     }
 
-    /// Two sides of a partition may have changed more rules than there is room for. All nodes keep the latest.
+    /// Evicts the lowest-ranking change if `change` outranks it, and returns whether it did. The two sides of a partition may
+    /// together exceed [`CHANGES_MAX`]; all nodes then keep the latest.
     fn evict_for(&mut self, rule: &str, change: &LimitChange) -> bool {
         let rank = |rule: &str, change: &LimitChange| (change.windows.is_some(), change.at, rule.to_owned());
         let least = self.0.iter().min_by_key(|(rule, change)| rank(rule, change));
@@ -242,14 +243,14 @@ impl LimitChanges {
         true
     }
 
-    /// Whether the newest change of `rule` here is `change`.
+    /// Returns whether `change` is the latest known change of `rule`.
     #[must_use]
     pub fn knows(&self, rule: &str, change: &LimitChange) -> bool {
         self.get(rule).is_some_and(|known| known.precedence() == change.precedence())
     }
 
-    /// Notes at `now` which changes are agreed, since `others` are what all other live nodes know; returns whether
-    /// any has become so. It stays so when somebody joins, who hears of it before clients are answered.
+    /// Marks the changes that all `others` (the other live nodes) know as agreed at `now`, and returns whether any is newly
+    /// agreed. They stay agreed when a node joins, because it receives them before it serves clients.
     pub fn agree<'a>(&mut self, others: impl Iterator<Item = Option<&'a Self>>, now: UnixMillis) -> bool {
         let mut agreed: Vec<_> = self
             .0

@@ -147,12 +147,12 @@ fn after_a_year_of_overrides_a_new_node_can_change_any_rule_and_no_removal_is_un
     }
 }
 
-/// A node in bounded mode: its limiter, what it knows to be changed, and what it last heard others say.
+/// A node in bounded mode: its limiter, its limit changes, and the changes last received from each peer.
 struct Node {
     limiter: Limiter,
     changes: LimitChanges,
     peer_changes: Vec<LimitChanges>,
-    /// When it first knew of the change.
+    /// The time at which the node first learned of the change.
     informed_at: Option<UnixMillis>,
 }
 

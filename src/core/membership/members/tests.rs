@@ -1,4 +1,4 @@
-//! Which replicas are live, and how many share the limits.
+//! Tests of which replicas are live, and how many share the limits.
 
 use weir_rules::{SyncMode, UnixMillis};
 

@@ -1,4 +1,4 @@
-//! Which windows are decided by which mode, whoever hears of a switch whenever.
+//! Tests of the mode that decides each window, for any order and timing in which nodes learn of a switch.
 
 use std::collections::BTreeSet;
 
@@ -20,14 +20,14 @@ fn newest(modes: &[ModeVersion]) -> ModeVersion {
     modes.iter().fold(first, newer)
 }
 
-/// A node that knows `announced`, of a cluster whose files say `gossip`.
+/// A node with its history of announcements, in a cluster that is configured for gossip mode.
 struct Node {
     announced: Vec<ModeAnnouncement>,
     limiter: Limiter,
     is_known: bool,
-    /// It has heard a mode from others, or was there from the start: before, nobody sets a mode on it.
+    /// Whether the node has received a mode or was an initial member. Until then, no mode is set on it.
     knows_mode: bool,
-    /// Windows, by rule and start, that it decided otherwise than as bounded.
+    /// The windows, by rule and start time, that the node decided in a mode other than bounded.
     admitted: BTreeSet<(usize, UnixMillis)>,
 }
 
@@ -76,7 +76,7 @@ impl Node {
         self.limiter.check(&[charge], start).outcome != Outcome::Admitted
     }
 
-    /// It said that it decides windows which start at `start` as bounded.
+    /// Returns whether the node has announced bounded mode for windows that start at `start`.
     fn is_committed(&self, start: UnixMillis) -> bool {
         let mut announced = self.announced.iter().rev();
         let by = announced.find(|announced| announced.vouched < start || announced.set.version == 0);
@@ -151,9 +151,9 @@ fn a_joiner_learns_of_the_bounded_windows_before_the_mode_that_it_hears_of() {
     }
 }
 
-/// Nodes set modes, hear of each other's late or never, and join without knowing. Whatever happens, a node that
-/// vouched for bounded mode decides so; and where all that were known vouched for a window, so that they may
-/// have taken shares of it, nobody who comes to know a mode later decides it otherwise.
+/// Nodes set modes, receive each other's late or never, and join without a mode. A node that committed to bounded mode must
+/// always apply it. If all known nodes committed to it for a window, and so may have taken shares, no node that learns a mode
+/// later may decide that window in another mode.
 #[test]
 fn a_window_that_all_nodes_committed_to_is_bounded_on_late_nodes() {
     let mut shared_windows = 0;

@@ -10,7 +10,7 @@ use weir_rules::{CompanionKind, KeyHash, RowKey, SyncMode, UnixMillis};
 use crate::table::CounterTable;
 use crate::table::storage::slot::Counts;
 
-/// Odd, so that each generation has its own key: 2³² divided by the golden ratio.
+/// 2³² divided by the golden ratio. It is odd, so each generation has a distinct key.
 const KEY_MULTIPLIER: u32 = 0x9e37_79b9;
 
 impl CounterTable {
@@ -19,14 +19,14 @@ impl CounterTable {
         toggle(holds.key, self.generation(holds))
     }
 
-    /// Ends the generation of `holds`, a row of the `client`. Returns false if the table has no room for that.
+    /// Ends the generation of `holds`, a row of `client`. Returns false if the table has no room for the generation register.
     pub(crate) fn end_generation(&self, holds: &RowKey, client: KeyHash, now: UnixMillis) -> bool {
         let current = self.generation(holds);
         let has_ended = toggle(client, current) != holds.key;
         has_ended || self.raise_register(&register_of(holds), current + 1, now)
     }
 
-    /// Returns the hits that requests of the generation before that of `holds` still hold.
+    /// Returns the hits that requests of the previous generation of `holds` still hold.
     pub(crate) fn earlier_holds(&self, holds: &RowKey) -> u64 {
         let current = self.generation(holds);
         let Some(previous) = current.checked_sub(1) else {
@@ -65,7 +65,7 @@ fn register_of(holds: &RowKey) -> RowKey {
     }
 }
 
-/// Changes the bits that choose a row's slot, and those that choose its index bucket.
+/// XORs `bits` into both halves of `key`: the bits that select a row's slot, and those that select its index bucket.
 fn xor_halves(key: KeyHash, bits: u32) -> KeyHash {
     KeyHash(key.0 ^ (u128::from(bits) << 64 | u128::from(bits)))
 }

@@ -18,13 +18,13 @@ use super::storage::register_format::ClassesInUse;
 use super::storage::slot::{Counts, OWN_MAX};
 use super::view::RowRef;
 
-/// The companions that may exist. A node without any skips the lookups.
+/// The kinds of companion rows that may exist. A node without any skips their lookups.
 #[derive(Default)]
 pub(super) struct CompanionsInUse {
     pub(super) has_refunds: AtomicBool,
-    /// The latest end of a window with a generation.
+    /// The latest end of a window that has a hold generation register.
     pub(super) generations_until: AtomicU64,
-    /// The latest end of a window with a stated limit.
+    /// The latest end of a window for which a request has stated its own limit.
     stated_limits_until: AtomicU64,
     pub(super) ban_classes: ClassesInUse,
     pub(super) level_classes: ClassesInUse,
@@ -55,7 +55,7 @@ impl CounterTable {
         self.counts_of(key).peers.max(0).cast_unsigned()
     }
 
-    /// Returns the part of the hits of a row that was refunded.
+    /// Returns the number of refunded hits of a row.
     pub(crate) fn refunded_hits(&self, key: &RowKey) -> u64 {
         if !self.is_refundable(key.rule) {
             return 0;
@@ -89,7 +89,8 @@ impl CounterTable {
         has_refunds.then(|| self.policies.role(rule)).flatten()
     }
 
-    /// Returns the costs that responses have reported and the holds of the previous generation, if `key` is a row of holds.
+    /// Returns the costs that responses have reported plus the previous generation's holds; zero unless `key` is a row of
+    /// holds.
     pub(crate) fn settled_hits(&self, key: &RowKey) -> u64 {
         let Some(RowRole::Holds(rule)) = self.refund_role(key.rule) else {
             return 0;
@@ -99,7 +100,7 @@ impl CounterTable {
         counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode)) + self.earlier_holds(key)
     }
 
-    /// Returns the row of the limit `rule` that belongs to the current `holds`.
+    /// Returns the row of `rule` that counts the settled costs of the current `holds`.
     fn cost_row(&self, holds: &RowKey, rule: RuleId) -> RowKey {
         RowKey {
             rule,
@@ -156,7 +157,7 @@ impl CounterTable {
         }
     }
 
-    /// Returns the policy to audit a row by; `None` if it holds other numbers than admitted hits.
+    /// Returns the policy against which a row is audited; `None` if its count is not a plain number of admitted hits.
     pub(crate) fn audit_policy(&self, key: &RowKey) -> Option<Policy> {
         let is_audited = !key.rule.is_companion()
             && !self.is_refundable(key.rule)
@@ -186,7 +187,7 @@ impl CounterTable {
             .stated_limits_until
             .fetch_max(key.window.end.0, Relaxed);
         if let Some(row) = self.request_row(&key.companion(CompanionKind::RequestLimit), now) {
-            // The peers' word can fall, and is not replicated.
+            // The limit is stored in the peers' sum, because that field can decrease and is not replicated.
             self.replace_peers(row, limit.map_or(0, |limit| limit.saturating_add(1)));
         }
     }
@@ -253,7 +254,7 @@ impl CounterTable {
         &self.companions.level_classes
     }
 
-    /// Returns the row of `key`, creating it if necessary. `now` may be the start of a long request.
+    /// Returns the row of `key`, creating it if necessary. `now` may be stale: the start of a long request.
     fn request_row(&self, key: &RowKey, now: UnixMillis) -> Option<RowRef> {
         let now = now.max(self.last_time().min(key.window.end));
         let group = self.group(key.rule, key.window, GroupSource::Request, now)?;

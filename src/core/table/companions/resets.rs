@@ -6,7 +6,7 @@ use crate::lease::window::participants::LeaseScope;
 use crate::table::{RowRequest, GroupSource, CounterTable, AdmitResult, TableFull, CountMode};
 
 impl CounterTable {
-    /// What the client of `key` counts under in `window` of `rule`: another key once it was reset.
+    /// Returns the key under which the client `key` is counted in `window` of `rule`. Each reset changes it.
     #[inline]
     pub(crate) fn current_key(&self, rule: RuleId, window: Window, key: KeyHash) -> KeyHash {
         if self.rows.resets().may_contain(key) {
@@ -18,7 +18,7 @@ impl CounterTable {
 
     #[cold]
     fn look_up_key(&self, rule: RuleId, window: Window, key: KeyHash) -> KeyHash {
-        // Rights to it were dealt out once, by its first key; a node may hear of that late.
+        // The window's tokens were distributed once, for the original key, and a node may learn of a reset late.
         let policy = self.policies.get(rule, window);
         if policy.is_some_and(|policy| policy.mode == SyncMode::Bounded) {
             return key;
@@ -26,7 +26,7 @@ impl CounterTable {
         key.after_resets(self.reset_count(rule, window, key))
     }
 
-    /// How often the client of `key` is known to have been reset in `window` of `rule`.
+    /// Returns the number of known resets of the client `key` in `window` of `rule`.
     pub(crate) fn reset_count(&self, rule: RuleId, window: Window, key: KeyHash) -> u64 {
         if !self.rows.resets().may_contain(key) {
             return 0;
@@ -35,7 +35,7 @@ impl CounterTable {
         row.and_then(|row| self.view(row)).map_or(0, |view| view.total())
     }
 
-    /// Resets in force: one for each client and window.
+    /// Returns the number of active resets: one per client and window.
     pub(crate) fn live_resets(&self) -> u32 {
         self.rows.resets().live()
     }
@@ -43,7 +43,7 @@ impl CounterTable {
     /// Counts one more reset in each of `rows`.
     ///
     /// # Errors
-    /// [`TableFull`] when there is no room for those that do not exist yet.
+    /// [`TableFull`] if there is no room for the rows that do not exist yet.
     pub(crate) fn record_resets(&self, rows: &[RowKey], now: UnixMillis) -> Result<(), TableFull> {
         let new = rows.iter().filter(|row| self.find(row).is_none()).count();
         if !self.rows.resets().has_room_for(new) {

@@ -15,8 +15,8 @@ use crate::table::storage::group::{Group, GroupGuard};
 use crate::table::storage::index::{IndexEntry, BucketPair};
 use crate::table::storage::slot::{Counts, SlotState};
 
-/// Slots sampled besides those of the key's own index buckets. In a full table four fifths of them have a row, and the
-/// smallest of 25 is among the smallest 3% at the median.
+/// The number of slots sampled besides those in the key's index buckets. In a full table four fifths of them have a row, and
+/// the smallest of 25 is among the smallest 3% at the median.
 const SAMPLE_SLOTS: u32 = 32;
 
 /// A live row without reservations.
@@ -26,34 +26,34 @@ pub(super) struct UnreservedRow {
     counts: Counts,
 }
 
-/// A row as a possible victim.
+/// A row that is considered for eviction.
 #[derive(Clone, Copy)]
 struct Candidate {
     slot: u32,
     group: u32,
     group_rows: u32,
     is_current: bool,
-    /// It cannot be evicted before its window ends.
+    /// Whether the row cannot be evicted before its window ends.
     is_pinned: bool,
-    /// It has just replaced another row. Its count may be unsent, and its first request may still wait for a lease.
+    /// Whether the row has just replaced another. Its count may be unsent, and its first request may still wait for a lease.
     is_new: bool,
-    /// A request is known to wait for its lease, which an eviction would void.
+    /// Whether a request is known to wait for the row's lease, which an eviction would void.
     is_awaited: bool,
     priority: u64,
 }
 
 type Candidates = SmallVec<[Candidate; 48]>;
 
-/// The best candidate.
+/// The row chosen for eviction.
 #[derive(Clone, Copy)]
 struct Victim {
     slot: u32,
-    /// Its window is current, and its group is at most half as large as the largest.
+    /// Whether the row's window is current and its group is at most half as large as the largest.
     is_protected: bool,
 }
 
 impl Rows {
-    /// Obtains the right to one more row of `group` in a full table. Returns false if there is no room.
+    /// Frees capacity for one more row of `group` in a full table. Returns false if that is impossible.
     pub(super) fn make_room(&self, group: &Group, buckets: BucketPair, now: UnixMillis) -> bool {
         for _ in 0..RETRIES_MAX {
             let mut candidates = self.candidates(self.bucket_slots(buckets), now);
@@ -66,19 +66,19 @@ impl Rows {
             }
             match victim {
                 Some(victim) if self.evict(victim.slot, now) => {
-                    // The new row takes the victim's part of `live`.
+                    // The new row replaces the victim in the `live` count.
                     self.slots[victim.slot].vacate();
                     return true;
                 }
                 None if group.is_bounded() => return false,
-                // Its own rows can be too few to appear in every sample.
+                // The rows of this group can be too few to appear in every sample.
                 _ => {}
             }
         }
         false
     }
 
-    /// Evicts a row of the index buckets of `place`, which are full. Returns false if none may be evicted.
+    /// Evicts a row from the full index `buckets`. Returns false if none may be evicted.
     pub(super) fn make_room_in_index(&self, group: &Group, buckets: BucketPair, now: UnixMillis) -> bool {
         let victim = self.choose_unawaited(&mut self.candidates(self.bucket_slots(buckets), now), group);
         if let Some(victim) = victim
@@ -89,15 +89,16 @@ impl Rows {
         victim.is_some()
     }
 
-    /// The reserve is an eighth of the capacity. A group may take from it while it is smaller than the rest, so no
-    /// group exhausts it (dynamic thresholds, Choudhury and Hahne 1998).
+    /// Takes one row from the reserve, an eighth of the capacity. A group may do so only while it is smaller than the remaining
+    /// reserve, so no group exhausts it (dynamic thresholds, Choudhury and Hahne 1998).
     fn take_reserve(&self, group: &Group) -> bool {
         let most = self.rows_max + self.rows_max / 8;
         let one_more = |live: u32| (live + group.len() <= most).then_some(live + 1);
         self.live.fetch_update(Relaxed, Relaxed, one_more).is_ok()
     }
 
-    /// Asks the watcher only for a victim, because that takes a lock.
+    /// Chooses a victim, preferring rows that no request waits for. Only victims are checked with the watcher, which takes a
+    /// lock.
     fn choose_unawaited(&self, candidates: &mut [Candidate], new_group: &Group) -> Option<Victim> {
         loop {
             let victim = self.choose(candidates, new_group)?;
@@ -116,7 +117,7 @@ impl Rows {
         let current = candidates.iter().filter(|row| row.is_current);
         let largest = current.map(|row| row.group_rows).fold(new_group.len(), u32::max);
         let is_small = |rows: u32| rows <= largest / 2;
-        // Pinned rows never give room back, so they may not displace the last quarter of the table.
+        // Pinned rows cannot be evicted, so they may not displace the last quarter of the table.
         let may_displace = !new_group.is_bounded() || pinned_rows(candidates) < self.rows_max / 4 * 3;
         let allowed = |row: &&Candidate| !row.is_current || may_displace && !row.is_pinned;
         let is_protected = |row: &Candidate| row.is_current && is_small(row.group_rows);

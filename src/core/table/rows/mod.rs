@@ -1,32 +1,31 @@
-//! The rows: finding, making and evicting them.
+//! Lookup, creation and removal of rows.
 //!
-//! Owns which slot has which row, and that a group is there while it has rows. Whoever makes a row is handed it before
-//! it lives ([`PendingRow`]), since what it begins with is not decided here.
+//! Owns the mapping from slots to rows, and keeps a group alive while it has rows. The creator of a row receives it before it
+//! is live ([`PendingRow`]), because its initial tokens are decided elsewhere.
 //!
 //! # Why a key never has two live rows
-//! A thread that makes a row enters it in the index as *pending*, then scans the key's buckets for
-//! twins, and brings the row to life only after a scan without any. Let X and Y be two entries of one
-//! key, X at the lower position, and suppose both were confirmed with neither removed in between. Both
-//! threads stored their entry and then scanned (all SeqCst), so at least one saw the other's entry.
-//! - Y saw X: pending at a lower position or confirmed, and Y withdraws either way. So it was X that saw
-//!   Y, and Y's scan came first.
-//! - X waits while Y is pending, and scans again. Y, confirmed, makes X withdraw.
+//! A thread that creates a row adds it to the index as *pending*, then scans the key's buckets for duplicates, and activates
+//! the row only after a scan without any. Let X and Y be two entries of one key, X at the lower position, and suppose both were
+//! confirmed with neither removed in between. Both threads stored their entry and then scanned (all SeqCst), so at least one
+//! saw the other's entry.
+//! - If Y saw X, pending at a lower position or confirmed, Y withdraws. So X saw Y, and Y's scan came first.
+//! - X waits while Y is pending, and scans again. Once Y is confirmed, X withdraws.
 //!
-//! So one of them withdrew. A thread waits only for twins at higher positions, so of all that wait, the
-//! one for the highest can go on; and a lookup waits only for threads that enter or remove its key.
-//! Neither can be held up by the gossip thread for longer than it takes to make or evict one row.
+//! So one of them withdrew. A thread waits only for duplicates at higher positions, so the thread that waits for the highest
+//! can proceed; and a lookup waits only for threads that insert or remove its key. The gossip thread delays neither for longer
+//! than it takes to create or evict one row.
 //!
-//! # Why a row that reappears starts no lower than it ended
-//! An evicted row is sealed, then its group records its count, then its entry is cleared. A newcomer
-//! reads the record after a scan that found no entry of its key; that scan read the clearing store or a
-//! later one, so the count has been recorded.
+//! # Why a recreated row starts no lower than it ended
+//! An evicted row is marked dead, then its group records its count, then its entry is cleared. A thread that recreates the row
+//! reads the record after a scan that found no entry of its key; that scan read the clearing store or a later one, so the count
+//! has been recorded.
 //!
 //! # Why a row never gets its share twice
-//! A row that had rights is removed only once its window has ended: a group is marked bounded before any of
-//! its rows has rights, and whoever removes a row of it looks at the mark after it read the state that it
-//! then seals. Before the seal, the end of its window is noted (`token_cutoff`), and no row of a window that
-//! ended by then is given rights: as with an evicted count, a newcomer whose scan found no entry reads the note
-//! after it was made. All that gives rights asks [`Rows::may_have_tokens`] first.
+//! A row that had tokens is removed only after its window has ended: a group is marked bounded before any of its rows has
+//! tokens, and a thread that removes a row checks that mark after reading the state that it then marks dead. Before that, it
+//! records the end of the window (`token_cutoff`), and no row of a window that ended by then receives tokens. As with an
+//! evicted count, a thread whose scan found no entry sees that record. All code that assigns tokens checks
+//! [`Rows::may_have_tokens`] first.
 
 mod eviction;
 mod reset_filter;
@@ -47,7 +46,7 @@ use super::view::{RowRef, RowWatcher};
 use eviction::UnreservedRow;
 use reset_filter::ResetFilter;
 
-/// Every row of the table.
+/// All rows of the table, with their index and groups.
 pub(super) struct Rows {
     slots: SlotArray,
     index: Index,
@@ -55,12 +54,12 @@ pub(super) struct Rows {
     changed: ChangedList,
     resets: ResetFilter,
     pub(super) watcher: Arc<dyn RowWatcher>,
-    /// Rows that live or are being made.
+    /// The number of rows that are live or being created.
     live: AtomicU32,
     rows_max: u32,
-    /// Rows of windows that ended by this instant are given no rights.
+    /// Rows of windows that ended by this time (Unix milliseconds) receive no tokens.
     token_cutoff: AtomicU64,
-    /// Rows of windows that ended in between are kept: see [`Rows::retain_ended`].
+    /// The range of window ends that [`Rows::retain_ended`] exempts from sweeps.
     retained_from: AtomicU64,
     retained_to: AtomicU64,
     evicted: AtomicU64,
@@ -70,29 +69,29 @@ pub(super) struct Rows {
     sweep_cursor: AtomicU32,
 }
 
-/// A live row, as it was when it was found.
+/// The slot of a row that was live at the time of the lookup, and whether the lookup created it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LocatedRow {
     pub(crate) slot: u32,
     pub(crate) created: bool,
 }
 
-/// Why no row was made.
+/// The reason why a row could not be created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum InsertError {
-    /// The group ended and was closed: resolve it anew.
+    /// The group has expired and was closed. The caller must look it up again.
     GroupClosed,
-    /// No room, and nothing that may be evicted.
+    /// The table is full, and no row may be evicted.
     Full,
 }
 
-/// Rounds of a race that others win before a newcomer is refused.
+/// The most races that an insertion may lose before it fails.
 const RETRIES_MAX: u32 = 64;
-/// Most rows of a table: what an index entry can name, with a bit to spare.
+/// The most rows of a table: the range of an index entry's slot number, with one bit to spare.
 const ROWS_MAX: u32 = 1 << 29;
 
 impl Rows {
-    /// Room for `rows` rows, at least 64 so that one decision's rows never crowd each other out.
+    /// Allocates `rows` rows, but at least 64, so that the rows of one decision never evict each other.
     pub(super) fn new(rows: u32, watcher: Arc<dyn RowWatcher>) -> Self {
         let rows = rows.clamp(64, ROWS_MAX);
         Self {
@@ -115,17 +114,17 @@ impl Rows {
         }
     }
 
-    // Finding.
+    // Lookup.
 
-    /// The live row of `fingerprint`.
+    /// Returns the slot and state of the live row of `fingerprint`.
     #[inline]
     pub(super) fn locate(&self, fingerprint: u128) -> Option<(u32, SlotState)> {
         let [home, second_home] = self.slots.homes(fingerprint);
-        // Five rows of six are in the first home, and all but a few of the others in the second. Fetched with
-        // the first, it costs them no second wait.
+        // Five of six rows are in their first home slots, and almost all others in their second. Prefetching the second avoids
+        // another cache miss.
         self.slots.prefetch(second_home);
         self.slots.at_home(home, fingerprint).or_else(|| {
-            // For the others and for new keys.
+            // Only the remaining rows and new keys need the index.
             self.index.prefetch(self.index.buckets_of(fingerprint));
             self.slots
                 .at_home(second_home, fingerprint)
@@ -133,7 +132,7 @@ impl Rows {
         })
     }
 
-    /// [`Rows::locate`] for a row that is not at home.
+    /// Looks up a row that is not in its home slots through the index.
     fn locate_in_index(&self, fingerprint: u128) -> Option<(u32, SlotState)> {
         let buckets = self.index.buckets_of(fingerprint);
         let mut backoff = Backoff::default();
@@ -154,7 +153,7 @@ impl Rows {
             if !slot.matches(fingerprint) {
                 continue;
             }
-            // Pending, or sealed and about to be cleared.
+            // The entry is pending, or its row is dead and the entry is about to be cleared.
             if entry.is_pending() || !state.is_live() {
                 return ProbeResult::Busy;
             }
@@ -163,7 +162,7 @@ impl Rows {
         ProbeResult::Absent
     }
 
-    /// Begins to fetch what a look for the row of `fingerprint` reads first.
+    /// Prefetches the home slots of `fingerprint`.
     #[inline]
     pub(super) fn prefetch(&self, fingerprint: u128) {
         for home in self.slots.homes(fingerprint) {
@@ -171,12 +170,12 @@ impl Rows {
         }
     }
 
-    /// The live row of `fingerprint`.
+    /// Returns a reference to the live row of `fingerprint`.
     pub(super) fn find(&self, fingerprint: u128) -> Option<RowRef> {
         self.find_with_counts(fingerprint).map(|(row, _)| row)
     }
 
-    /// The live row of `fingerprint`, and how it stands.
+    /// Returns the live row of `fingerprint` and its counts.
     pub(super) fn find_with_counts(&self, fingerprint: u128) -> Option<(RowRef, Counts)> {
         while let Some((slot, state)) = self.locate(fingerprint) {
             let counts = self.slots[slot].counts(state);
@@ -187,7 +186,7 @@ impl Rows {
         None
     }
 
-    /// The reference to the row that `state` was read from, if it still is the tenant of `slot`.
+    /// Returns a reference to the row that `state` was read from, if it still occupies `slot`.
     fn row_ref(&self, slot: u32, state: SlotState) -> Option<RowRef> {
         let row = &self.slots[slot];
         let epoch = row.epoch();
@@ -202,7 +201,7 @@ impl Rows {
 
     // Counting.
 
-    /// Offers hits to the row of `ask`; `None` when there is none.
+    /// Tries to admit the hits of `request` in its row. Returns `None` if the row does not exist.
     #[inline(always)]
     pub(super) fn admit(&self, request: &RowRequest, counting: CountMode) -> Option<(u32, AdmitResult)> {
         let (slot, _) = self.locate(request.fingerprint)?;
@@ -210,31 +209,31 @@ impl Rows {
         (result != AdmitResult::Gone).then_some((slot, result))
     }
 
-    /// The slot of a row that was found, made or is held.
+    /// Returns the slot at an index that is known to be valid.
     #[inline]
     pub(super) fn slot(&self, slot: u32) -> &Slot {
         &self.slots[slot]
     }
 
-    /// Every slot, whether it has a row or not.
+    /// Returns all slots, including vacant ones.
     #[cfg(test)]
     pub(super) fn slots(&self) -> impl Iterator<Item = &Slot> + Clone {
         (0..).map_while(|slot| self.slots.get(slot))
     }
 
-    /// The slot of `row` while that lives.
+    /// Returns the slot of `row`, if the row is still live.
     pub(super) fn slot_of(&self, row: RowRef) -> Option<&Slot> {
         self.resolve(row).map(|(slot, _)| slot)
     }
 
-    /// The row in `slot`, if it is that of `fingerprint`.
+    /// Returns a reference to the row in `slot`, if it is the row of `fingerprint`.
     pub(super) fn row_ref_at(&self, slot: u32, fingerprint: u128) -> Option<RowRef> {
         let row = &self.slots[slot];
         let reference = self.row_ref(slot, row.state());
         reference.filter(|_| row.matches(fingerprint))
     }
 
-    /// Everything that is known of `row`.
+    /// Returns the group, key and counts of `row`.
     pub(super) fn read(&self, row: RowRef) -> Option<RowSnapshot> {
         let (slot, state) = self.resolve(row)?;
         let (counts, fingerprint) = (slot.counts(state), slot.fingerprint());
@@ -247,14 +246,14 @@ impl Rows {
         })
     }
 
-    /// The group of `row`.
+    /// Returns the group of `row`.
     pub(super) fn group_of(&self, row: RowRef) -> Option<GroupGuard> {
         let (slot, state) = self.resolve(row)?;
         let group = self.groups.at(slot.group());
         group.filter(|_| slot.still_holds(state))
     }
 
-    /// Calls `visit` for the live rows in `slots` slots from `from` on, and returns where to go on; `None` at the end.
+    /// Calls `visit` for the live rows in `slots` slots starting at `from`. Returns the next slot, or `None` at the end.
     pub(super) fn visit_range(&self, from: u32, slots: u32, mut visit: impl FnMut(RowRef)) -> Option<u32> {
         let end = self.slots.in_use();
         let to = from.saturating_add(slots).min(end);
@@ -266,33 +265,33 @@ impl Rows {
         (to < end).then_some(to)
     }
 
-    /// The groups that rows are of.
+    /// Returns the registry of groups.
     pub(super) fn groups(&self) -> &Groups {
         &self.groups
     }
 
-    /// Which clients were reset.
+    /// Returns the filter of clients that were reset.
     #[inline]
     pub(super) fn resets(&self) -> &ResetFilter {
         &self.resets
     }
 
-    /// Most rows that there can be.
+    /// Returns the maximum number of rows.
     pub(super) fn capacity(&self) -> u32 {
         self.rows_max
     }
 
-    /// Rows that live or are being made.
+    /// Returns the number of rows that are live or being created.
     pub(super) fn live(&self) -> u32 {
         self.live.load(Relaxed)
     }
 
-    /// Rows evicted since start.
+    /// Returns the number of rows evicted since startup.
     pub(super) fn evicted(&self) -> u64 {
         self.evicted.load(Relaxed)
     }
 
-    /// Levels of token buckets that were evicted before the bucket was full, since start.
+    /// Returns the number of token bucket levels evicted since startup before their bucket was full.
     pub(super) fn levels_evicted(&self) -> u64 {
         self.levels_evicted.load(Relaxed)
     }
@@ -301,15 +300,15 @@ impl Rows {
         &self.losses
     }
 
-    // The list of those that changed.
+    // The list of changed rows.
 
-    /// Puts `slot` in the list, where it is not there.
+    /// Adds `slot` to the list of changed rows, unless it is already listed.
     #[inline]
     pub(super) fn mark_changed(&self, slot: u32) {
         self.changed.push(&self.slots, slot);
     }
 
-    /// Puts every live row in the list that peers were not told all of.
+    /// Adds every live row with unpublished hits to the list of changed rows.
     pub(super) fn mark_all_changed(&self) {
         for slot in 0..self.slots.in_use() {
             let row = &self.slots[slot];
@@ -320,11 +319,11 @@ impl Rows {
         }
     }
 
-    /// Takes one out of the list.
+    /// Takes the next live row from the list of changed rows.
     pub(super) fn take_changed(&self) -> Option<RowRef> {
         while let Some(slot) = self.changed.pop(&self.slots) {
             let row = self.row_ref(slot, self.slots[slot].state());
-            // Its row is gone: whoever makes the next one there announces it anew.
+            // Skip a slot whose row is gone. The creator of its next row lists it again.
             if row.is_some() {
                 return row;
             }
@@ -332,15 +331,16 @@ impl Rows {
         None
     }
 
-    // Rights: what is said of them at the head of this file.
+    // Tokens. The module documentation states their invariant.
 
-    /// Whether rows of `group` may be given rights: none that had any can be gone. Keeps them from now on.
+    /// Returns whether rows of `group` may receive tokens, which requires that no row with tokens has been removed. Also pins
+    /// the group's rows until its window ends.
     pub(super) fn may_have_tokens(&self, group: &Group) -> bool {
         group.mark_bounded();
         group.window.end.0 > self.token_cutoff.load(SeqCst)
     }
 
-    /// Raises what `row` may consume to `to`, unless its window is over.
+    /// Raises the allowance of `row` to `to`, unless its window is over.
     pub(super) fn raise_allowance(&self, row: RowRef, to: u64) {
         if let Some(slot) = self.slot_of(row)
             && let Some(group) = self.group_of(row)
@@ -350,10 +350,10 @@ impl Rows {
         }
     }
 
-    // Making.
+    // Insertion.
 
-    /// The live row of `fingerprint`, which was not there a moment ago, or a new one of `group`. `now` says which
-    /// windows have ended.
+    /// Creates the row of `fingerprint` in `group`, or returns the one that another thread has just created. `now` determines
+    /// which windows have ended.
     #[cold]
     pub(super) fn insert<'a>(
         &'a self,
@@ -404,7 +404,7 @@ impl Rows {
         Err(InsertError::Full)
     }
 
-    /// Whether the pending entry at `mine` may be confirmed: see the head of this file.
+    /// Returns whether the pending entry at `mine` may be confirmed, because no duplicate of its key takes precedence.
     fn wins_insert_race(&self, buckets: BucketPair, fingerprint: u128, mine: EntryPosition) -> bool {
         let mut backoff = Backoff::default();
         'scan: loop {
@@ -427,7 +427,7 @@ impl Rows {
         }
     }
 
-    /// A slot for a new row, as near its home as can be. At the bound of rows one is evicted for it.
+    /// Takes a slot for a new row, at its home if possible. In a full table, this evicts another row.
     fn allocate_slot(&self, group: &Group, fingerprint: u128, buckets: BucketPair, now: UnixMillis) -> Option<u32> {
         let one_more = |live: u32| (live < self.rows_max).then(|| live + 1);
         let counted = self.live.fetch_update(Relaxed, Relaxed, one_more);
@@ -446,13 +446,13 @@ impl Rows {
         Some(slot)
     }
 
-    /// Makes the slot of no row vacant.
+    /// Frees a slot that holds no live row.
     fn free_slot(&self, slot: u32) {
         self.slots[slot].vacate();
         self.live.fetch_sub(1, Relaxed);
     }
 
-    /// Enters `slot`, evicting a row of its buckets where both are full.
+    /// Adds `slot` to the index as pending, evicting a row if both of its buckets are full.
     fn add_to_index(&self, group: &Group, buckets: BucketPair, slot: u32, now: UnixMillis) -> Option<EntryPosition> {
         for _ in 0..RETRIES_MAX {
             let position = self.index.insert(buckets, slot);
@@ -463,20 +463,20 @@ impl Rows {
         None
     }
 
-    /// Ends the tenancy of `slot` known by `state`, of a row of `group`; false when it changed meanwhile.
-    /// The slot is the caller's then, to [`Rows::free_slot`].
+    /// Removes the row of `group` in `slot`. Returns false if its state is no longer `state`. On success, the caller owns the
+    /// slot and must call [`Rows::free_slot`].
     fn remove(&self, slot: u32, state: SlotState, group: &Group, keeps_count: bool) -> bool {
         let row = &self.slots[slot];
         let fingerprint = row.fingerprint();
         let buckets = self.index.buckets_of(fingerprint);
-        // Found between reading `state` and the seal, which fails unless the tenancy spans both: so it is
-        // this row's entry, and confirmed, and nobody but whoever seals the row clears it.
+        // This lookup lies between reading `state` and marking the row dead, which fails if the row changed in between. So the
+        // entry belongs to this row and is confirmed, and only the thread that marks the row dead clears it.
         let Some(position) = self.index.position_of(buckets, slot) else {
             return false;
         };
         let counts = row.counts(state);
         if group.is_bounded() {
-            // Rows of this window may be gone that had rights.
+            // From now on, rows of this window that had tokens may be missing.
             self.token_cutoff.fetch_max(group.window.end.0, SeqCst);
         }
         if !row.mark_dead(state) {
@@ -493,7 +493,7 @@ impl Rows {
         true
     }
 
-    /// Forgets `row`. One that a decision is just counting in stays.
+    /// Removes `row`, unless a decision holds a reservation in it.
     pub(super) fn forget(&self, row: RowRef) {
         while let Some((slot, state)) = self.resolve(row) {
             let group = self.groups.at(slot.group());
@@ -508,20 +508,21 @@ impl Rows {
         }
     }
 
-    /// Sweeps leave rows of windows that ended within `ends` alone, and of no others. They are the first to make room.
+    /// Exempts the windows that ended within `ends` from sweeps, replacing any earlier range. Their rows are still evicted
+    /// first.
     pub(super) fn retain_ended(&self, ends: Option<Window>) {
         let (from, to) = ends.map_or((0, 0), |ends| (ends.start.0, ends.end.0));
         self.retained_from.store(from, SeqCst);
         self.retained_to.store(to, SeqCst);
     }
 
-    /// Whether sweeps leave rows of windows that ended at `end` alone.
+    /// Returns whether windows that ended at `end` are exempt from sweeps.
     pub(super) fn retains_ended(&self, end: UnixMillis) -> bool {
         (self.retained_from.load(SeqCst)..self.retained_to.load(SeqCst)).contains(&end.0)
     }
 
-    /// Forgets rows among the next `slots_max` slots whose windows ended by `ended_before`. Returns
-    /// how many. For a caller that comes back regularly; each call goes on where the last one stopped.
+    /// Scans the next `slots_max` slots, and removes the rows whose windows ended by `ended_before`. Returns their number. Each
+    /// call continues where the previous one stopped.
     pub(super) fn sweep_ended(&self, ended_before: UnixMillis, slots_max: u32) -> u32 {
         let used = self.slots.in_use();
         let steps = slots_max.min(used);
@@ -541,14 +542,14 @@ impl Rows {
     }
 }
 
-/// What [`Rows::insert`] came to.
+/// The result of [`Rows::insert`].
 pub(super) enum Insertion<'a> {
-    /// Another thread was quicker: the slot of its row.
+    /// The slot of the row, which another thread created first.
     Found(u32),
     New(PendingRow<'a>),
 }
 
-/// A new row before its life: nobody can find it, and whoever looks for its key waits until it lives.
+/// A new row that is not live yet. Lookups of its key wait until it is activated.
 #[must_use = "others wait for it"]
 pub(super) struct PendingRow<'a> {
     rows: &'a Rows,
@@ -560,7 +561,7 @@ pub(super) struct PendingRow<'a> {
 }
 
 impl PendingRow<'_> {
-    /// Brings it to life, with the counts that its group says and the rights of `allowance`.
+    /// Makes the row live, with the counts inherited from its group and `allowance` tokens.
     pub(super) fn activate(self, allowance: Option<u64>) -> RowRef {
         let slot = &self.rows.slots[self.slot];
         let row = RowRef {
@@ -580,7 +581,7 @@ impl PendingRow<'_> {
     }
 }
 
-/// A row at one moment.
+/// The group, key and counts of a row at one moment.
 pub(super) struct RowSnapshot {
     pub(super) group: GroupGuard,
     pub(super) key: KeyHash,
@@ -593,7 +594,7 @@ enum ProbeResult {
     Absent,
 }
 
-/// Waits a little longer each time, and lets other threads run once that is cheaper than spinning.
+/// Exponential backoff: spins longer each time, and yields to other threads once that is cheaper.
 #[derive(Default)]
 pub(crate) struct Backoff(u32);
 

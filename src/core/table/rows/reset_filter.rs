@@ -1,19 +1,19 @@
 //! A counting filter of the clients that were reset. `decide/resets.rs` explains resets.
 //!
-//! While there is none, that costs a decision one relaxed load. While there are some, it costs two, but for the
-//! clients that were reset and those that share a place with one.
+//! Without resets, it costs a decision one relaxed load. With resets it costs two, and only clients that were reset or share a
+//! cell with one need a table lookup.
 
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
 use weir_rules::KeyHash;
 
-/// Places of the filter: 4 KiB. With a hundred resets, one client in ten looks in vain.
+/// The number of cells (4 KiB). With a hundred resets, one client in ten is a false positive.
 const CELLS: usize = 1024;
-/// Most resets that operators may have in force: hundreds a day are a script, and each is spared from eviction.
+/// The most active resets. Hundreds a day would indicate a script, and each one is exempt from eviction.
 const RESETS_MAX: u32 = 4096;
 
-/// How many resets there are, in all and by a part of the client's key.
+/// The number of active resets, in total and per cell, which the client's key selects.
 pub(crate) struct ResetFilter {
     live: AtomicU32,
     cells: Box<[AtomicU32]>,
@@ -21,7 +21,7 @@ pub(crate) struct ResetFilter {
 }
 
 impl ResetFilter {
-    /// For a table of `rows` rows: resets take an eighth of it at most, and those of peers as much again.
+    /// Returns a filter for a table of `rows` rows. Local resets may take an eighth of them, and peers' resets another eighth.
     pub(crate) fn new(rows: u32) -> Self {
         Self {
             live: AtomicU32::new(0),
@@ -30,7 +30,7 @@ impl ResetFilter {
         }
     }
 
-    /// Whether a client may have been reset.
+    /// Returns whether the client `key` may have been reset.
     #[inline]
     pub(crate) fn may_contain(&self, key: KeyHash) -> bool {
         self.live.load(Relaxed) > 0 && self.cell(key).load(Relaxed) > 0
@@ -41,28 +41,28 @@ impl ResetFilter {
         &self.cells[key.0 as usize % CELLS]
     }
 
-    /// How many are in force: one for each client and window.
+    /// Returns the number of active resets: one per client and window.
     pub(crate) fn live(&self) -> u32 {
         self.live.load(Relaxed)
     }
 
-    /// Whether operators may have `new` more in force.
+    /// Returns whether operators may add `new` more resets.
     pub(crate) fn has_room_for(&self, new: usize) -> bool {
         new == 0 || self.live() as usize + new <= self.capacity as usize
     }
 
-    /// Whether the row of another client finds room, which a peer told of.
+    /// Returns whether there is room for one more reset received from a peer.
     pub(crate) fn has_room_for_peers(&self) -> bool {
         self.live.load(Relaxed) < self.capacity * 2
     }
 
-    /// A row of resets comes to life; before anybody can find it.
+    /// Adds the reset row of `key`. Must be called before the row becomes visible.
     pub(crate) fn add(&self, key: KeyHash) {
         self.cell(key).fetch_add(1, SeqCst);
         self.live.fetch_add(1, SeqCst);
     }
 
-    /// It is gone.
+    /// Removes the reset row of `key`.
     pub(crate) fn remove(&self, key: KeyHash) {
         self.live.fetch_sub(1, SeqCst);
         self.cell(key).fetch_sub(1, SeqCst);

@@ -1,7 +1,7 @@
-//! The list of changed rows: request threads push, the gossip thread takes.
+//! The list of changed rows: request threads push, and the gossip thread pops.
 //!
-//! A linked list through the slots themselves, so it allocates nothing and can never be longer than the
-//! table. A slot stands in it at most once, whoever its tenant is.
+//! It is an intrusive linked list through the slots, so it allocates nothing and is never longer than the table. A slot is
+//! listed at most once, regardless of which row occupies it.
 
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release, SeqCst};
@@ -9,15 +9,15 @@ use std::sync::{Mutex, PoisonError};
 
 use super::slot_array::SlotArray;
 
-/// Values of a link: not in the list, last of the list, or the slot of that index + [`INDEX_OFFSET`].
+/// A link is [`UNLINKED`] (not listed), [`END`] (last in the list), or the next slot's index plus [`INDEX_OFFSET`].
 const UNLINKED: u32 = 0;
 const END: u32 = 1;
 const INDEX_OFFSET: u32 = 2;
 
 pub(crate) struct ChangedList {
-    /// What was pushed since the gossip thread last emptied it.
+    /// The head of the slots pushed since the gossip thread last took the list.
     pushed_head: AtomicU32,
-    /// What the gossip thread is handing out. Only takers lock it, never a request thread.
+    /// The head of the list that the gossip thread is draining. Request threads never lock it.
     draining_head: Mutex<u32>,
 }
 
@@ -29,11 +29,11 @@ impl ChangedList {
         }
     }
 
-    /// Puts `index` in the list unless it is there.
+    /// Adds the slot `index` to the list, unless it is already listed.
     ///
-    /// No change is lost: the caller changes `state` and then reads the link; [`ChangedList::pop`] unlinks
-    /// and its caller then reads `state`. All four are SeqCst, so either the link is seen as out, and
-    /// the slot is pushed again, or the taker sees the change.
+    /// No change is lost: the caller changes `state` and then reads the link; [`ChangedList::pop`] unlinks and its caller then
+    /// reads `state`. All four are SeqCst, so either the slot is seen as unlinked and is pushed again, or the consumer sees the
+    /// change.
     #[inline]
     pub(crate) fn push(&self, slots: &SlotArray, index: u32) {
         let link = slots[index].next_changed();
@@ -53,10 +53,9 @@ impl ChangedList {
         }
     }
 
-    /// Takes one index out of the list. All that was pushed before the list was last emptied comes
-    /// before anything later, so no row waits for ever behind busier ones.
+    /// Removes one slot index from the list. Each batch is drained before later pushes, so busy rows cannot starve others.
     pub(crate) fn pop(&self, slots: &SlotArray) -> Option<u32> {
-        // Nothing in here panics while the list is half changed.
+        // Nothing here panics while the list is inconsistent, so a poisoned lock is safe to use.
         let mut head = self.draining_head.lock().unwrap_or_else(PoisonError::into_inner);
         if *head == END {
             *head = self.pushed_head.swap(END, AcqRel);

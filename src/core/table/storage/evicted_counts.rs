@@ -33,7 +33,7 @@ struct Bucket {
 #[expect(unsafe_code, reason = "zero is an empty bucket")]
 unsafe impl Zeroable for Bucket {}
 
-/// See the module.
+/// A fixed-size summary of the counts of one group's evicted rows.
 pub(crate) struct EvictedCounts {
     buckets: Slab<Bucket>,
 }

@@ -1,4 +1,4 @@
-//! Groups: what the rows of one (rule, window) have in common, and the bounded registry of them.
+//! Groups, which hold the state shared by the rows of one (rule, window), and their bounded registry.
 
 use std::collections::HashMap;
 use std::ops::Deref;
@@ -14,20 +14,20 @@ use super::evicted_counts::EvictedCounts;
 use super::register_format::level_priority;
 use super::slot::{Counts, OWN_MAX};
 
-/// One (rule, window).
+/// The state shared by all rows of one (rule, window).
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) rule: RuleId,
     pub(crate) window: Window,
-    /// When its rows cease to matter: with their window, or where windows slide, with the next one.
+    /// The time at which the rows expire: the end of their window or, for sliding windows, of the next one.
     expiry: AtomicU64,
     index: u32,
     salt: u128,
-    /// Rows that are live or being made, or [`CLOSED`].
+    /// The number of rows that are live or being created, or [`CLOSED`].
     rows: AtomicU32,
-    /// Allocated by the first eviction.
+    /// The counts of evicted rows, allocated by the first eviction.
     evicted: OnceLock<EvictedCounts>,
-    /// Its newest row was created in local mode.
+    /// Whether the newest row was created in local mode.
     is_local: AtomicBool,
     is_bounded: AtomicBool,
 }
@@ -45,7 +45,7 @@ impl Group {
             rows: AtomicU32::new(0),
             evicted: OnceLock::new(),
             is_local: AtomicBool::new(false),
-            // A reset is for as long as what it is about.
+            // Reset rows are pinned like bounded ones, so that they last as long as the counts that they reset.
             is_bounded: AtomicBool::new(rule == RuleId::RESETS),
         }
     }
@@ -58,14 +58,14 @@ impl Group {
         self.expiry.fetch_max(until.0, Relaxed);
     }
 
-    /// What stands for `key` of this group in the table. Equal for equal rows only: the salts are
-    /// 128-bit hashes of (rule, window), and the keys are keyed hashes.
+    /// Returns the fingerprint that identifies the row of `key` in the table. It is unique per row, because salts are 128-bit
+    /// hashes of (rule, window) and keys are keyed hashes.
     #[inline]
     pub(crate) fn fingerprint(&self, key: KeyHash) -> u128 {
         key.0 ^ self.salt
     }
 
-    /// What [`Group::fingerprint`] mixes into each key.
+    /// Returns the salt that [`Group::fingerprint`] mixes into each key.
     pub(crate) fn salt(&self) -> u128 {
         self.salt
     }
@@ -117,7 +117,7 @@ impl Group {
         }
     }
 
-    /// Keeps the rows until the window ends, since some may have rights. Called before any has them.
+    /// Pins the rows until the window ends, because some may have tokens. Must be called before any row receives tokens.
     pub(crate) fn mark_bounded(&self) {
         if !self.is_bounded() {
             self.is_bounded.store(true, SeqCst);
@@ -128,31 +128,31 @@ impl Group {
         self.is_bounded.load(SeqCst)
     }
 
-    /// Announces a row to come; false when the group is closed.
+    /// Counts a row that is about to be created. Returns false if the group is closed.
     pub(crate) fn reserve_row(&self) -> bool {
         self.rows
             .fetch_update(AcqRel, Acquire, |rows| (rows < CLOSED - 1).then(|| rows + 1))
             .is_ok()
     }
 
-    /// Takes back one announced or live row.
+    /// Decrements the row count for one reserved or live row.
     pub(crate) fn release_row(&self) {
         self.rows.fetch_sub(1, AcqRel);
     }
 
-    /// Closes a group without rows for ever, so that its index can serve another.
+    /// Closes the group permanently if it has no rows, so that its index can be reused. Returns whether it did.
     fn close(&self) -> bool {
         self.rows.compare_exchange(0, CLOSED, AcqRel, Acquire).is_ok()
     }
 
-    /// Returns the number of its rows.
+    /// Returns the number of rows in the group.
     pub(crate) fn len(&self) -> u32 {
         Some(self.rows.load(Acquire))
             .filter(|rows| *rows != CLOSED)
             .unwrap_or(0)
     }
 
-    /// Returns the value of a row for eviction: the lowest goes first.
+    /// Returns the priority of a row with these `counts`. The row with the lowest is evicted first.
     pub(crate) fn priority(&self, counts: Counts, now: UnixMillis) -> u64 {
         match self.rule.companion_kind() {
             Some(CompanionKind::Ban | CompanionKind::Unban | CompanionKind::HoldGeneration) => u64::MAX,
@@ -163,7 +163,7 @@ impl Group {
         }
     }
 
-    /// Whether its rows count resets.
+    /// Returns whether the group's rows count client resets.
     pub(crate) fn counts_resets(&self) -> bool {
         self.rule == RuleId::RESETS
     }
@@ -173,7 +173,7 @@ impl Group {
     }
 }
 
-/// A group found by its index, without a count of who reads it.
+/// A borrowed reference to a group that does not touch its reference count.
 pub(crate) struct GroupGuard(Guard<Option<Arc<Group>>>);
 
 impl Deref for GroupGuard {
@@ -184,12 +184,12 @@ impl Deref for GroupGuard {
     }
 }
 
-/// For whom a group is made. The last eighth of the groups is reserved for the decisions of this node.
+/// The cause for creating a group. The last eighth of the groups is reserved for the decisions of this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GroupSource {
-    /// For a decision of this node.
+    /// A decision of this node.
     Request,
-    /// For a row that a peer told of.
+    /// A row received from a peer.
     Peer,
 }
 
@@ -200,16 +200,16 @@ type Shard = HashMap<(RuleId, Window), Arc<Group>>;
 /// one shard.
 pub(crate) struct Groups {
     shards: Box<[ArcSwap<Shard>]>,
-    /// In chunks made on first use.
+    /// The groups by index, in chunks that are allocated on first use.
     by_index: Box<[OnceLock<Chunk>]>,
     free: SegQueue<u32>,
     next_index: AtomicU32,
     used: AtomicU32,
 }
 
-/// Most groups at once. A thousand rules of four windows each need 8,000 at the turn of a window.
+/// The most groups at once. A thousand rules of four windows each need 8,000 at a window boundary.
 pub(crate) const GROUPS_MAX: u32 = 1 << 15;
-/// A change copies one shard, so shards keep changes cheap where there are many rules.
+/// The number of shards. A change copies one shard, so sharding keeps changes cheap with many rules.
 const SHARDS: usize = 64;
 const CHUNK_LEN: u32 = 256;
 
@@ -228,8 +228,8 @@ impl Groups {
         self.used.load(Acquire)
     }
 
-    /// The group with this index. A caller that found the index in a live row, and finds that row live
-    /// after this call, holds that row's group: while it has a row, a group is not closed.
+    /// Returns the group with this index. If the caller read the index from a live row that is still live after this call, the
+    /// result is that row's group, because a group with rows is never closed.
     pub(crate) fn at(&self, index: u32) -> Option<GroupGuard> {
         let chunk = self.by_index.get((index / CHUNK_LEN) as usize)?.get()?;
         let group = chunk[(index % CHUNK_LEN) as usize].load();
@@ -244,8 +244,8 @@ impl Groups {
             .cloned()
     }
 
-    /// The group of (rule, window), made if need be to matter `expiry` then. Groups of the same shard that ceased to
-    /// matter before `now` and have no rows left make room. `None` when there is none.
+    /// Returns the group of `rule` and `window`, creating it with the given expiry if necessary. Expired groups without rows in
+    /// the same shard are removed first. Returns `None` if no index is free.
     pub(crate) fn find_or_insert(
         &self,
         rule: RuleId,
@@ -282,7 +282,7 @@ impl Groups {
         }
     }
 
-    /// Closes and removes all groups that ceased to matter before `now` and have no rows left.
+    /// Closes and removes all groups that have expired by `now` and have no rows.
     pub(crate) fn purge_all(&self, now: UnixMillis) {
         for shard in &self.shards {
             self.purge_shard(shard, now);
@@ -314,9 +314,8 @@ impl Groups {
         self.edit_shard(self.shard(rule), change)
     }
 
-    /// Swaps in a changed copy of a shard, again until nobody else changed it meanwhile. The indices of
-    /// the (closed) groups that the change leaves out are free afterwards, given back once: by the
-    /// thread whose swap removed them.
+    /// Replaces a shard with a changed copy, retrying on concurrent changes. The indices of the closed groups that the change
+    /// removes are released exactly once, by the thread whose swap succeeds.
     fn edit_shard<F>(&self, shard: &ArcSwap<Shard>, change: F) -> Result<(), Arc<Group>>
     where
         F: Fn(&Shard) -> Result<(Shard, Vec<Arc<Group>>), Arc<Group>>,
@@ -344,8 +343,8 @@ impl Groups {
         };
         let one_more = |used: u32| (used < most).then(|| used + 1);
         self.used.fetch_update(AcqRel, Acquire, one_more).ok()?;
-        // `used` counts who holds or is about to hold an index, so one is left; it may still be on its
-        // way back to the queue.
+        // `used` counts the threads that hold or are about to hold an index, so one is left. It may not be back in the queue
+        // yet.
         loop {
             let fresh = |next: u32| (next < GROUPS_MAX).then(|| next + 1);
             let index = self

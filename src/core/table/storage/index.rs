@@ -1,8 +1,8 @@
-//! The index: from a fingerprint to the slot of its row.
+//! The index that maps a fingerprint to the slot of its row.
 //!
-//! Set-associative: a fingerprint may stand in either of two buckets (two-choice hashing, Azar et al.
-//! 1999) of eight entries, a cache line each. Entries never move and leave no tombstones, so a lookup
-//! reads two lines at most and a removal stores a zero.
+//! Set-associative: a fingerprint may be in either of two buckets (two-choice hashing, Azar et al. 1999) of eight entries, one
+//! cache line each. Entries never move and leave no tombstones, so a lookup reads at most two lines and a removal stores a
+//! zero.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::{Release, SeqCst};
@@ -25,12 +25,12 @@ impl IndexEntry {
         self.0 == 0
     }
 
-    /// Whether the row is still being entered.
+    /// Returns whether the row is still being inserted.
     pub(crate) fn is_pending(self) -> bool {
         self.0 & PENDING != 0
     }
 
-    /// The slot of the row; only of entries that are not vacant.
+    /// Returns the slot of the row. The entry must not be vacant.
     pub(crate) fn slot(self) -> u32 {
         (self.0 & SLOT_MASK).wrapping_sub(1) as u32
     }
@@ -51,14 +51,14 @@ struct Bucket {
 #[expect(unsafe_code, reason = "zero is an empty bucket")]
 unsafe impl Zeroable for Bucket {}
 
-/// Where a fingerprint may stand.
+/// The two index buckets that may hold a fingerprint, and its tag.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BucketPair {
     buckets: [usize; 2],
     tag: u32,
 }
 
-/// Where an entry stands. The order of positions decides between twins.
+/// The position of an entry in the index. Of two concurrent insertions of one key, the lower position wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EntryPosition {
     bucket: usize,
@@ -70,7 +70,7 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// An index for `rows` rows, a quarter to half full. At two thirds, one row in 66,000 would find both of its
+    /// Returns an index for `rows` rows, a quarter to half full. At two thirds, one row in 66,000 would find both of its
     /// buckets full, and cause an eviction below the capacity.
     pub(crate) fn new(rows: u32) -> Self {
         let buckets = (rows as usize * 2).div_ceil(WAYS).next_power_of_two();
@@ -90,7 +90,7 @@ impl Index {
         }
     }
 
-    /// Begins to fetch both buckets of `buckets_of`.
+    /// Prefetches both buckets of `pair`.
     #[inline]
     pub(crate) fn prefetch(&self, pair: BucketPair) {
         pair
@@ -99,14 +99,14 @@ impl Index {
             .for_each(|bucket| self.buckets.prefetch(bucket));
     }
 
-    /// The entries of `buckets_of` that carry its tag.
+    /// Returns the entries in `pair` that have its tag.
     #[inline]
     pub(crate) fn candidates(&self, pair: BucketPair) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
         self.entries(pair)
             .filter(move |(_, entry)| entry.tag() == pair.tag && !entry.is_vacant())
     }
 
-    /// All entries that `buckets_of` could use, vacant ones too.
+    /// Returns all entries of both buckets, including vacant ones.
     #[inline]
     pub(crate) fn entries(&self, pair: BucketPair) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
         pair.buckets.into_iter().flat_map(move |bucket| {
@@ -115,12 +115,12 @@ impl Index {
         })
     }
 
-    /// Enters `slot` as pending; `None` when both buckets are full.
+    /// Inserts a pending entry for `slot`. Returns `None` if both buckets are full.
     pub(crate) fn insert(&self, pair: BucketPair, slot: u32) -> Option<EntryPosition> {
         let entry = IndexEntry::new(pair.tag, slot).0 | PENDING;
         loop {
             let position = self.find_vacant(pair)?;
-            // SeqCst: of two threads that enter the same fingerprint, one sees the other; see `rows.rs`.
+            // SeqCst: of two threads that insert the same fingerprint, one sees the other; see `rows/mod.rs`.
             if self
                 .at(position)
                 .compare_exchange(0, entry, SeqCst, SeqCst)
@@ -136,13 +136,12 @@ impl Index {
         self.at(position).store(IndexEntry::new(pair.tag, slot).0, SeqCst);
     }
 
-    /// Empties the entry at `position`, which must be this thread's to empty: its own pending one, or
-    /// that of a row it sealed.
+    /// Clears the entry at `position`. It must be this thread's pending entry, or that of a row that this thread marked dead.
     pub(crate) fn clear(&self, position: EntryPosition) {
         self.at(position).store(0, Release);
     }
 
-    /// The position of the confirmed entry of `slot` among the candidates of `buckets_of`.
+    /// Returns the position of the confirmed entry of `slot` in `pair`.
     pub(crate) fn position_of(&self, pair: BucketPair, slot: u32) -> Option<EntryPosition> {
         let wanted = IndexEntry::new(pair.tag, slot);
         self.candidates(pair)
@@ -150,8 +149,8 @@ impl Index {
             .map(|(position, _)| position)
     }
 
-    /// A vacant position: in the first bucket while that has room to spare, so that most lookups end in
-    /// it, else in the emptier one.
+    /// Returns a vacant position: in the first bucket while that has spare entries, so that most lookups end there, and
+    /// otherwise in the emptier bucket.
     fn find_vacant(&self, pair: BucketPair) -> Option<EntryPosition> {
         const VACANT_MIN: usize = 2;
         let mut vacant = pair.buckets.map(|bucket| {

@@ -1,4 +1,4 @@
-//! The windows that registers are written to, and the bits of a bucket's level.
+//! The windows in which registers are stored, and the bit layout of a token bucket's level.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -6,18 +6,19 @@ use std::time::Duration;
 
 use weir_rules::{UnixMillis, Window};
 
-/// Lengths grow by a factor of four, from 64 seconds to 48 days.
+/// The number of length classes. Their lengths grow by a factor of four, from 64 seconds to 48 days.
 const CLASSES: usize = 9;
 const SHORTEST_MILLIS: u64 = 64_000;
 
-/// A row of a level is `version:16 | time:24`. A version above zero begins an epoch, and states when: in 2⁻¹⁵ of the class's
-/// length. The upper half is for epochs that follow each other more quickly.
+/// A level is stored as `version:16 | time:24`. A version above zero begins an epoch, and encodes its start in units of 2⁻¹⁵ of
+/// the class's length. The upper half of the versions is for epochs that follow each other more quickly.
 pub(crate) const TIME_BITS: u32 = 24;
 pub(crate) const TIME_MAX: u64 = (1 << TIME_BITS) - 1;
 pub(crate) const VERSION_MAX: u64 = 0xffff;
 pub(crate) const EPOCH_BITS: u32 = 15;
 
-/// A bucket fills in an eighth to a half of its window, so an empty one ranks like 8 to 32 hits.
+/// The scale of a level's eviction priority. A bucket fills in 1/8 to 1/2 of its window, so an empty one ranks like 8 to 32
+/// hits.
 const LEVEL_RANKS: u64 = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,8 +45,8 @@ impl LengthClass {
     }
 }
 
-/// The time until which each class may hold registers of one kind. Readers search all of those, so a ban outlives a change of
-/// its duration, and a level a change of the burst.
+/// The time until which each class may hold registers of one kind. Readers search all classes in use, so a ban survives a
+/// change of its duration, and a level survives a change of the burst.
 #[derive(Default)]
 pub(crate) struct ClassesInUse([AtomicU64; CLASSES]);
 
@@ -74,7 +75,7 @@ impl ClassesInUse {
     }
 }
 
-/// Returns the rank of a level for eviction, comparable to a small count: the emptier the bucket, the higher.
+/// Returns the eviction priority of a level, comparable to a small count: the emptier the bucket, the higher.
 pub(crate) fn level_priority(window: Window, value: u64, now: UnixMillis) -> u64 {
     let refill = level_full_at(window, value).0.saturating_sub(now.0);
     (LEVEL_RANKS * refill).div_ceil(window.end.0 - window.start.0)

@@ -7,12 +7,12 @@ use std::ptr::NonNull;
 /// A type for which all-zero bytes are a valid value, and which needs no drop.
 ///
 /// # Safety
-/// Both must hold.
+/// Implementors must guarantee both properties.
 #[expect(unsafe_code, reason = "the promise that the allocation below rests on")]
 pub(crate) unsafe trait Zeroable: Sync + Send {}
 
-/// A fixed array of `T`, zero at first. The operating system provides its pages when they are first
-/// touched, so a table sized for a million keys that sees ten thousand occupies what ten thousand need.
+/// A fixed-size, zero-initialized array of `T`. The operating system maps its pages on first access, so a table sized for a
+/// million keys that sees ten thousand uses only the memory for ten thousand.
 pub(crate) struct Slab<T: Zeroable> {
     base: NonNull<u8>,
     layout: Layout,
@@ -25,7 +25,7 @@ pub(crate) struct Slab<T: Zeroable> {
     reason = "an aligned, lazily zeroed allocation; std touches every page when over-aligned"
 )]
 impl<T: Zeroable> Slab<T> {
-    /// An array of `len` zero values.
+    /// Allocates an array of `len` zeroed values.
     pub(crate) fn new(len: usize) -> Self {
         const {
             assert!(align_of::<T>() >= align_of::<u64>() && size_of::<T>() > 0);
@@ -77,8 +77,8 @@ impl<T: Zeroable> Drop for Slab<T> {
 }
 
 impl<T: Zeroable> Slab<T> {
-    /// As [`Slab::new`], in huge pages where the kernel has them: for arrays that are touched all over up
-    /// to some index, in which address translation costs a random access as much as a cache miss.
+    /// Like [`Slab::new`], but in huge pages if the kernel supports them. This is for randomly accessed arrays, where a TLB
+    /// miss costs as much as a cache miss.
     pub(crate) fn in_huge_pages(len: usize) -> Self {
         let slab = Self::new(len);
         advise_huge_pages(slab.base, slab.layout.size());
@@ -87,8 +87,7 @@ impl<T: Zeroable> Slab<T> {
 }
 
 impl<T: Zeroable> Slab<T> {
-    /// Begins to bring the value at `index` into the cache: where several are needed, they come together
-    /// instead of one after the other. Only a hint, which some processors are not given.
+    /// Prefetches the value at `index`, so that several cache misses can overlap. Does nothing except on x86-64.
     #[inline]
     pub(crate) fn prefetch(&self, index: usize) {
         #[cfg(target_arch = "x86_64")]
@@ -105,12 +104,12 @@ impl<T: Zeroable> Slab<T> {
     }
 }
 
-/// Asks for huge pages. A refusal costs speed only.
+/// Advises the kernel to use huge pages. A failure only costs speed.
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "std has no way to advise the kernel")]
 fn advise_huge_pages(base: NonNull<u8>, bytes: usize) {
     const HUGE_PAGE: usize = 2 << 20;
-    // Only whole huge pages within the allocation, so nobody else's memory is advised upon.
+    // Advise only whole huge pages within the allocation, so that other memory is unaffected.
     let skip = base.align_offset(HUGE_PAGE);
     let whole = bytes.saturating_sub(skip) / HUGE_PAGE * HUGE_PAGE;
     if whole > 0 {

@@ -1,33 +1,32 @@
-//! One row of the table: a cache line of atomics, and the word that decides.
+//! One slot of the table: a cache line of atomics, including the state word on which admission is decided.
 //!
 //! # Why a count never lands on the wrong row
-//! A slot has one tenant (row) after another. `state` carries the low bits of the tenancy's number and
-//! whether it lives, and every change of a count is a compare-and-swap from a state read before:
+//! A slot holds one row after another, each with its own epoch. `state` carries the low bits of the epoch and a live flag, and
+//! every change of a count is a compare-and-swap from a previously read state:
 //!
-//! 1. A new tenant's fields are stored (Release) only after the old tenant's state was made dead, and
-//!    its live state is stored (Release) only after its fields.
-//! 2. A reader loads a live `state` (Acquire) *before* the fields. It then sees the fields of that
-//!    tenant or of a later one; if of a later one, it read from a store that follows the death of the
-//!    tenant it knows, so the state it holds is stale, and its compare-and-swap fails.
-//! 3. A reader that changes nothing loads `state` again after the fields (Acquire loads, so not
-//!    earlier): the same tenancy says that the fields were that tenant's all along.
+//! 1. A new row's fields are stored (Release) only after the old row's state was marked dead, and its live state is stored
+//!    (Release) only after its fields.
+//! 2. A reader loads a live `state` (Acquire) *before* the fields. It then sees the fields of that row or of a later one. In
+//!    the latter case it read a store that follows the removal of its row, so its state is stale and its compare-and-swap
+//!    fails.
+//! 3. A reader that changes nothing loads `state` again after the fields (Acquire loads, so not earlier). An unchanged epoch
+//!    proves that the fields belong to that row.
 //!
-//! The tenancy's nine bits repeat after 512 tenants. A stale compare-and-swap could then only succeed if
-//! a multiple of 512 tenants of one slot came and went between two neighbouring instructions of one
-//! thread *and* the new row stood at the same count. Even then, one hit is counted for the wrong client,
-//! and nothing else.
+//! The nine epoch bits repeat after 512 rows. A stale compare-and-swap could only succeed if a multiple of 512 rows passed
+//! through one slot between two adjacent instructions of one thread *and* the new row had the same count. Even then, the only
+//! effect is one hit counted for the wrong client.
 //!
-//! # Why rights are never spent twice
-//! In bounded mode `own` is what this replica consumed: hits admitted and rights given away. `allowance` only
-//! rises while a tenancy lasts. Spending, reserving and giving all change `state` by a compare-and-swap from a
-//! state with own + pending + amount ≤ an allowance read before, so whatever the order, and however stale the
-//! allowance, own + pending never exceeds it. Only what a fallback admits without a share is beyond it, for which
-//! nothing is promised, and what others spent before the row had rights; neither adds rights that could be given away.
+//! # Why tokens are never spent twice
+//! In bounded mode `own` is this replica's consumption: hits admitted plus tokens granted to peers. `allowance` only rises
+//! during a row's lifetime. Spending, reserving and granting all change `state` by a compare-and-swap from a state with own +
+//! pending + amount ≤ a previously read allowance. So in any order, and however stale the allowance, own + pending never
+//! exceeds it. The exceptions are hits that a fallback admits without a share, which carry no guarantee, and hits that others
+//! spent before the row had tokens. Neither adds tokens that could be granted.
 //!
 //! # Leases
-//! In gossip mode the `allowance` word holds the explicit lease instead (`lease/window/size.rs`), marked so that bounded mode reads
-//! it as no allowance. A lease can fall. Whoever lowers it reads `own` afterwards, which misses at most the one request per
-//! thread that is between its check and its compare-and-swap.
+//! In gossip mode the `allowance` word holds the explicit lease instead (`lease/window/size.rs`), marked so that bounded mode
+//! reads it as no allowance. A lease can decrease. The thread that lowers it reads `own` afterward, which misses at most the
+//! one request per thread that is between its check and its compare-and-swap.
 
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
 use std::sync::atomic::{AtomicU32, AtomicU64};
@@ -38,7 +37,7 @@ use super::slab::Zeroable;
 use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size::{self, Lease};
 
-/// own:40 | pending:14 | tenancy:9 | live:1. Zero is a slot that never had a tenant.
+/// The state word of a slot: `own:40 | pending:14 | epoch:9 | live:1`. It is zero if the slot never held a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SlotState(u64);
 
@@ -48,8 +47,8 @@ const PENDING_MAX: u64 = 0x3fff;
 const LIVE_EPOCH_MASK: u64 = 0x3ff;
 const EPOCH_MASK: u32 = 0x1ff;
 const LIVE: u64 = 1;
-/// Most that a row can consume. Rights that go back and forth between replicas add to `own` each time, so
-/// that it may pass the limit; beyond this they are of no use any more.
+/// The highest local count of a row. Each token transfer adds to `own`, so it can exceed the limit. Once it reaches this value,
+/// further tokens are unusable.
 pub(crate) const OWN_MAX: u64 = (1 << (64 - OWN_SHIFT)) - 1;
 
 const _: () = assert!(
@@ -57,8 +56,8 @@ const _: () = assert!(
     "a limit and an allowance fit; what is counted beyond them stops at the most that does"
 );
 
-/// Returns what `hits` add to `pending`. More than fits there reserves the whole row, which excludes all other decisions
-/// for as long as this one takes.
+/// Returns the amount that `hits` add to `pending`. If they exceed the field, they reserve the whole row, which blocks all
+/// other decisions until this one ends.
 #[inline]
 fn reservation(hits: Hits) -> u64 {
     u64::from(hits.get()).min(PENDING_MAX)
@@ -69,13 +68,13 @@ impl SlotState {
         Self(own << OWN_SHIFT | u64::from(epoch & EPOCH_MASK) << 1 | LIVE)
     }
 
-    /// Hits admitted; in bounded mode with the rights given away.
+    /// Returns the hits admitted locally, plus the tokens granted to peers in bounded mode.
     #[inline]
     pub(crate) fn own(self) -> u64 {
         self.0 >> OWN_SHIFT
     }
 
-    /// Hits reserved by decisions over several windows that are still under way.
+    /// Returns the hits reserved by unfinished decisions over several windows.
     #[inline]
     pub(crate) fn pending(self) -> u64 {
         self.0 >> PENDING_SHIFT & PENDING_MAX
@@ -92,18 +91,18 @@ impl SlotState {
     }
 }
 
-/// What became of hits offered to a row.
+/// The result of trying to admit hits in a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AdmitResult {
-    /// Counted or reserved; the counts include the hits.
+    /// The hits were counted or reserved. The counts include them.
     Admitted(Counts),
-    /// They do not fit under the limit.
+    /// The hits exceed the limit.
     Rejected(Counts),
-    /// They fit the limit, but not the lease of this node.
+    /// The hits fit the limit, but exceed this node's lease.
     NeedsLease,
-    /// They would fit but for reservations of decisions that are still under way.
+    /// The hits would fit without the reservations of unfinished decisions.
     Contended,
-    /// The row is gone; look the key up again.
+    /// The row was removed. The caller must look the key up again.
     Gone,
 }
 
@@ -112,12 +111,12 @@ pub(crate) enum AdmitResult {
 pub(crate) struct Counts {
     /// Hits of this node.
     pub(crate) own: u64,
-    /// Hits of its peers, as far as known; zero where they are not shared. In bounded mode less the rights that
-    /// this node gave away, of which the peers need not have spent any.
+    /// The known hits of peers; zero if counts are not shared. In bounded mode, the tokens that this node has granted are
+    /// subtracted, because peers may not have spent them.
     pub(crate) peers: i64,
-    /// Own hits that peers were told of.
+    /// The local hits that have been sent to peers.
     pub(crate) published: u64,
-    /// The most that `own` may come to in bounded mode.
+    /// The upper bound of `own` in bounded mode.
     pub(crate) allowance: u64,
     /// The explicit lease in gossip mode, packed; zero if there is none.
     pub(crate) lease: u64,
@@ -126,7 +125,7 @@ pub(crate) struct Counts {
 /// Marks a lease in the `allowance` word: `leased:1 | others:14 | ceiling:40`.
 const LEASED: u64 = 1 << (TAG_SHIFT - 1);
 const OTHERS_SHIFT: u32 = 64 - OWN_SHIFT;
-/// The arbiter's total matters for small limits. Larger totals are capped, and the replicated counts are close enough.
+/// The largest total of other nodes in a lease. It matters only for small limits; above it, replicated counts are close enough.
 const OTHERS_MAX: u64 = (LEASED - 1) >> OTHERS_SHIFT;
 
 fn pack_lease(lease: Lease) -> u64 {
@@ -141,20 +140,20 @@ fn unpack_lease(word: u64) -> Lease {
     }
 }
 
-/// Returns the allowance in an `allowance` word: none if it holds a lease.
+/// Returns the allowance in an `allowance` word, or zero if the word holds a lease.
 #[inline]
 fn allowance_in(word: u64) -> u64 {
     if word & LEASED == 0 { word } else { 0 }
 }
 
 impl Counts {
-    /// The explicit lease.
+    /// Returns the explicit lease, if there is one.
     #[inline]
     pub(crate) fn lease(self) -> Option<Lease> {
         (self.lease != 0).then_some(unpack_lease(self.lease))
     }
 
-    /// These counts with the hits that the arbiter has reported of other nodes, if those are more.
+    /// Returns these counts with the peers' hits raised to the total that the arbiter has reported.
     #[inline]
     pub(crate) fn with_reported(mut self) -> Self {
         if let Some(lease) = self.lease() {
@@ -163,42 +162,42 @@ impl Counts {
         self
     }
 
-    /// The most that `own` may come to by the lease of one of `nodes`.
+    /// Returns the upper bound of `own` under this node's lease, in a cluster of `nodes`.
     pub(crate) fn ceiling(self, room: u64, nodes: u64) -> u64 {
         size::ceiling(self.lease(), self.peers.max(0).cast_unsigned(), room, nodes)
     }
 
-    /// Whether `count` own hits are well within an implicit lease.
+    /// Returns whether `count` local hits are well within an implicit lease.
     #[inline]
     pub(crate) fn is_far_from_limit(self, count: u64, room: u64, nodes: u64) -> bool {
         self.lease == 0 && size::is_far_from_limit(count, self.peers.max(0).cast_unsigned(), room, nodes)
     }
 
-    /// Rights left in bounded mode.
+    /// Returns the remaining tokens in bounded mode.
     #[inline]
     pub(crate) fn tokens(self) -> u64 {
         self.allowance.saturating_sub(self.own)
     }
 
-    /// Hits of all.
+    /// Returns the hits of this node and its peers.
     #[inline]
     pub(crate) fn total(self) -> u64 {
-        // Neither comes near 2^63. Below zero are rights that were given away and came back.
+        // Neither term comes near 2^63. The sum is negative if granted tokens have come back.
         (self.own.cast_signed() + self.peers).max(0).cast_unsigned()
     }
 }
 
-/// Whether offered hits are counted at once or only reserved.
+/// Whether admitted hits are counted immediately or only reserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CountMode {
-    /// Counted: the decision looks at this row alone.
+    /// Count immediately, for a decision that involves only this row.
     Count,
-    /// Reserved, to be counted or given back once the decision's other rows have answered.
+    /// Reserve the hits, to be committed or released once the decision's other rows are checked.
     Reserve,
 }
 
-/// A slot. `peers`, `published` and `allowance` carry the tenancy in their top nine bits, so that a late store for a
-/// former tenant misses the present one.
+/// The storage of one row. `peers`, `published` and `allowance` carry the epoch in their top nine bits, so that a late store
+/// for a previous row does not affect the current one.
 #[repr(C, align(64))]
 pub(crate) struct Slot {
     state: AtomicU64,
@@ -209,9 +208,9 @@ pub(crate) struct Slot {
     allowance: AtomicU64,
     group: AtomicU32,
     epoch: AtomicU32,
-    /// Zero while the slot has neither a tenant nor a thread that prepares it for one. See [`Slot::record_insert`].
+    /// Nonzero while the slot holds a row or a thread is preparing one. [`Slot::record_insert`] stores an eviction count here.
     claim: AtomicU32,
-    /// The link of the list of changed rows; see `changed.rs`.
+    /// The link of the list of changed rows; see `changed_list.rs`.
     next_changed: AtomicU32,
 }
 
@@ -225,14 +224,13 @@ unsafe impl Zeroable for Slot {}
 const LAST_HIT_SHIFT: u32 = 64 - OWN_SHIFT;
 pub(crate) const LAST_HIT_MAX: u64 = TAGGED_MAX >> LAST_HIT_SHIFT;
 
-/// Marks a number of evictions in `claim`.
+/// The flag that marks an eviction count in `Slot::claim`.
 const AFTER_EVICTION: u32 = 1 << 31;
 
 const TAG_SHIFT: u32 = 55;
 const TAGGED_MAX: u64 = (1 << TAG_SHIFT) - 1;
 
-/// What stands for zero in `peers`, which may be negative: halfway, so that words of one tenancy are ordered as
-/// what they stand for.
+/// The offset that encodes the signed sum in `peers`, so that words of one epoch are ordered like their values.
 const BIAS: i64 = 1 << (TAG_SHIFT - 1);
 
 fn biased(sum: i64) -> u64 {
@@ -254,13 +252,13 @@ impl Slot {
         SlotState(self.state.load(SeqCst))
     }
 
-    /// The link of the list of changed rows, for that list alone: no tenant has a part in it.
+    /// Returns the link of the list of changed rows. It belongs to the slot, not to its current row.
     #[inline]
     pub(crate) fn next_changed(&self) -> &AtomicU32 {
         &self.next_changed
     }
 
-    /// Whether the row of `fingerprint` is (or is about to be) the tenant.
+    /// Returns whether the slot holds, or is about to hold, the row of `fingerprint`.
     #[inline]
     pub(crate) fn matches(&self, fingerprint: u128) -> bool {
         self.fingerprint() == fingerprint
@@ -281,7 +279,7 @@ impl Slot {
         self.epoch.load(Acquire)
     }
 
-    /// Whether the tenant known by `before` is still the tenant, and live: see rule 3 above.
+    /// Returns whether the row that `before` was read from is still live in this slot (rule 3 of the module documentation).
     #[inline]
     pub(crate) fn still_holds(&self, before: SlotState) -> bool {
         before.is_live() && before.is_same_row(self.state())
@@ -289,7 +287,7 @@ impl Slot {
 
     #[inline]
     pub(crate) fn counts(&self, state: SlotState) -> Counts {
-        // SeqCst for a lease that is lowered: see the head of this file.
+        // SeqCst, because a lease can be lowered: see "Leases" in the module documentation.
         let word = self.allowance.load(SeqCst) & TAGGED_MAX;
         let allowance = allowance_in(word);
         Counts {
@@ -301,12 +299,12 @@ impl Slot {
         }
     }
 
-    /// Takes the slot if nobody has it.
+    /// Claims the slot if it is vacant. Returns whether it did.
     pub(crate) fn try_claim(&self) -> bool {
         self.claim.load(Relaxed) == 0 && self.claim.compare_exchange(0, 1, Acquire, Relaxed).is_ok()
     }
 
-    /// Records that this thread took the slot in a full table, after so many `evictions`.
+    /// Records that this thread claimed the slot in a full table, when the table's eviction count was `evictions`.
     #[expect(
         clippy::cast_possible_truncation,
         reason = "ages are differences of the low bits"
@@ -315,7 +313,7 @@ impl Slot {
         self.claim.store(evictions as u32 | AFTER_EVICTION, Relaxed);
     }
 
-    /// Returns the evictions since [`Slot::record_insert`]; `None` if the table had room for the tenant.
+    /// Returns the evictions since [`Slot::record_insert`]; `None` if the table had room for the row.
     #[expect(
         clippy::cast_possible_truncation,
         reason = "ages are differences of the low bits"
@@ -325,12 +323,12 @@ impl Slot {
         (inserted & AFTER_EVICTION != 0).then(|| (evictions as u32).wrapping_sub(inserted) & !AFTER_EVICTION)
     }
 
-    /// Lets others have the slot that this thread took or whose tenancy it ended.
+    /// Releases a slot that this thread claimed, or whose row it removed.
     pub(crate) fn vacate(&self) {
         self.claim.store(0, Release);
     }
 
-    /// Prepares a slot that this thread took for a new row. It stays dead.
+    /// Prepares a slot that this thread claimed for a new row, which is not live yet.
     pub(crate) fn prepare(&self, fingerprint: u128, group: u32) {
         self.epoch
             .store(self.epoch.load(Relaxed).wrapping_add(1), Release);
@@ -342,7 +340,7 @@ impl Slot {
         self.group.store(group, Release);
     }
 
-    /// Brings the furnished row to life with these counts.
+    /// Makes the prepared row live, with the initial counts `first`.
     pub(crate) fn activate(&self, first: Counts) {
         let epoch = self.epoch.load(Relaxed);
         self.peers.store(tagged(epoch, biased(first.peers)), Release);
@@ -352,8 +350,7 @@ impl Slot {
         self.state.store(SlotState::new(first.own, epoch).0, SeqCst);
     }
 
-    /// Ends the tenancy known by `state`; false when anything changed, or a decision holds a
-    /// reservation.
+    /// Marks the row dead. Returns false if its state is no longer `state`, or a decision holds a reservation.
     pub(crate) fn mark_dead(&self, state: SlotState) -> bool {
         state.is_live()
             && state.pending() == 0
@@ -363,10 +360,9 @@ impl Slot {
                 .is_ok()
     }
 
-    /// The admission rule: `hits` are taken if own + pending + peers + hits ≤ `limit`, where peers are those
-    /// of gossip mode alone; in bounded mode if own + pending + hits ≤ allowance. That own is more than `limit`
-    /// then says that rights went to and fro: each grant adds to it. In gossip mode the hits must also fit
-    /// the lease.
+    /// Applies the admission rule: admits the hits if own + pending + peers + hits ≤ `limit`. Peers count only in gossip mode,
+    /// where the hits must also fit the lease. Bounded mode requires own + pending + hits ≤ allowance instead; there, own can
+    /// exceed `limit`, because each token grant adds to it.
     #[inline(always)]
     pub(crate) fn admit(&self, request: &RowRequest, counting: CountMode) -> AdmitResult {
         let mut state = self.state();
@@ -388,7 +384,7 @@ impl Slot {
                 SyncMode::Bounded => (counts.own, counts.allowance),
             };
             let pending = state.pending();
-            // None of them comes near 2^63.
+            // No term comes near 2^63.
             if used + hits + pending > most || pending + hits > PENDING_MAX && pending > 0 {
                 return if used + hits <= most {
                     AdmitResult::Contended
@@ -433,11 +429,11 @@ impl Slot {
         }
     }
 
-    /// Counts what was reserved by [`CountMode::Reserve`]. The reservation kept the tenancy from ending.
+    /// Counts the `hits` reserved by [`CountMode::Reserve`]. The reservation has kept the row from being removed.
     #[inline]
     pub(crate) fn commit(&self, hits: Hits) -> Counts {
         let (pending, hits) = (reservation(hits), u64::from(hits.get()));
-        // One addition moves the hits from `pending` to `own`, so nobody ever sees them twice or not.
+        // One addition moves the hits from `pending` to `own`, so every reader sees them exactly once.
         let before = SlotState(
             self.state
                 .fetch_add((hits << OWN_SHIFT) - (pending << PENDING_SHIFT), SeqCst),
@@ -447,14 +443,14 @@ impl Slot {
         counts
     }
 
-    /// Gives back what was reserved.
+    /// Releases the reservation of `hits`.
     #[inline]
     pub(crate) fn release(&self, hits: Hits) {
         self.state.fetch_sub(reservation(hits) << PENDING_SHIFT, SeqCst);
     }
 
-    /// Gives away up to `want` of the rights that are left to the tenant of `epoch`, and returns how much;
-    /// `None` when it is gone. Consumed before anybody is told, as if admitted.
+    /// Takes up to `want` remaining tokens from the row of `epoch` for a grant, and returns their number; `None` if the row is
+    /// gone. They count as consumed before the grant is sent.
     pub(crate) fn take_tokens(&self, epoch: u32, want: u64) -> Option<u64> {
         let mut state = self.state();
         if !state.is_live() || self.epoch() != epoch {
@@ -479,17 +475,17 @@ impl Slot {
         }
     }
 
-    /// Raises the own count of the tenant of `epoch` to `to`.
+    /// Raises the local count of the row of `epoch` to `to`.
     pub(crate) fn raise_own(&self, epoch: u32, to: u64) {
         self.change_own(epoch, |own| own.max(to));
     }
 
-    /// Adds `hits` to the own count of the tenant of `epoch`, beyond its allowance too.
+    /// Adds `hits` to the local count of the row of `epoch`, even beyond its allowance.
     pub(crate) fn consume(&self, epoch: u32, hits: u64) {
         self.change_own(epoch, |own| own.saturating_add(hits));
     }
 
-    /// Replaces the own count of the tenant of `epoch` by what `change` makes of it, which is never less.
+    /// Applies `change` to the local count of the row of `epoch`. The count never decreases.
     fn change_own(&self, epoch: u32, change: impl Fn(u64) -> u64) {
         let mut state = self.state();
         while state.is_live() && self.epoch() == epoch {
@@ -502,7 +498,7 @@ impl Slot {
         }
     }
 
-    /// Raises the allowance of the tenant of `epoch`.
+    /// Raises the allowance of the row of `epoch`.
     pub(crate) fn raise_allowance(&self, epoch: u32, to: u64) {
         update_tagged(&self.allowance, epoch, |word| {
             allowance_in(word).max(to.min(OWN_MAX))
@@ -523,22 +519,22 @@ impl Slot {
         });
     }
 
-    /// Replaces the lease of the tenant of `epoch`.
+    /// Replaces the lease of the row of `epoch`.
     pub(crate) fn set_lease(&self, epoch: u32, lease: Lease) {
         update_tagged(&self.allowance, epoch, |_| pack_lease(lease));
     }
 
-    /// Replaces the peers' sum of the tenant of `epoch`, be it lower.
+    /// Replaces the peers' sum of the row of `epoch`, even with a lower value.
     pub(crate) fn replace_peers(&self, epoch: u32, sum: i64) {
         update_tagged(&self.peers, epoch, |_| biased(sum));
     }
 
-    /// Raises the peers' sum of the tenant known by `state` to `sum`.
+    /// Raises the peers' sum of the row of `epoch` to `sum`.
     pub(crate) fn raise_peers(&self, epoch: u32, sum: u64) {
         raise_tagged(&self.peers, epoch, biased(i64::try_from(sum).unwrap_or(i64::MAX)));
     }
 
-    /// Adds `hits` to the peers' sum of the tenant of `epoch`.
+    /// Adds `hits` to the peers' sum of the row of `epoch`.
     pub(crate) fn add_peers(&self, epoch: u32, hits: u64) {
         let hits = i64::try_from(hits).unwrap_or(i64::MAX);
         update_tagged(&self.peers, epoch, |word| {
@@ -546,7 +542,7 @@ impl Slot {
         });
     }
 
-    /// Raises what was published of the tenant.
+    /// Raises the published count of the row of `epoch` to `own`.
     pub(crate) fn raise_published(&self, epoch: u32, own: u64) {
         update_tagged(&self.published, epoch, |word| {
             word.max(word & !OWN_MAX | own.min(OWN_MAX))
@@ -567,31 +563,31 @@ impl Slot {
     }
 }
 
-/// A maximum that applies only while the word belongs to the tenancy of `epoch`.
+/// Raises the value in a tagged `word` to `count`, if its tag matches `epoch`.
 fn raise_tagged(word: &AtomicU64, epoch: u32, count: u64) {
     update_tagged(word, epoch, |known| known.max(count));
 }
 
-/// Changes the value in a tagged word while that belongs to the tenancy of `epoch`.
+/// Applies `change` to the value in a tagged `word`, if its tag matches `epoch`.
 fn update_tagged(word: &AtomicU64, epoch: u32, change: impl Fn(u64) -> u64) {
     let changed = |known: u64| {
         let wanted = tagged(epoch, change(known & TAGGED_MAX));
         (known >> TAG_SHIFT == wanted >> TAG_SHIFT && known != wanted).then_some(wanted)
     };
-    // Fails when the tenancy has ended or nothing changes.
+    // Fails if the row was replaced or the value is unchanged.
     let _ = word.fetch_update(SeqCst, Acquire, changed);
 }
 
-/// What a decision asks of one row.
+/// A request to admit hits in one row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RowRequest {
-    /// The row: [`super::group::Group::fingerprint`] of the key.
+    /// The row's fingerprint, from [`super::group::Group::fingerprint`].
     pub(crate) fingerprint: u128,
-    /// Hits wanted.
+    /// The hits to admit.
     pub(crate) hits: Hits,
-    /// The most the window admits.
+    /// The most hits that the window admits.
     pub(crate) limit: u64,
-    /// What the row may admit.
+    /// The sync mode, which selects the admission rule.
     pub(crate) mode: SyncMode,
     /// Whether leases apply, in gossip mode.
     pub(crate) scope: LeaseScope,

@@ -1,7 +1,7 @@
-//! The slots, and where among them a row is looked for first.
+//! The array of slots, and the home slots where a lookup starts.
 //!
-//! Owns how many slots are in use: few rows touch few pages. A fingerprint has two homes, each a pair of slots side by
-//! side, in which all but a few rows are found without asking the index.
+//! Owns the number of slots in use, so that few rows touch few pages. A fingerprint has two homes, each a pair of adjacent
+//! slots, where almost all rows are found without the index.
 
 use std::hint::select_unpredictable;
 use std::ops::Index;
@@ -13,24 +13,24 @@ use super::slot::{Slot, SlotState};
 
 pub(crate) struct SlotArray {
     slots: Slab<Slot>,
-    /// Slots below this may have a tenant: a power of two up to `base`, or all of them. It grows with the
-    /// number of rows, so that few rows touch few pages.
+    /// The number of slots in use: a power of two up to `base`, or all slots. It grows with the number of rows, so that few
+    /// rows touch few pages.
     range: AtomicU32,
-    /// The largest power of two of slots that there are.
+    /// The largest power of two that does not exceed the number of slots.
     base: u32,
-    /// The share of rows, of 2^16, whose home is beyond `base` once all slots are in use.
+    /// The fraction of rows, in units of 2^-16, whose home is beyond `base` once all slots are in use.
     extra_share: u16,
 }
 
-/// Slots that a new table starts with: 128 KiB.
+/// The number of slots in use in a new table: 128 KiB.
 const RANGE_MIN: u32 = 2048;
-/// Slots tried for a vacant one. At most four fifths are taken: all of these are once in 10^12.
+/// The most slots probed for a vacant one. At most four fifths are taken, so all probes fail once in 10^12.
 const PROBES_MAX: u32 = 128;
 
 impl SlotArray {
-    /// Slots for `rows` rows, of which there are at most 2^29.
+    /// Allocates the slots for `rows` rows, which must be at most 2^29.
     pub(crate) fn new(rows: u32) -> Self {
-        // Four fifths full at the bound: rows find a slot near home, and a key costs 80 bytes of slots.
+        // Four fifths full at capacity: rows find a slot near their home, and a key costs 80 bytes of slots.
         let slots = (rows + rows / 4).next_multiple_of(2);
         let base = 1 << slots.ilog2();
         let extra_share = (u64::from(slots - base) << 16).div_ceil(u64::from(slots));
@@ -42,18 +42,18 @@ impl SlotArray {
         }
     }
 
-    /// Slots in use: those from this one on never had a tenant.
+    /// Returns the number of slots in use. Slots from this index on have never held a row.
     pub(crate) fn in_use(&self) -> u32 {
         self.range.load(SeqCst)
     }
 
-    /// The slot with this index, if there is one.
+    /// Returns the slot at this index, if it exists.
     #[inline]
     pub(crate) fn get(&self, slot: u32) -> Option<&Slot> {
         self.slots.get(slot as usize)
     }
 
-    /// Where the row of `fingerprint` is looked for first, and second: the first of two slots side by side.
+    /// Returns the two homes of `fingerprint` in lookup order. Each is the index of the first of two adjacent slots.
     #[inline]
     #[expect(
         clippy::cast_possible_truncation,
@@ -67,8 +67,8 @@ impl SlotArray {
         ]
     }
 
-    /// A pair of slots within `range` by two parts of a fingerprint. Ranges are powers of two, but for the
-    /// last, which has some more: those take their share of the rows, so that most keep their home.
+    /// Selects a pair of slots within `range` from two parts of a fingerprint. All ranges but the last are powers of two. The
+    /// extra slots of the last take a proportional share of the rows, so that most rows keep their home.
     #[inline]
     fn home(&self, range: u32, word: u32, choice: u16) -> u32 {
         let pairs = u64::from(range.max(self.base) - self.base) / 2;
@@ -78,28 +78,28 @@ impl SlotArray {
         select_unpredictable(is_beyond, beyond, within)
     }
 
-    /// Begins to fetch both slots at `home`.
+    /// Prefetches both slots at `home`.
     #[inline]
     pub(crate) fn prefetch(&self, home: u32) {
         self.slots.prefetch(home as usize);
         self.slots.prefetch(home as usize + 1);
     }
 
-    /// The live row of `fingerprint` if it is one of the two slots at `home`.
+    /// Returns the live row of `fingerprint`, if it is in one of the two slots at `home`.
     #[inline]
     pub(crate) fn at_home(&self, home: u32, fingerprint: u128) -> Option<(u32, SlotState)> {
-        // All loads are issued before any answer is needed, so they miss the cache together. Which of the two
-        // it is nobody can guess: chosen by a branch, that would be found out a cache miss too late.
+        // All loads are issued before any result is needed, so their cache misses overlap. The matching slot is unpredictable,
+        // so a branch would be mispredicted and resolved only after a cache miss.
         let rows = [home, home + 1].map(|slot| &self[slot]);
         let states = rows.map(Slot::state);
-        // A key has one live row at most, so this is it, whatever the index says meanwhile.
+        // A key has at most one live row, so a match is valid regardless of the index.
         let here = [0, 1].map(|at| states[at].is_live() & rows[at].matches(fingerprint));
         let state = select_unpredictable(here[1], states[1], states[0]);
         (here[0] | here[1]).then_some((home + u32::from(here[1]), state))
     }
 
-    /// Takes a vacant slot for the row of `fingerprint`: at home, or else scattered, so that slots which
-    /// are crowded since fewer were in use do not crowd their neighbours.
+    /// Claims a vacant slot for the row of `fingerprint`: a home slot, or else a scattered one, so that regions that filled up
+    /// under a smaller range do not overflow into their neighbors.
     #[expect(clippy::cast_possible_truncation, reason = "mixes the fingerprint")]
     pub(crate) fn take_near(&self, fingerprint: u128) -> Option<u32> {
         let [home, second_home] = self.homes(fingerprint);
@@ -111,8 +111,8 @@ impl SlotArray {
         slots.find(|slot| self[*slot].try_claim())
     }
 
-    /// Spreads rows over more slots once `live` of them take half of those in use. Rows made before stay where they
-    /// are; those that have their home elsewhere then are looked up through the index.
+    /// Extends the range of slots in use once `live` rows fill half of it. Existing rows stay in their slots, and those whose
+    /// home has moved are found through the index.
     #[expect(clippy::cast_possible_truncation, reason = "at most 2^30 slots")]
     pub(crate) fn grow_range(&self, live: u32) {
         let range = self.range.load(Relaxed);

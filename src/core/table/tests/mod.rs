@@ -1,4 +1,4 @@
-//! The laws of the table: one row a key, exact counts, nothing forgotten too early.
+//! Tests of the table's invariants: one row per key, exact counts, and no early removal.
 
 mod tokens;
 
@@ -29,7 +29,7 @@ pub(super) fn window(start: u64) -> Window {
     }
 }
 
-/// A well-mixed hash, as real keys have.
+/// Returns a well-mixed hash, like that of a real key.
 pub(super) fn key(n: u64) -> KeyHash {
     let id = |domain| u128::from(weir_rules::table_salt(RuleId(domain), window(n)) as u64);
     KeyHash(id(1) << 64 | id(2))

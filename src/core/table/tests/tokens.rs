@@ -1,4 +1,4 @@
-//! The laws of rights: never spent twice, never lost to a race, never given to a row that had them before.
+//! Tests of the token invariants: never spent twice, never lost to a race, and never assigned to the same row twice.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -15,7 +15,7 @@ use crate::table::*;
 
 const LIMIT: u64 = 10_000;
 
-/// One share for every key, which a test raises.
+/// The same share for every key, which a test can raise.
 #[derive(Clone, Default)]
 struct UniformShare(Arc<AtomicU64>);
 
@@ -57,14 +57,14 @@ fn admits(table: &Table, n: u64, hits: u32) -> bool {
     matches!(offer(table, n, hits), AdmitResult::Admitted(_))
 }
 
-/// Spends all that is left of row `n`, and returns how much that was.
+/// Spends all remaining tokens of row `n`, and returns their number.
 fn drain(table: &Table, n: u64) -> u64 {
     std::iter::repeat_with(|| admits(table, n, 1))
         .take_while(|taken| *taken)
         .count() as u64
 }
 
-/// What threads did, counted apart from the table. Raised before rights are, and added to after they went.
+/// Totals kept independently of the table. Allowances are recorded before they rise, and consumption after it happens.
 #[derive(Default)]
 struct TokenTotals {
     allowed: AtomicU64,
@@ -80,7 +80,7 @@ impl TokenTotals {
     }
 }
 
-/// A decision over several windows, of which another one stops every third.
+/// Simulates a decision over several windows, in which another window denies every third request.
 fn reserve(table: &Table, ledger: &TokenTotals, step: u64) {
     let request = request(table, 1, 2);
     if let Ok((row, AdmitResult::Admitted(_))) = table.counters.admit(&table.group, &request, CountMode::Reserve, NOW) {
@@ -229,7 +229,7 @@ fn what_a_decision_has_reserved_is_not_given_away() {
     assert_eq!(table.counters.commit(held.slot, request.hits).own, 5);
 }
 
-/// Answers its first caller with no share, but only after the roster has decided meanwhile.
+/// Returns no share to its first caller, but only after the roster has decided concurrently.
 struct RacingShares {
     was_called: AtomicBool,
     deciding: Arc<Barrier>,
@@ -241,7 +241,7 @@ impl Shares for RacingShares {
             return 5;
         }
         self.deciding.wait();
-        // Here the roster decides, and every row that lives is told.
+        // Here the roster decides, and every live row is updated.
         self.deciding.wait();
         0
     }
@@ -296,7 +296,7 @@ fn a_row_made_while_the_roster_decides_gets_its_share() {
     }
 }
 
-/// Row `n` of the window after the first.
+/// Returns row `n` of the second window.
 fn next_window_row(n: u64) -> RowKey {
     RowKey {
         window: window(61_000),
@@ -304,7 +304,7 @@ fn next_window_row(n: u64) -> RowKey {
     }
 }
 
-/// Raises rows of `start` to what `allowance` says, and returns how many it was asked for.
+/// Raises the rows of windows that begin at `start` to `allowance`, and returns the number of rows visited.
 fn reassess(table: &Table, start: u64, allowance: u64) -> usize {
     let mut rows = 0;
     table.counters.reassess(UnixMillis(start), |_, view| {

@@ -1,6 +1,7 @@
 //! Draws the charts of the HTML report as SVG. Pure.
 //!
-//! Colours are slots: the page says what each is in light, in dark and on paper ([`css`]).
+//! The RGB values are placeholders. [`css`] maps them to CSS variables, which the page sets for light mode, dark mode and
+//! print.
 
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -16,12 +17,12 @@ use crate::compare::measurement::ModeResult;
 use crate::compare::plan::ComparedMode;
 use crate::compare::statistics::millis;
 
-/// Width and height in CSS pixels: readable on a telephone, and two or three stand side by side on a desk.
+/// The width and height in CSS pixels: readable on a phone, and two or three charts fit side by side on a desktop.
 const SIZE: (u32, u32) = (460, 280);
-/// Points of a curve over time, and of a distribution.
+/// The number of segments in a time series or distribution curve.
 const CURVE_STEPS: u32 = 250;
-/// Colours of nodes and modes that the page defines. Nodes beyond them get the same ones again, nearer to the ink: as many as
-/// there can be.
+/// The number of series colours that the page defines. Further nodes reuse them, mixed with the foreground colour, so that
+/// every node has a distinct one.
 const HUES: usize = 7;
 const SHADES: [u8; 3] = [100, 60, 30];
 
@@ -29,16 +30,16 @@ const FOREGROUND: RGBColor = RGBColor(1, 0, 0);
 const GRID: RGBColor = RGBColor(1, 0, 1);
 const LIMIT_LINE: RGBColor = RGBColor(1, 0, 2);
 const FAULT_SHADE: RGBColor = RGBColor(1, 0, 3);
-/// Every other colour stands out against it, so it parts those that do not from each other.
+/// The background colour. All other colours contrast with it, so it also separates adjacent areas.
 const BACKGROUND: RGBColor = RGBColor(1, 0, 4);
 
-/// The slot of the `place`th node or mode.
+/// Returns the placeholder colour of the node or mode at `index`.
 fn series_colour(index: usize) -> RGBColor {
     let slot = index % (HUES * SHADES.len());
     RGBColor(2, 0, u8::try_from(slot).expect("a small number"))
 }
 
-/// What the `place`th node or mode looks like, in CSS.
+/// Returns the CSS colour of the node or mode at `index`.
 pub(crate) fn css_colour(index: usize) -> String {
     let (hue, shade) = (index % HUES, SHADES[index / HUES % SHADES.len()]);
     match shade {
@@ -48,8 +49,8 @@ pub(crate) fn css_colour(index: usize) -> String {
     }
 }
 
-/// Has every slot look as the page says by its variables: `--ink`, `--grid`, `--limit`, `--fault`, `--paper`, and
-/// `--series-0` to `--series-6`.
+/// Returns the CSS rules that map the placeholder colours to the page's variables: `--ink`, `--grid`, `--limit`, `--fault`,
+/// `--paper`, and `--series-0` to `--series-6`.
 pub(crate) fn css() -> String {
     let named = [
         (FOREGROUND, "ink"),
@@ -72,18 +73,18 @@ pub(crate) fn css() -> String {
     css
 }
 
-/// A line of a diagram.
+/// One line in a chart.
 pub(crate) struct ChartLine {
-    /// For the legend.
+    /// The label in the legend.
     pub(crate) name: String,
-    /// The place of its colour; `None` for what is only there to compare with.
+    /// The index of the line's colour, or `None` for a baseline.
     pub(crate) colour: Option<usize>,
-    /// In the order of x.
+    /// The (x, y) points, sorted by x.
     pub(crate) points: Vec<(f64, f64)>,
 }
 
-/// How many requests each node had admitted in the window in progress, one upon the other, against the limit. `y_max` is the
-/// end of the scale, which runs that are compared share.
+/// Draws each node's admitted requests in the current window as stacked areas, with a line for the limit. `y_max` is the end of
+/// the y axis, which all compared runs share.
 pub(crate) fn admitted(
     run: &ModeResult,
     faults: &[Fault],
@@ -105,7 +106,7 @@ pub(crate) fn admitted(
             let corners = [(times.start.as_secs_f64(), 0.0), (times.end.as_secs_f64(), y_max)];
             chart.draw_series([Rectangle::new(corners, FAULT_SHADE.mix(0.35).filled())])?;
         }
-        // From the highest sum down, so that each covers what is below it.
+        // Draws the highest sum first, so that each lower area is painted over the previous one.
         let curves = stacked_counts(run, duration);
         for (node, points) in curves.iter().enumerate().rev() {
             let area = AreaSeries::new(points.iter().copied(), 0.0, series_colour(node).filled());
@@ -120,9 +121,9 @@ pub(crate) fn admitted(
     })
 }
 
-/// When something is broken for `mode` that is whole at other times. A kill takes a moment that can be seen.
+/// Returns the time ranges in which a partition or kill affects `mode`. A kill gets a short range, so that it is visible.
 pub(crate) fn fault_intervals(mode: ComparedMode, faults: &[Fault], duration: Duration) -> Vec<Range<Duration>> {
-    // Gateways that count in Redis have nothing to say to each other.
+    // Gateways that count in Redis do not gossip, so partitions do not affect them.
     let mut times = match mode {
         ComparedMode::Redis => Vec::new(),
         _ => fault::partitions(faults),
@@ -134,7 +135,7 @@ pub(crate) fn fault_intervals(mode: ComparedMode, faults: &[Fault], duration: Du
     times
 }
 
-/// The highest that [`admitted`] comes to, limit included.
+/// Returns the end of the y axis for the [`admitted`] charts of `runs`, which includes the limit.
 pub(crate) fn y_max(runs: &[ModeResult], duration: Duration) -> f64 {
     let peak = |run: &ModeResult| {
         let last = stacked_counts(run, duration).pop().unwrap_or_default();
@@ -144,7 +145,7 @@ pub(crate) fn y_max(runs: &[ModeResult], duration: Duration) -> f64 {
     runs.iter().map(peak).fold(1.0, f64::max) * 1.08
 }
 
-/// For each node the sum of its count and of those before it, over time; counts begin anew with each window.
+/// Returns one curve per node: its admitted count plus the counts of all earlier nodes. Counts reset with each window.
 fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> {
     let mut requests: Vec<_> = run
         .details
@@ -174,7 +175,7 @@ fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> 
     curves
 }
 
-/// Which share of `times`, sorted, took no longer than so many milliseconds.
+/// Returns the cumulative distribution of the sorted `times`, as (milliseconds, percentile) points.
 pub(crate) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
     let last = times.len().saturating_sub(1);
     let rank = |step: u32| last * step as usize / CURVE_STEPS as usize;
@@ -184,7 +185,7 @@ pub(crate) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
     steps.map(point).collect()
 }
 
-/// Distributions over a logarithmic scale of milliseconds.
+/// Draws cumulative distributions, with milliseconds on a logarithmic x axis.
 pub(crate) fn distributions(lines: &[ChartLine], label: &str) -> anyhow::Result<String> {
     let xs = || lines.iter().flat_map(|line| &line.points).map(|point| point.0);
     let (least, most) = (xs().fold(f64::MAX, f64::min).max(0.01), xs().fold(0.02, f64::max));
@@ -195,7 +196,7 @@ pub(crate) fn distributions(lines: &[ChartLine], label: &str) -> anyhow::Result<
     })
 }
 
-/// Curves over time.
+/// Draws `lines` as time series.
 pub(crate) fn over_time(
     lines: &[ChartLine],
     duration: Duration,
@@ -263,7 +264,7 @@ where
     Ok(())
 }
 
-/// Returns the SVG that `css_colour` draws. It has `label` for screen readers, and leaves its size to the page.
+/// Returns the SVG that `plot` draws, with `label` for screen readers and without a fixed size.
 fn render(label: &str, plot: impl FnOnce(&Area<'_>) -> anyhow::Result<()>) -> anyhow::Result<String> {
     let mut svg = String::new();
     {

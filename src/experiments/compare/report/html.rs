@@ -12,10 +12,10 @@ use crate::compare::measurement::ModeResult;
 
 const STYLE: &str = include_str!("page.css");
 
-/// The whole document.
+/// Returns the complete HTML page.
 ///
 /// # Errors
-/// A picture cannot be drawn.
+/// A chart cannot be drawn.
 pub(crate) fn html(comparison: &Comparison) -> anyhow::Result<String> {
     let sections = chart_sections(comparison)?;
     let first = &comparison.runs[0];
@@ -88,7 +88,7 @@ fn table(comparison: &Comparison) -> Markup {
     }
 }
 
-/// The colour of each name.
+/// Renders a legend that shows each name with its colour.
 fn legend<'a>(names: impl Iterator<Item = (Option<usize>, &'a str)>) -> Markup {
     html! {
         @for (colour, name) in names {
@@ -107,7 +107,7 @@ fn caption(title: &str, lines: &[ChartLine]) -> Markup {
     html! { (title) ". " (legend(lines.iter().map(|line| (line.colour, line.name.as_str())))) }
 }
 
-/// A heading, what it shows, and its figures with their captions.
+/// A heading, an explanation, and figures as (caption, SVG) pairs.
 type PageSection = (&'static str, Markup, Vec<(Markup, String)>);
 
 fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
@@ -186,7 +186,7 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
     Ok(sections)
 }
 
-/// Kilobytes a second between one sample and the next.
+/// Returns the traffic between consecutive samples, in kilobytes per second.
 fn bytes_over_time(samples: &[GossipSample]) -> Vec<(f64, f64)> {
     let pairs = samples.windows(2).map(|pair| {
         let time = (pair[1].at - pair[0].at).as_secs_f64();
@@ -211,7 +211,7 @@ mod tests {
     use crate::compare::plan::ComparedMode;
     use crate::compare::statistics::AdmissionStats;
 
-    /// The page of a run with `flags` whose upstream received so many requests.
+    /// Returns the page for a run with `flags` whose upstream received `upstream_received` requests.
     fn page(flags: &[&str], upstream_received: Option<u64>) -> String {
         let args = CompareArgs::from_flags(flags);
         let run = ModeResult {

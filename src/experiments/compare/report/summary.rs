@@ -10,27 +10,27 @@ use crate::compare::fault::Fault;
 use crate::compare::measurement::ModeResult;
 use crate::compare::statistics::Percentiles;
 
-/// Everything that was compared.
+/// The results of all modes in one `weir compare` invocation.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Comparison {
-    /// What repeats it.
+    /// The command line that reproduces the comparison.
     pub(crate) command: String,
     /// The version of Weir.
     pub(crate) version: &'static str,
-    /// In the order of `--modes`.
+    /// One result per mode, in the order of `--modes`.
     pub(crate) runs: Vec<ModeResult>,
     /// How long each run lasted, in seconds.
     pub(crate) duration_s: f64,
-    /// For the pictures; in words they are in `command`.
+    /// The injected faults, for the charts. In JSON they appear only in `command`.
     #[serde(skip)]
     pub(crate) faults: Vec<Fault>,
-    /// Also in `command`.
+    /// The limit under test. In JSON it appears only in `command`.
     #[serde(skip)]
     pub(crate) limit: WindowLimit,
 }
 
 impl Comparison {
-    /// What `args` came to.
+    /// Creates the comparison from the flags and the results of their runs.
     pub(crate) fn new(args: &CompareArgs, runs: Vec<ModeResult>) -> Self {
         Self {
             command: command(args),
@@ -42,7 +42,7 @@ impl Comparison {
         }
     }
 
-    /// A column for each mode, so that it fits a terminal.
+    /// Returns the result table, with one column per mode so that it fits a terminal.
     pub(crate) fn table(&self) -> Table {
         let mut table = Table::new();
         table.load_style(presets::UTF8_FULL_CONDENSED);
@@ -69,7 +69,7 @@ impl Comparison {
     }
 }
 
-/// One run, in the order of [`Comparison::columns`].
+/// Returns the table cells of one run, in the order of [`Comparison::columns`].
 pub(crate) fn row(run: &ModeResult) -> Vec<String> {
     cells(run).into_iter().map(|(_, cell)| cell).collect()
 }
@@ -111,7 +111,7 @@ fn cells(run: &ModeResult) -> Vec<(&'static str, String)> {
     cells
 }
 
-/// The command that compares the same again.
+/// Returns the command line that reproduces the comparison.
 fn command(args: &CompareArgs) -> String {
     let mut words = vec!["weir compare".to_owned()];
     let mut flag = |name: &str, value: String| words.push(format!("--{name} {}", shell_quote(&value)));
@@ -143,7 +143,7 @@ fn command(args: &CompareArgs) -> String {
     words.join(" ")
 }
 
-/// `value` as a shell takes it for one word.
+/// Quotes `value`, if necessary, so that a shell reads it as one word.
 fn shell_quote(value: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.,:/@%+=".contains(&byte);
     if value.bytes().all(is_plain) {

@@ -9,7 +9,7 @@ use crate::route_model::Route;
 pub(crate) struct RouteDraft<'i, 'o> {
     pub(crate) ingress: &'i Ingress<'o>,
     pub(crate) role: RouteSource,
-    /// Routes with a higher rank come first.
+    /// The sort key; routes with a higher rank come first.
     pub(crate) rank: (usize, String),
     pub(crate) claim: Option<PathClaim<'i>>,
     pub(crate) route: Route<'o>,

@@ -1,24 +1,24 @@
-//! Compares the sets of request paths that two matches take. Where that is uncertain, they count as overlapping.
+//! Compares the sets of request paths that two matches accept. In uncertain cases, they count as overlapping.
 
 use weir_config::{Pattern, literal_prefix};
 
 use crate::route_model::Path;
 
-/// What follows the literal prefix in the usual regular expressions for all paths that start with it.
+/// The common regex endings that, after a literal prefix, match all paths with that prefix.
 const PREFIX_ENDINGS: [&str; 7] = ["", ".*", "(.*)", "(.*)?", "/?", "/?.*", "/?(.*)"];
 
-/// The same for those that match whole segments.
+/// The common regex endings that match a literal prefix only at a segment boundary.
 const SEGMENT_ENDINGS: [&str; 5] = ["(/|$)", "(/|$).*", "(/|$)(.*)", "($|/)(.*)", "(?:/|$)(.*)"];
 
-/// The request paths of one match.
+/// The set of request paths that one match accepts.
 pub(crate) struct PathSet<'p> {
-    /// The start of all of them, in lowercase.
+    /// The common prefix of all paths in the set, in lowercase.
     pub(crate) prefix: String,
     coverage: Coverage,
     path: &'p Path,
 }
 
-/// Which of the paths that start with the prefix belong to an area.
+/// The extent to which a path set covers the paths that start with its prefix.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Coverage {
     Exact,
@@ -55,13 +55,13 @@ impl<'p> PathSet<'p> {
         matches!(self.path, Path::Regex(_))
     }
 
-    /// Whether it is written for ACME challenges, instead of merely including their paths.
+    /// Whether the path explicitly names ACME challenges, instead of merely including their paths.
     pub(crate) fn is_for_acme(&self) -> bool {
         let (Path::Exact(text) | Path::Prefix(text) | Path::StartsWith(text) | Path::Regex(text)) = self.path;
         text.replace('\\', "").contains("/acme-challenge")
     }
 
-    /// Whether it may have `path`, which is in lowercase.
+    /// Whether the set may contain `path`, which must be lowercase.
     pub(crate) fn may_contain(&self, path: &str) -> bool {
         path.strip_prefix(&self.prefix)
             .is_some_and(|rest| match self.coverage {
@@ -85,7 +85,7 @@ impl<'p> PathSet<'p> {
             && !exact_and_regex.is_some_and(is_disjoint)
     }
 
-    /// Whether it has all paths of `other`, apart from their case and from where a segment ends.
+    /// Whether the set contains all paths of `other`, ignoring case and segment boundaries.
     pub(crate) fn covers(&self, other: &Self) -> bool {
         match self.coverage {
             Coverage::Exact => other.is_exact() && self.prefix == other.prefix,
@@ -94,7 +94,7 @@ impl<'p> PathSet<'p> {
         }
     }
 
-    /// Whether both are ways to write the same path, with any path type and with or without a final slash.
+    /// Whether both denote the same path, ignoring the path type and a trailing slash.
     pub(crate) fn is_same_path(&self, other: &Self) -> bool {
         match self.coverage == Coverage::Unknown || other.coverage == Coverage::Unknown {
             true => self.path == other.path,
@@ -106,7 +106,7 @@ impl<'p> PathSet<'p> {
 fn analyze(pattern: &str) -> (String, Coverage) {
     let (prefix, _, inner) = literal_prefix(pattern);
     let is_open_ended = pattern.ends_with(".*");
-    // A protected pattern has this form of `$`.
+    // The pattern of a protected path writes `$` in this form.
     let plain = inner
         .replace("(?:%0A)?$", "$")
         .replace(r"\.", ".")

@@ -15,12 +15,12 @@ use crate::ingress::routes::{PathEntry, RouteSource};
 use crate::resources::Hostname;
 use crate::route_model::Path;
 
-/// Ingresses whose order among each other is defined.
+/// A group of Ingresses whose relative order is defined.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OrderGroup<'i> {
     Kong,
     Nginx,
-    /// Those of Weir's own class in this namespace.
+    /// The Ingresses of Weir's own class in this namespace.
     Namespace(&'i str),
 }
 
@@ -29,17 +29,17 @@ pub(crate) struct PathClaim<'i> {
     ingress: &'i Ingress<'i>,
     group: OrderGroup<'i>,
     path_text: &'i str,
-    /// The start of all requests that it matches, in lowercase.
+    /// The common prefix of all request paths that match, in lowercase.
     prefix: String,
     is_exact: bool,
     is_regex: bool,
-    /// It may match only some of the requests that start with `prefix`.
+    /// Whether only some of the paths that start with `prefix` may match.
     is_partial: bool,
     is_protected: bool,
 }
 
 impl<'i> PathClaim<'i> {
-    /// `None` for a default backend, which stays in the lowest tier.
+    /// Returns `None` for a default backend, which stays in the lowest tier.
     pub(crate) fn new(ingress: &'i Ingress<'i>, entry: &PathEntry<'i>, matched: &Path) -> Option<Self> {
         let written = &*entry.path?.path;
         let (prefix, is_partial) = match matched {
@@ -67,18 +67,19 @@ impl<'i> PathClaim<'i> {
         })
     }
 
-    /// Whether it is a regular expression that could take requests of the `protected` path of another party.
+    /// Whether this is a regex path that could take requests from the `protected` path of another group.
     fn may_bypass(&self, protected: &Self) -> bool {
         self.is_regex && self.group != protected.group && self.overlaps(protected)
     }
 
-    /// Whether both may match a request for which it is not clearly the more specific one.
+    /// Whether both may match a request for which `self` is not clearly more specific than `other`.
     fn overlaps(&self, other: &Self) -> bool {
         other.prefix.starts_with(&self.prefix)
             || (other.is_partial && self.prefix.starts_with(&other.prefix))
     }
 
-    /// The tier of the longest `protected` path that it is below, or just under one that it must yield to.
+    /// Returns the tier of the longest `protected` path that is a prefix of this one, or the tier just below a protected path
+    /// that it must yield to.
     fn tier(&self, protected: &[&Self]) -> usize {
         if self.is_exact {
             return usize::MAX;
@@ -91,7 +92,7 @@ impl<'i> PathClaim<'i> {
         let level = |other: &&Self| 2 * other.prefix.len() + 1;
         let competing = above().filter(|other| self.overlaps(other));
         let limits = competing.filter_map(|other| match other.group == self.group {
-            // Within one tier, the party's own order decides.
+            // Within one tier, the group's own order decides.
             true => Some(level(other)),
             false => (!self.is_protected).then(|| level(other) - 1),
         });

@@ -1,11 +1,12 @@
-//! Confines the guests of a host: the namespaces that came to it after another one, their senior.
+//! Restricts the paths of newer namespaces on a host that an older namespace already uses.
 //!
-//! A guest may serve the requests that no senior serves, and add more specific paths below a senior's path that has no access control
-//! or limit. A path that lies entirely in a senior's is dropped. If the router might still prefer a guest's path, as it does with
-//! regular expressions, all paths of that guest get a lower tier, which keeps their order among each other. Where a guest does take
-//! requests from a senior, both Ingresses get an advisory Event.
+//! A newer namespace may serve the requests that no older one serves, and add more specific paths below an older namespace's
+//! path that has no access control or limit. A path that an older one covers entirely is dropped. If the router might still
+//! prefer a newer path, as it does with regular expressions, all paths of that namespace get a lower tier, which keeps their
+//! relative order. Where a newer Ingress does take requests from an older one, both get an advisory Event.
 //!
-//! The exception is the exact path of an HTTP-01 challenge, which a guest may serve below a protected path too, in a sandbox.
+//! The exception is the exact path of an HTTP-01 challenge, which a newer namespace may serve below a protected path too, in a
+//! sandbox.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -34,12 +35,12 @@ struct HostMatch<'d> {
     role: RouteSource,
     paths: PathSet<'d>,
     has_conditions: bool,
-    /// The route also has a match with the scheme condition, which outranks other regular expressions.
+    /// Whether the route also has a match for plain HTTP only, which outranks other regular expressions.
     has_http_match: bool,
     is_limited: bool,
-    /// It is the exact path of an HTTP-01 challenge, and has no plugin that could undo the [`sandbox`].
+    /// Whether this is the exact path of an HTTP-01 challenge, without a plugin that could undo the [`sandbox`].
     is_acme_solver: bool,
-    /// The layer of its namespace. A higher one takes precedence.
+    /// The precedence layer of the route's namespace. A higher layer wins.
     layer: isize,
 }
 
@@ -48,17 +49,17 @@ struct SharedHost<'d> {
     name: &'d Hostname,
     objects: &'d Objects,
     restrictions: &'d Restrictions,
-    /// The paths of the host that `auth-url`s name, each with its Ingress.
+    /// The paths on this host that `auth-url` annotations point to, each with its Ingress.
     auth_paths: &'d [(String, &'d Ingress<'d>)],
-    /// The entries of the seniors, by prefix.
+    /// The matches of the namespaces added so far, by path prefix.
     older_matches: BTreeMap<String, Vec<HostMatch<'d>>>,
     layer_range: (isize, isize),
 }
 
-/// What happens to one route on one host.
+/// A change to one route on one host.
 enum RouteChange {
     Drop(String),
-    /// Drops the 404 of a host, because a guest takes all requests.
+    /// Drops the host's 404 route, because a newer namespace matches all requests.
     DropNotFound,
     Note(String),
     Tier(usize),
@@ -71,8 +72,8 @@ enum RouteChange {
     },
 }
 
-/// Drops and reorders the paths of guests in `drafts`, which are in the order of the configuration, and reports that. Returns
-/// advisories about the requests that guests still take.
+/// Drops and reorders the paths of newer namespaces in `drafts`, which are in configuration order, and reports the changes.
+/// Returns advisories about the requests that newer namespaces still take from older ones.
 pub(crate) fn confine(
     drafts: &mut [RouteDraft<'_, '_>],
     (tenancy, restrictions): (&Tenancy, &Restrictions),
@@ -98,7 +99,7 @@ pub(crate) fn confine(
         }
     }
     let (mut changes, mut advice) = (Vec::new(), Warnings::new());
-    // With exclusive hosts, the routes of guests are removed later.
+    // With exclusive hosts, the routes of newer namespaces are removed later.
     let mut advise = |newer: &Name, older: &Name, requests: String| {
         let message = format!(
             "Ingress `{newer}` gets the requests for {requests}, which the older Ingress `{older}` of another namespace matches too; \
@@ -144,7 +145,7 @@ pub(crate) fn confine(
                 sandbox(route);
                 continue;
             }
-            // The guest that would take all requests loses its routes.
+            // The newer namespace that would take all requests loses its routes.
             RouteChange::DropNotFound if tenancy.is_exclusive => continue,
             RouteChange::DropNotFound => {
                 route.hostnames.retain(|other| *other != host);
@@ -192,7 +193,7 @@ fn hosts_below_wildcards<'h, 'i, 'o>(
 }
 
 impl<'d> SharedHost<'d> {
-    /// Decides about the routes of all `tenants`, which are indexes into `drafts`.
+    /// Computes the changes to the routes of all `tenants`. Each tenant is a list of indexes into `drafts`.
     fn arrange(
         mut self,
         mut tenants: Vec<Vec<usize>>,
@@ -292,7 +293,7 @@ impl<'d> SharedHost<'d> {
         matches().filter(|one| !one.is_plain_http).map(entry).collect()
     }
 
-    /// The entries of seniors that may match a request of `guest`.
+    /// Returns the matches of older namespaces that may overlap `newer`.
     fn overlapping<'s>(&'s self, newer: &'s HostMatch<'d>) -> impl Iterator<Item = &'s HostMatch<'d>> {
         let prefix = &*newer.paths.prefix;
         let above = (1..prefix.len()).filter_map(|length| self.older_matches.get(prefix.get(..length)?));
@@ -308,7 +309,7 @@ impl<'d> SharedHost<'d> {
             .filter(|older| older.paths.overlaps(&newer.paths))
     }
 
-    /// Whether `guest` is a challenge that may precede all seniors, whatever the layer of its namespace.
+    /// Whether `newer` is an ACME challenge that may precede all older matches, regardless of its namespace's layer.
     fn is_allowed_challenge(&self, newer: &HostMatch<'d>) -> bool {
         newer.is_acme_solver
             && self
@@ -316,7 +317,7 @@ impl<'d> SharedHost<'d> {
                 .all(|older| self.may_precede(newer, older))
     }
 
-    /// Why the route with these `entries` would get no requests.
+    /// Returns a message if older namespaces take all requests of the route with these `entries`.
     fn drop_reason(&self, entries: &[HostMatch<'d>]) -> Option<String> {
         let owners = entries.iter().map(|newer| {
             let takes_all = |older: &&HostMatch<'d>| {
@@ -332,7 +333,7 @@ impl<'d> SharedHost<'d> {
         ))
     }
 
-    /// The layer for the `entries` of one guest: the router's own order if that is safe.
+    /// Returns the layer for the `entries` of one namespace: 0, which keeps the router's order, if that is safe.
     fn layer(&self, entries: &[HostMatch<'d>], has_tiers: bool, changes: &mut Vec<(usize, RouteChange)>) -> isize {
         let (mut is_hidden, mut has_conflict, mut yielding) = (false, false, BTreeMap::new());
         for newer in entries {
@@ -367,7 +368,8 @@ impl<'d> SharedHost<'d> {
         self.layer_range.0 - 1
     }
 
-    /// The routes with these `entries` that take requests from a senior in `layer`, unless the senior relies on them.
+    /// Returns the routes with these `entries` that, in `layer`, take requests from an older namespace, unless it delegates
+    /// authentication to them.
     fn taken_paths(&self, entries: &[HostMatch<'d>], layer: isize) -> BTreeMap<usize, RouteChange> {
         let mut taken = BTreeMap::new();
         for newer in entries {
@@ -389,7 +391,7 @@ impl<'d> SharedHost<'d> {
         taken
     }
 
-    /// Whether `guest` may get requests that `older` matches too.
+    /// Whether `newer` may get requests that `older` matches too.
     fn may_precede(&self, newer: &HostMatch<'d>, older: &HostMatch<'d>) -> bool {
         let is_new = match older.role {
             RouteSource::DefaultBackend => newer.role != RouteSource::DefaultBackend,
@@ -401,8 +403,8 @@ impl<'d> SharedHost<'d> {
         is_below && (self.delegates_auth(older, newer) || (is_open && !self.would_take_authentication(newer)))
     }
 
-    /// Whether `older` relies on `guest` for its logins: the guest's namespace has the Service of `auth-url`, or its path has that
-    /// URL or the sign-in page. The documented setups of authentik and oauth2-proxy need this.
+    /// Whether `older` relies on `newer` for its logins: the namespace of `newer` has the Service of `auth-url`, or its path
+    /// has that URL or the sign-in page. The documented setups of authentik and oauth2-proxy need this.
     fn delegates_auth(&self, older: &HostMatch<'d>, newer: &HostMatch<'d>) -> bool {
         let auth = older.ingress.options.auth.as_ref();
         let Some(auth) = auth.filter(|_| newer.paths.prefix != "/") else {
@@ -420,7 +422,7 @@ impl<'d> SharedHost<'d> {
         auth_paths.any(|path| newer.paths.may_contain(&path.to_ascii_lowercase()))
     }
 
-    /// Whether `guest` would answer the authentication requests of an older Ingress in another namespace.
+    /// Whether `newer` would answer the authentication requests of an older Ingress in another namespace.
     fn would_take_authentication(&self, newer: &HostMatch<'d>) -> bool {
         self.auth_paths.iter().any(|(path, ingress)| {
             let is_foreign = ingress.object.name.namespace != newer.ingress.object.name.namespace;
@@ -430,7 +432,7 @@ impl<'d> SharedHost<'d> {
 }
 
 impl HostMatch<'_> {
-    /// Whether it has a limit or access control of its own.
+    /// Whether the match has a limit or access control of its own.
     fn is_restricted(&self) -> bool {
         let options = &self.ingress.options;
         self.is_limited
@@ -439,14 +441,15 @@ impl HostMatch<'_> {
             || (options.is_protected() && options.has_own_access_rules)
     }
 
-    /// An access control from the ConfigMap of ingress-nginx counts only against a guest that does not inherit it as it is.
+    /// Whether the match has a restriction that `newer` could bypass. An access control from the ConfigMap of ingress-nginx
+    /// counts only if `newer` does not inherit it unchanged.
     fn is_restricted_for(&self, newer: &Self) -> bool {
         let newer_options = &newer.ingress.options;
         self.is_restricted()
             || (self.ingress.options.is_protected() && (newer_options.has_own_access_rules || !newer_options.is_nginx))
     }
 
-    /// Whether the router may prefer it to `other` within one tier.
+    /// Whether the router may prefer this match to `other` within one tier.
     fn may_outrank(&self, other: &Self) -> bool {
         if self.paths.is_exact() || other.paths.is_exact() {
             return self.paths.is_exact();

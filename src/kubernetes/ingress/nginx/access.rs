@@ -20,7 +20,7 @@ const VARIABLES: [(&str, &str); 8] = [
     ("$host", "{host}"),
 ];
 
-/// Whether the Ingress adds an access rule, or lifts one of the ConfigMap.
+/// Whether the Ingress adds an access rule, or disables one from the ConfigMap.
 pub(crate) fn has_own_rules(annotations: &Annotations<'_>) -> bool {
     let global = |key| annotations.global(key);
     let restricts = |list: &str| !has_all_addresses(split_list(list));
@@ -101,7 +101,8 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut Ingress
     options.auth = Some(service);
 }
 
-/// Adds the original URL as `parameter`, unless `url` already has that.
+/// Converts the nginx variables in a sign-in `url`, and appends the original request URL as `parameter` unless it is already
+/// there.
 fn sign_in_url(url: &str, parameter: &str) -> String {
     let url = VARIABLES
         .iter()

@@ -13,7 +13,7 @@ pub(crate) const PREFIX: &str = "nginx.ingress.kubernetes.io/";
 /// The annotations of one Ingress, without their prefix and without empty ones.
 pub(crate) struct Annotations<'a> {
     pub(super) explicit: BTreeMap<&'a str, &'a str>,
-    /// Only for Ingresses that are taken over from ingress-nginx.
+    /// The controller's defaults; only set for Ingresses that are taken over from ingress-nginx.
     pub(super) defaults: Option<&'a Defaults>,
     pub(super) origin: &'a Origin,
     pub(super) namespace: &'a str,
@@ -21,7 +21,7 @@ pub(crate) struct Annotations<'a> {
 }
 
 impl<'a> Annotations<'a> {
-    /// The Secret that the annotation value `written` names, as `NAME` or `NAMESPACE/NAME`.
+    /// Resolves the annotation value `written`, which is `NAME` or `NAMESPACE/NAME`, to the name of a Secret.
     pub(super) fn secret(&self, written: &str) -> Result<Name, String> {
         let (namespace, name) = written.split_once('/').unwrap_or((self.namespace, written));
         let may_cross = self.global("allow-cross-namespace-resources");
@@ -38,7 +38,7 @@ impl<'a> Annotations<'a> {
         self.defaults?.get(key)
     }
 
-    /// The Ingress's value, or else the controller's.
+    /// Returns the value of the annotation `name`, or else the controller's default.
     pub(super) fn get(&self, name: &str) -> Option<&'a str> {
         self.explicit(name).or_else(|| self.defaults?.annotation(name))
     }
@@ -47,14 +47,14 @@ impl<'a> Annotations<'a> {
         self.explicit.get(name).copied()
     }
 
-    /// As in ingress-nginx, an invalid boolean counts as absent.
+    /// Returns a boolean annotation. As in ingress-nginx, an invalid value counts as absent.
     pub(super) fn flag(&self, name: &str) -> Option<bool> {
         self.explicit(name)
             .and_then(parse_bool)
             .or_else(|| parse_bool(self.defaults?.annotation(name)?))
     }
 
-    /// Reports an invalid number, which then counts as absent.
+    /// Returns a numeric annotation. An invalid value is reported and counts as absent.
     pub(super) fn number(&self, name: &str, options: &mut IngressOptions) -> Option<u32> {
         let number = self.get(name)?.parse().ok();
         if number.is_none() {
@@ -65,10 +65,10 @@ impl<'a> Annotations<'a> {
     }
 }
 
-/// What an access control protects in ingress-nginx.
+/// The scope that an access control protects in ingress-nginx.
 #[derive(Clone, Copy)]
 pub(crate) enum AccessScope {
     Ingress,
-    /// All Ingresses of its hosts.
+    /// All Ingresses that share a host with the annotated one.
     Host,
 }

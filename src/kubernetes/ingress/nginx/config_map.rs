@@ -10,7 +10,7 @@ use crate::report::Diagnostics;
 use crate::resources::spec::core::DataObject;
 use crate::resources::{Kind, Objects};
 
-/// Keys that are the default of the annotation with the same name.
+/// The ConfigMap keys that set the default of the annotation with the same name.
 const INHERITED: &[&str] = &[
     "denylist-source-range",
     "force-ssl-redirect",
@@ -53,7 +53,7 @@ const ACCESS_KEYS: &[&str] = &[
 /// Snippets that nginx adds to every host or path.
 const SNIPPETS: &[&str] = &["location-snippet", "server-snippet"];
 
-/// Keys that decide which address the allowlists see.
+/// The keys that determine the client address that allowlists check.
 const CLIENT_ADDRESS: &[&str] = &[
     "enable-real-ip",
     "proxy-real-ip-cidr",
@@ -61,23 +61,23 @@ const CLIENT_ADDRESS: &[&str] = &[
     "use-proxy-protocol",
 ];
 
-/// The largest copy of the settings. All annotations of an object together can have 256 KiB.
+/// The maximum size of the stored copy of the settings. All annotations of an object together are limited to 256 KiB.
 const COPY_BYTES_MAX: usize = 128 * 1024;
 
-/// Stands for settings that are too large to be copied.
+/// The placeholder for settings that are too large to copy.
 const TOO_LARGE: &str = "too large";
 
 /// The settings that all Ingresses of ingress-nginx share.
 pub(crate) struct Defaults {
     data: BTreeMap<String, String>,
-    /// Why all of them are closed.
+    /// The reason why all Ingresses of ingress-nginx are closed, if they are.
     closed_reason: Option<String>,
-    /// The key `whitelist-source-range` is there, but has no address.
+    /// Whether the key `whitelist-source-range` is present but has no address.
     pub(crate) has_empty_allowlist: bool,
 }
 
-/// The settings to keep in case the standard ConfigMap is deleted, as JSON: its current ones, or else the last known. A new pod
-/// finds those on the Service of the Ingresses.
+/// Returns the settings to retain in case the standard ConfigMap is deleted, as JSON: the current ones, or else the last known.
+/// A new pod reads the last known from the Service of the Ingresses.
 pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<String> {
     if options.nginx_config_map != NginxConfigMap::Standard || !options.take_over.contains("nginx") {
         return None;
@@ -101,7 +101,7 @@ pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<Str
     )
 }
 
-/// The data of the ConfigMap, or of its copy. `None` if it is missing but may restrict access.
+/// Returns the data of the ConfigMap, or of its stored copy. Returns `None` if it is missing but may restrict access.
 fn load(
     objects: &Objects,
     options: &Options,
@@ -184,11 +184,11 @@ impl Defaults {
         self.data.get(key).map(|value| value.trim())
     }
 
-    /// The value that the annotation `name` has on an Ingress that does not set it.
+    /// Returns the default of the annotation `name`, for Ingresses that do not set it.
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
         match name {
             "proxy-body-size" => self.get(name).or(Some("1m")),
-            // Makes the rows of these annotations apply to every Ingress.
+            // These defaults make the annotations' table rows apply to every Ingress.
             "denylist-source-range" => self.get(name).or(self.get("block-cidrs")),
             "enable-global-auth" => self.get("global-auth-url").and(Some("true")),
             _ => self.get(name).filter(|_| INHERITED.contains(&name)),
@@ -227,7 +227,7 @@ impl Defaults {
     }
 }
 
-/// The spellings that Go's `strconv.ParseBool` accepts.
+/// Parses a boolean like Go's `strconv.ParseBool`.
 pub(super) fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),

@@ -1,5 +1,5 @@
-//! Parses nginx snippets, and decides whether one can be ignored without opening anything. Unknown directives count as access
-//! controls.
+//! Parses nginx snippets, and decides whether one can be ignored without weakening access control. Unknown directives count as
+//! access controls.
 
 use crate::ingress::settings::IngressOptions;
 use crate::resources::matches_wildcard;
@@ -46,29 +46,29 @@ const HARMLESS: &[&str] = &[
     "underscores_in_headers",
 ];
 
-/// The deepest nesting of blocks.
+/// The maximum nesting depth of blocks.
 const DEPTH_MAX: usize = 16;
 
 /// One directive of a snippet.
 #[derive(Default)]
 pub(crate) struct Directive {
     pub(super) words: Vec<String>,
-    /// The directives between its braces.
+    /// The directives nested in this one's braces.
     pub(crate) block: Vec<Directive>,
 }
 
 impl Directive {
-    /// Its name and arguments.
+    /// Returns the directive's name and arguments.
     pub(crate) fn words(&self) -> Vec<&str> {
         self.words.iter().map(String::as_str).collect()
     }
 
-    /// Whether neither it nor its block can deny a request or keep it from its backend.
+    /// Whether neither the directive nor its block can deny a request or keep it from its backend.
     pub(crate) fn is_harmless(&self) -> bool {
         is_harmless_directive(&self.words) && self.block.iter().all(Self::is_harmless)
     }
 
-    /// Keeps clients from forging the request headers that it would set.
+    /// Keeps clients from forging the request headers that the directive would set.
     fn protect_headers(&self, options: &mut IngressOptions) {
         if let ["proxy_set_header", name, value] = self.words()[..] {
             options.request_headers.set_or_remove(name, value);
@@ -100,15 +100,15 @@ fn is_harmless_directive(words: &[String]) -> bool {
         ("proxy_set_header", [header, value]) if !header.eq_ignore_ascii_case("connection") => {
             !(value.is_empty() || value.contains("$ssl_client"))
         }
-        // This one selects the backend.
+        // This variable selects the backend.
         ("set", [variable, ..]) => variable != "$proxy_upstream_name",
         _ => HARMLESS.iter().any(|known| matches_wildcard(known, name)),
     }
 }
 
-/// The directives of a snippet; `None` if its quotes or braces do not match.
+/// Parses a snippet into directives. Returns `None` if its quotes or braces do not match.
 pub(crate) fn parse(snippet: &str) -> Option<Vec<Directive>> {
-    // The directives whose blocks are open, below one for the snippet itself.
+    // The stack of directives with open blocks. The first entry represents the snippet itself.
     let mut open = vec![Directive::default()];
     let mut words = Vec::new();
     // The last directive may lack its semicolon.
@@ -144,7 +144,8 @@ pub(crate) fn parse(snippet: &str) -> Option<Vec<Directive>> {
     open.pop().filter(|_| open.is_empty()).map(|root| root.block)
 }
 
-/// The text up to the closing `quote`. As in nginx, a backslash before any other character stays, as in `"\.php$"`.
+/// Reads the text up to the closing `quote`. As in nginx, a backslash is preserved unless it escapes a quote or a backslash, as
+/// in `"\.php$"`.
 fn parse_quoted(chars: &mut impl Iterator<Item = char>, quote: char) -> Option<String> {
     let mut word = String::new();
     loop {
@@ -159,7 +160,7 @@ fn parse_quoted(chars: &mut impl Iterator<Item = char>, quote: char) -> Option<S
     }
 }
 
-/// The headers of every subrequest, with the nginx variables that have the same value.
+/// The headers that Weir sends in every authentication subrequest, with the nginx variables that have the same value.
 const SUBREQUEST_HEADERS: [(&str, &[&str]); 10] = [
     ("x-auth-request-redirect", &["$request_uri"]),
     ("x-forwarded-for", &["$remote_addr", "$proxy_add_x_forwarded_for"]),

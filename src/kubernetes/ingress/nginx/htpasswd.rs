@@ -8,7 +8,7 @@ use crate::ingress::settings::IngressOptions;
 use crate::resources::Kind;
 use crate::resources::spec::core::DataObject;
 
-/// Stands in for the users of a Secret that `weir check` was not given.
+/// A placeholder for the users of a Secret that is not in the input of `weir check`.
 const ASSUMED_USER: &str = "assumed:{PLAIN}";
 
 pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
@@ -36,7 +36,8 @@ pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) 
     }
 }
 
-/// The usable lines of the Secret. The others are reported by position, because they may contain a password.
+/// Returns the valid lines of the htpasswd Secret. Invalid lines are reported only by position, because they may contain a
+/// password.
 fn users(annotations: &Annotations<'_>, options: &mut IngressOptions) -> Result<Vec<String>, String> {
     let written = annotations.explicit("auth-secret");
     let name =

@@ -10,7 +10,8 @@ use crate::resources::split_list;
 /// The default `limit-burst-multiplier`.
 const BURST_MULTIPLIER: u64 = 5;
 
-/// nginx's `limit_req` is a token bucket, and its `limit_conn` counts the requests in flight. Both count by Ingress and address.
+/// Translates the `limit-*` annotations. nginx's `limit_req` is a token bucket, and its `limit_conn` counts the requests in
+/// flight. Both count by Ingress and address.
 pub(crate) fn rates(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let multiplier = annotations.number("limit-burst-multiplier", options);
     let multiplier = multiplier.map_or(BURST_MULTIPLIER, u64::from);

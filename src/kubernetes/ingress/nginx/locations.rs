@@ -13,10 +13,10 @@ use crate::ingress::settings::{Location, LocationResponse, Rewrite, SnippetRoute
 use crate::resources::is_alphanumeric_or;
 use crate::route_model::normalize_path;
 
-/// The most directives of one Ingress. Each rewrite is compared with all others.
+/// The maximum number of `rewrite` and `location` directives per Ingress. Each rewrite is compared with all others.
 const DIRECTIVES_MAX: usize = 64;
 
-/// The ways to start a URL with the request's own scheme and host.
+/// The URL prefixes that denote the request's own scheme and host.
 const SAME_ORIGINS: [&str; 3] = [
     "$scheme://$host",
     "$scheme://$http_host",
@@ -82,7 +82,7 @@ fn has_top_level_alternatives(pattern: &str) -> bool {
     matches!(Parser::new().parse(pattern), Ok(Ast::Alternation(_)))
 }
 
-/// The parameters of a query that has no variables and needs no decoding.
+/// Parses a query into parameters. Returns `None` if it has variables or needs decoding.
 fn parameters(query: &str) -> Option<Vec<(String, String)>> {
     let is_plain = |text: &str| is_alphanumeric_or(text, "-._~");
     let parameter = |pair: &str| {

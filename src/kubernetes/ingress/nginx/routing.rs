@@ -21,7 +21,7 @@ pub(crate) fn https_redirect(annotations: &Annotations<'_>, options: &mut Ingres
     }
 }
 
-/// A temporary redirect takes precedence over a permanent one.
+/// Translates `temporal-redirect` and `permanent-redirect`. The temporary redirect takes precedence.
 pub(crate) fn redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let kinds = [("temporal-redirect", 302), ("permanent-redirect", 301)];
     let Some((name, status, url)) = kinds

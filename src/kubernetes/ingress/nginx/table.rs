@@ -26,9 +26,10 @@ pub(crate) enum Handling {
     Ignored,
     /// A limit that is ignored, with an Event and a problem in `weir status`.
     Unenforced,
-    /// An access control: requests get 503.
+    /// An unsupported access control: requests get 503.
     Closes(AccessScope),
-    /// nginx configuration: applied if it only changes headers, rewrites or answers, ignored with an Event if it cannot restrict access, or else like `Closes`.
+    /// An nginx snippet. It is applied if it only changes headers, rewrites paths or responds; ignored with an Event if it
+    /// cannot restrict access; and otherwise handled like `Closes`.
     Snippet(AccessScope),
 }
 

@@ -11,7 +11,7 @@ use super::{access, canary, directives, snippet};
 use crate::ingress::settings::IngressOptions;
 use crate::resources::{Objects, with_prefix};
 
-/// Prefixes that look like that of ingress-nginx: its former one, and those of F5's controller.
+/// Annotation prefixes that resemble that of ingress-nginx: its previous prefix, and those of F5's controller.
 const SIMILAR_PREFIXES: [&str; 3] = ["ingress.kubernetes.io/", "nginx.com/", "nginx.org/"];
 
 /// Parts of the names of annotations that only older versions of ingress-nginx have.
@@ -25,7 +25,7 @@ const OBSOLETE: [&str; 7] = [
     "secure-backends",
 ];
 
-/// Adds the effects of `annotations` and of the controller's `defaults` to `ways`.
+/// Applies `annotations` and the controller's `defaults` to `options`.
 pub(crate) fn read(
     annotations: &BTreeMap<String, String>,
     defaults: Option<&Defaults>,
@@ -132,7 +132,8 @@ impl Annotations<'_> {
         }
     }
 
-    /// An unset Helm value yields an empty access rule, which must not open the Ingress unnoticed.
+    /// Closes the Ingress if an access annotation is empty, and reports empty limits. An unset Helm value yields an empty
+    /// annotation, which must not open the Ingress unnoticed.
     fn check_empty_values(&self, is_empty: impl Fn(&str) -> bool, options: &mut IngressOptions) {
         let [allowlist, whitelist] = ["allowlist-source-range", "whitelist-source-range"];
         let has_list = self.explicit(allowlist).or(self.get(whitelist)).is_some();

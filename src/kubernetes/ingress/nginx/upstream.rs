@@ -54,7 +54,8 @@ pub(crate) fn passthrough(annotations: &Annotations<'_>, options: &mut IngressOp
     }
 }
 
-/// nginx's read timeout is the longest pause between two reads, before and within the response body.
+/// Translates the `proxy-*-timeout` annotations. nginx's read timeout is the longest pause between two reads, before and within
+/// the response body.
 pub(crate) fn timeouts(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let [connect, read, send] = [
         "proxy-connect-timeout",

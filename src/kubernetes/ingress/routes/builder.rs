@@ -18,7 +18,7 @@ use crate::resources::{Hostname, Kind, Problem, unsupported};
 use crate::route_model::{Action, Backend, Path, Route, Rule};
 
 impl<'o> Ingress<'o> {
-    /// Returns the request paths that `path` matches, and its route.
+    /// Returns the path match and the route for the Ingress path `path`.
     pub(crate) fn route(
         &self,
         path: &PathEntry<'_>,
@@ -61,7 +61,7 @@ impl<'o> Ingress<'o> {
         Ok((matched, route))
     }
 
-    /// The hostnames of its paths for the host `name`, with the aliases.
+    /// Returns the route hostnames for the host `name`, including its aliases.
     pub(crate) fn hostnames(&self, name: &str, host: &HostSettings<'_>) -> Result<Vec<Hostname>, Problem> {
         let mut hostnames = match name {
             "" => vec![Hostname::Any],
@@ -157,7 +157,7 @@ impl<'o> Ingress<'o> {
         Ok(action)
     }
 
-    /// The values of the nginx variables that are constant for a path with this `backend`.
+    /// Returns the values of the nginx variables that are constant for a path with this `backend`.
     fn variables(&self, backend: Option<&IngressBackend>) -> [String; 4] {
         let service = backend.and_then(|backend| backend.service.as_ref());
         [
@@ -168,7 +168,7 @@ impl<'o> Ingress<'o> {
         ]
     }
 
-    /// The route keys for requests that go to the backend.
+    /// Returns the route settings for requests that are forwarded to the backend.
     fn forwarding_settings(
         &self,
         entry: &PathEntry<'_>,
@@ -239,7 +239,7 @@ impl<'o> Ingress<'o> {
             .configure_upstream(upstream, (entry.host_name, variables), backends.keychain)
     }
 
-    /// Gives the path's canary its weight in `main`, and returns its rules for headers and cookies.
+    /// Adds the path's canary to `main` as a weighted backend, and returns the canary's rules for headers and cookies.
     fn canary_rules(
         &self,
         main: &mut Rule,
@@ -296,12 +296,12 @@ impl<'o> Ingress<'o> {
     }
 }
 
-/// Notes the Services of `route`, and applies Kong's annotations to its rules.
+/// Records the Services that `route` uses, and applies Kong's annotations to its rules.
 pub(crate) fn finish_route(route: &mut Route<'_>) {
     let upstreams = route.rules.iter().flat_map(|rule| rule.action.upstreams());
     route.services = upstreams.map(|one| one.service.clone()).collect();
     kong::apply_annotations(route);
 }
 
-/// The status of requests whose backend cannot be resolved.
+/// The response status for requests whose backend cannot be resolved.
 pub(super) const NO_BACKEND_STATUS: u16 = 503;

@@ -1,7 +1,7 @@
-//! Makes paths match however a request percent-encodes them.
+//! Makes paths match regardless of how a request percent-encodes them.
 //!
 //! nginx matches the decoded path, so `/%40me` is `/@me`. Weir's router sees the normalized path, in which only unreserved
-//! characters are decoded. The translation therefore adds the other spellings to each path.
+//! characters are decoded. The translation therefore adds the other encodings of each path.
 
 use std::convert::Infallible;
 use std::fmt::Write as _;
@@ -13,13 +13,14 @@ use regex_syntax::hir::{Class, Hir, HirKind};
 
 use crate::route_model::{Action, Match, Path, Rule, normalize_path};
 
-/// The most characters with two spellings in a literal path. Each doubles its matches, of which a route can have 64.
+/// The maximum number of bytes in a literal path that are valid both raw and percent-encoded. Each doubles the matches, of
+/// which a route can have 64.
 const AMBIGUOUS_BYTES_MAX: usize = 3;
 
-/// The most matches of one route.
+/// The maximum number of matches in one route.
 const MATCHES_MAX: usize = 64;
 
-/// The longest pattern of a route. Converting a longer one would only waste time.
+/// The maximum length of a route's regular expression. Converting a longer one would only waste time.
 const PATTERN_BYTES_MAX: usize = 1024;
 
 /// Whether a normalized path can contain `byte` percent-encoded.
@@ -27,17 +28,18 @@ fn can_be_encoded(byte: u8) -> bool {
     !(byte == 0 || byte.is_ascii_alphanumeric() || b"-._~".contains(&byte))
 }
 
-/// Whether a normalized path can contain `byte` itself.
+/// Whether a normalized path can contain `byte` unencoded.
 fn can_be_raw(byte: u8) -> bool {
     byte.is_ascii_graphic() && !b"?#\\".contains(&byte)
 }
 
-/// Whether `byte` has both spellings. Encoded slashes are left to `routing.escaped_slashes`.
+/// Whether `byte` can occur both raw and percent-encoded. Encoded slashes are left to `routing.escaped_slashes`.
 fn is_ambiguous(byte: u8) -> bool {
     can_be_encoded(byte) && can_be_raw(byte) && !b"/%".contains(&byte)
 }
 
-/// Encodes the bytes of a literal path that requests must encode. `?` and `#` are errors unless `is_nginx`.
+/// Percent-encodes the bytes of a literal path that requests must encode. `?` and `#` are encoded only if `is_nginx`, and
+/// otherwise remain invalid.
 pub(crate) fn percent_encode(path: &str, is_nginx: bool) -> String {
     let spelled = |byte: u8| match byte {
         b' ' | 0x80.. => format!("%{byte:02X}"),
@@ -47,9 +49,9 @@ pub(crate) fn percent_encode(path: &str, is_nginx: bool) -> String {
     path.bytes().map(spelled).collect()
 }
 
-/// If no route can have the [`percent_encode`] literal `path`, returns its longest prefix that one can have.
+/// Returns the longest prefix of the percent-encoded `path` that a route can match, or `None` if the whole path is supported.
 pub(crate) fn supported_prefix(path: &str) -> Option<&str> {
-    /// Leaves room for other spellings within the limit of a route's path.
+    /// Leaves space for the other encodings within the maximum length of a route's path.
     const BYTES_MAX: usize = 1000;
     let has_invalid_escape = normalize_path(path).is_err();
     let is_supported =
@@ -67,18 +69,18 @@ pub(crate) fn supported_prefix(path: &str) -> Option<&str> {
     (end < path.len()).then(|| &path[..end])
 }
 
-/// Whether a literal path has too many spellings to list.
+/// Whether a literal path has too many possible percent-encodings to enumerate.
 pub(crate) fn has_too_many_encodings(path: &str) -> bool {
     path.bytes().filter(|byte| is_ambiguous(*byte)).count() > AMBIGUOUS_BYTES_MAX
 }
 
-/// A match for each spelling of `path`.
+/// Returns a match for each percent-encoding of `path`.
 pub(crate) fn matches(path: &Path) -> Vec<Match> {
     path_encodings(path).into_iter().map(Match::from).collect()
 }
 
-/// Matches a literal path with escapes as nginx reads it: `/a%20b` is the decoded form of the request `/a%2520b`. `path` is the
-/// translation of `written`, which takes the escapes as those of the request.
+/// Returns matches that treat each `%` in the Ingress path `written` as a literal, as nginx does: `/a%20b` matches the request
+/// `/a%2520b`. `path` is the regular translation of `written`, and determines the match type.
 pub(crate) fn literal_percent_matches(path: &Path, written: &str) -> Vec<Match> {
     let text = percent_encode(&written.replace('%', "%25"), true);
     if !written.contains('%') || supported_prefix(&text).is_some() {
@@ -93,7 +95,7 @@ pub(crate) fn literal_percent_matches(path: &Path, written: &str) -> Vec<Match> 
     literal.iter().flat_map(matches).collect()
 }
 
-/// All spellings of `path`, starting with itself. Only itself if it is a regular expression or has too many.
+/// Returns `path`, followed by its other percent-encodings unless it is a regular expression or has too many.
 fn path_encodings(path: &Path) -> Vec<Path> {
     let (text, variant): (_, fn(String) -> Path) = match path {
         Path::Exact(text) => (text, Path::Exact),
@@ -107,7 +109,7 @@ fn path_encodings(path: &Path) -> Vec<Path> {
     }
 }
 
-/// All spellings of `text`, starting with itself.
+/// Returns `text`, followed by its other percent-encodings.
 fn all_encodings(text: &str) -> Vec<String> {
     let mut all = vec![text.to_owned()];
     // From the end, so that the earlier positions stay valid.
@@ -119,14 +121,14 @@ fn all_encodings(text: &str) -> Vec<String> {
     all
 }
 
-/// Returns a rule that rejects the other spellings of a protected literal path, if it has too many to list.
+/// Returns a rule that rejects the other percent-encodings of a protected literal path, if there are too many to enumerate.
 pub(crate) fn reject_encodings(label: &str, path: &Path) -> Option<Rule> {
     let (Path::Exact(text) | Path::Prefix(text) | Path::StartsWith(text)) = path else {
         return None;
     };
     let ambiguous = text.bytes().enumerate().filter(|(_, byte)| is_ambiguous(*byte));
     let mut later = ambiguous.skip(AMBIGUOUS_BYTES_MAX);
-    // These are longer than any listed spelling of another path that this one is below, and so outrank it.
+    // These prefixes are longer than any enumerated encoding of a parent path, and so take precedence over it.
     let (end, _) = later.next()?;
     let mut starts = all_encodings(&text[..=end]).split_off(1);
     for (at, byte) in later.take(MATCHES_MAX - starts.len()) {
@@ -144,7 +146,7 @@ pub(crate) fn reject_encodings(label: &str, path: &Path) -> Option<Rule> {
     ))
 }
 
-/// The origin of a regular expression.
+/// The properties of the Ingress that a regular expression comes from.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct PatternSource {
     pub(crate) is_nginx: bool,
@@ -184,7 +186,7 @@ pub(crate) fn for_normalized_paths(pattern: &str, source: PatternSource) -> Stri
 struct PatternEditor<'p> {
     pattern: &'p str,
     edits: Vec<(Range<usize>, String)>,
-    /// The dot of a final `.*` or `.+`, which matches all spellings as it is.
+    /// The span of the dot in a final `.*` or `.+`, which already matches all encodings.
     trailing_dot: Option<Span>,
     /// The offset after the last literal that is never percent-encoded.
     unencoded_end: Option<usize>,
@@ -217,7 +219,7 @@ impl ast::Visitor for PatternEditor<'_> {
                 // In PCRE, `$` also matches before a final line feed.
                 AssertionKind::EndLine => self.source.is_nginx.then(|| "(?:%0A)?$".to_owned()),
                 AssertionKind::StartLine | AssertionKind::StartText | AssertionKind::EndText => None,
-                // The rest are word boundaries, which take the last digit of an escape for a word character.
+                // The rest are word boundaries, which would treat the last digit of an escape as a word character.
                 _ => (self.unencoded_end != Some(range.start)).then(|| "(?:)".to_owned()),
             },
             Ast::Dot(span) => (self.trailing_dot != Some(**span)).then(|| "(?:[^%]|%..)".to_owned()),
@@ -252,7 +254,7 @@ pub(super) fn parse_bytes(pattern: &str) -> Option<Hir> {
     parser.parse(pattern).ok()
 }
 
-/// Whether the class `written` contains each byte.
+/// Returns a table of the bytes that the character class `written` matches.
 fn class_members(written: &str) -> Option<[bool; 256]> {
     let mut members = [false; 256];
     let mut add = |byte: u8| members[usize::from(byte)] = true;
@@ -338,8 +340,8 @@ mod tests {
         }
     }
 
-    /// Compares random patterns of `parts` with their conversions, on random spellings of random paths. `is_correct` gets the
-    /// results of the original and of the conversion.
+    /// Compares random patterns built from `parts` with their conversions, on random encodings of random paths. `is_correct`
+    /// gets the results of the original and of the conversion.
     fn compare_conversions(parts: &[&str], source: PatternSource, is_correct: fn(bool, bool) -> bool) {
         let characters = ["a", "4", "0", "@", ":", "+", " ", "é", "?", "%", "|"];
         let mut random = StdRng::seed_from_u64(39);

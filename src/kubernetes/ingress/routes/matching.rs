@@ -12,18 +12,19 @@ use crate::resources::{Problem, unsupported};
 use crate::route_model::{Path, normalize_path, trim_trailing_slash};
 
 impl Ingress<'_> {
-    /// Whether its paths match every spelling of a request: as in nginx, or because a backend takes `/%40me` for a protected `/@me`.
+    /// Whether the paths match every percent-encoding of a request. This holds for nginx, and for protected paths, because a
+    /// backend treats `/%40me` as `/@me`.
     pub(super) fn matches_decoded(&self) -> bool {
         self.options.is_nginx || self.may_restrict_access()
     }
 
-    /// The regular expression in a path with Kong's marker.
+    /// Returns the regular expression in `path`, if the path starts with Kong's regex prefix.
     pub(crate) fn kong_pattern<'p>(&self, path: &'p str) -> Option<&'p str> {
         let marker = self.options.regex_prefix.as_deref().unwrap_or("/~");
         path.strip_prefix(marker).filter(|_| !self.options.is_nginx)
     }
 
-    /// What the path matches, and why its requests must be rejected.
+    /// Returns the path match for `entry`, with a problem if the matching requests must be rejected.
     pub(super) fn path_match(
         &self,
         entry: &PathEntry<'_>,
@@ -94,7 +95,7 @@ impl Ingress<'_> {
         else {
             return (Path::Regex(regex), None);
         };
-        // Kong does not decode reserved characters either, so the other spellings are no reason to close its path.
+        // Kong does not decode reserved characters either, so the other encodings are no reason to close the path.
         if self.options.is_kong && Pattern::try_new(&as_written(pattern)).is_ok() {
             notes.push(format!(
                 "path `{pattern}` is too large to match percent-encoded reserved characters too; as in Kong, they match only as written"
@@ -111,7 +112,7 @@ impl Ingress<'_> {
     }
 }
 
-/// Respells text that is literal in PCRE but an operator in Rust: `&&` and `~~` in a class, `\<` and `\>`.
+/// Rewrites syntax that is literal in PCRE but an operator in Rust's `regex_match`: `&&` and `~~` in a class, `\<` and `\>`.
 pub(crate) fn keep_pcre_literals(pattern: &str) -> String {
     let mut text = String::new();
     let mut characters = pattern.chars().peekable();
@@ -126,7 +127,8 @@ pub(crate) fn keep_pcre_literals(pattern: &str) -> String {
     text
 }
 
-/// ingress-nginx prepends `^` without a group, so in `/a|/b` the second alternative matches anywhere in the path.
+/// Lets every alternative but the first match anywhere in the path, because ingress-nginx prepends `^` to `/a|/b` without a
+/// group.
 fn anchor_first_alternative(pattern: &str) -> String {
     let mut text = pattern.to_owned();
     if let Ok(Ast::Alternation(alternation)) = &Parser::new().parse(pattern) {

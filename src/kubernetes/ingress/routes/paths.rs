@@ -1,4 +1,4 @@
-//! Lists the paths and default backends of an Ingress that are served, and reports those that another Ingress takes.
+//! Lists the paths and default backends of an Ingress that are served, and reports those that another Ingress shadows.
 
 use crate::ingress::hosts::{HostSettings, Hosts};
 use crate::ingress::resource::Ingress;
@@ -12,9 +12,9 @@ pub(crate) struct PathEntry<'p> {
     pub(crate) host_name: &'p str,
     pub(crate) host: &'p HostSettings<'p>,
     pub(crate) path: Option<&'p IngressPath>,
-    /// It stands for `path` with a trailing slash; see [`HostSettings::needs_slash_variant`].
+    /// Whether this entry is the variant of `path` with a trailing slash; see [`HostSettings::needs_slash_variant`].
     pub(crate) appends_slash: bool,
-    /// `None` for the requests of a host that match no path.
+    /// The backend, or `None` for the entry that returns 404 when no path of the host matches.
     pub(crate) backend: Option<&'p IngressBackend>,
 }
 
@@ -27,25 +27,25 @@ impl PathEntry<'_> {
         }
     }
 
-    /// Whether it is the path of a single HTTP-01 challenge, with a path type that cert-manager uses.
+    /// Whether this is the path of a single ACME HTTP-01 challenge, with a path type that cert-manager uses.
     pub(super) fn is_acme_solver(&self) -> bool {
         self.path
             .is_some_and(|one| one.path_type != "Prefix" && Path::Exact(one.path.clone()).is_acme_challenge())
     }
 
-    /// Why an access control of the whole host closes it. Like authentication, that does not apply to a challenge.
+    /// Returns the reason if a host-wide access control rejects all requests to this path. ACME challenges are exempt.
     pub(crate) fn host_closed_reason(&self) -> Option<&str> {
         self.host.closed_reason.as_deref().filter(|_| !self.is_acme_solver())
     }
 
-    /// The text of the path; `None` for a default backend.
+    /// Returns the path as written, with any appended slash; `None` for a default backend.
     pub(crate) fn path_text(&self) -> Option<String> {
         let slash = if self.appends_slash { "/" } else { "" };
         Some(format!("{}{slash}", self.path?.path))
     }
 }
 
-/// The source of a route within its Ingress.
+/// The part of an Ingress that a route is generated from.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RouteSource {
     Path,
@@ -57,13 +57,15 @@ pub(crate) enum RouteSource {
 }
 
 impl Ingress<'_> {
-    /// Paths with a higher rank come first. Among equally long ones, ingress-nginx starts at the end of the alphabet.
+    /// Returns the sort key of a path; higher goes first. Paths sort by length, and for ingress-nginx then in reverse
+    /// alphabetical order.
     pub(crate) fn rank(&self, entry: &PathEntry<'_>) -> (usize, String) {
         let path = entry.path_text().unwrap_or_default();
         (path.len(), if self.options.is_nginx { path } else { String::new() })
     }
 
-    /// Its paths, followed by its default backend or a 404 for each host; and a sentence for each one that another Ingress takes.
+    /// Returns the served paths, followed by the default backend or a 404 entry for each host. Also returns a message for each
+    /// path that another Ingress shadows.
     pub(crate) fn paths<'p>(&'p self, hosts: &'p Hosts<'p>) -> (Vec<PathEntry<'p>>, Vec<String>) {
         let spec = &self.object.spec;
         let (mut paths, mut shadowed) = (Vec::new(), Vec::new());
@@ -112,7 +114,7 @@ impl Ingress<'_> {
         (paths, shadowed)
     }
 
-    /// Messages about its access controls that do not apply as written. `paths` and `shadowed` come from [`Self::paths`].
+    /// Returns messages about access controls that do not apply as written. `paths` and `shadowed` come from [`Self::paths`].
     pub(crate) fn unenforced_messages(&self, paths: &[PathEntry<'_>], shadowed: &[String]) -> Vec<String> {
         let shadowed = shadowed.iter().filter(|_| self.options.is_protected());
         let shadowed = shadowed
@@ -129,7 +131,7 @@ impl Ingress<'_> {
 }
 
 impl Ingress<'_> {
-    /// Reports where passthrough for the host of a path differs from ingress-nginx, or defeats a limit.
+    /// Warns if TLS passthrough on the path's host differs from ingress-nginx, or bypasses a rate limit.
     pub(crate) fn report_passthrough(&self, entry: &PathEntry<'_>, diagnostics: &mut Diagnostics) {
         let host = entry.host_name;
         if let Some(relay) = entry.host.passthrough_by {

@@ -7,7 +7,7 @@ use crate::ingress::resource::{Ingress, is_root};
 use crate::route_model::{Action, Match, Path, Rule, normalize_path};
 
 impl Ingress<'_> {
-    /// Puts the redirects of a path before its `rules`.
+    /// Adds the redirect rules of a path to its `rules`.
     pub(crate) fn add_redirects(&self, rules: &mut Vec<Rule>, entry: &PathEntry<'_>, matched: &Path) {
         let options = &self.options;
         let is_redirected = !self.is_acme_challenge(entry, matched)
@@ -32,7 +32,7 @@ impl Ingress<'_> {
         }
     }
 
-    /// Puts a redirect to HTTPS before `rules` if one is due, and returns whether it did.
+    /// Inserts a redirect to HTTPS before `rules` if one is required, and returns whether it did.
     pub(crate) fn add_https_redirect(&self, rules: &mut Vec<Rule>, label: &str, has_tls: bool) -> bool {
         let options = &self.options;
         let Some(status) = options.https_status.filter(|_| options.is_https_forced || has_tls) else {
@@ -52,7 +52,7 @@ impl Ingress<'_> {
         true
     }
 
-    /// For the path `/a/`, nginx redirects `/a` to it, unless that is a path too.
+    /// Returns nginx's redirect from `/a` to the path `/a/`, unless the host also has the path `/a`.
     fn slash_redirect(&self, entry: &PathEntry<'_>) -> Option<Rule> {
         let written = &entry
             .path
@@ -72,7 +72,7 @@ impl Ingress<'_> {
         ))
     }
 
-    /// The host that `from-to-www-redirect` adds for `host`.
+    /// Returns the extra host that `from-to-www-redirect` adds: `host` with `www.` added or removed.
     pub(crate) fn www_alias(&self, host: &str) -> Option<String> {
         if !self.options.redirects_www || host.is_empty() || host.starts_with('*') {
             return None;
@@ -83,7 +83,7 @@ impl Ingress<'_> {
         )
     }
 
-    /// That host, and the rule that redirects it to `host`.
+    /// Returns the extra host of `from-to-www-redirect`, and the rule that redirects it to `host`.
     pub(crate) fn www_redirect(&self, host: &str, label: String) -> Option<(String, Rule)> {
         let other = self.www_alias(host)?;
         let status = self.options.https_status.unwrap_or(308);
@@ -92,7 +92,8 @@ impl Ingress<'_> {
     }
 }
 
-/// Among regular expressions, the scheme condition of another path's redirect would outrank `rules`, unless they have it too.
+/// Adds a copy of each match that requires plain HTTP. Without it, among regular expressions, the scheme condition of another
+/// path's redirect would outrank `rules`.
 pub(crate) fn add_http_matches(rules: &mut [Rule]) {
     for rule in rules {
         let matches: Vec<_> = rule.matches.iter().map(Match::for_plain_http).collect();

@@ -10,7 +10,7 @@ use crate::ingress::settings::IngressOptions;
 use crate::route_model::Path;
 
 impl IngressOptions {
-    /// Adds the rewrite of the matched `path` to `keys`. `nginx_target` comes from [`Self::target_for`].
+    /// Adds the route settings that rewrite the matched `path` to `keys`. `nginx_target` comes from [`Self::target_for`].
     pub(crate) fn rewrite(
         &self,
         nginx_target: Option<&str>,
@@ -49,7 +49,7 @@ impl IngressOptions {
     }
 }
 
-/// The redirect that nginx sends for a `rewrite-target` that is a URL.
+/// Returns the redirect that nginx sends if `rewrite-target` is a URL.
 pub(crate) fn target_redirect(target: &str, path: &Path, origin: &Origin) -> Option<Item> {
     let mut item = redirect_to(target, 302, false, origin).filter(|_| target.starts_with("http"))?;
     if let Path::Regex(pattern) = path
@@ -63,7 +63,7 @@ pub(crate) fn target_redirect(target: &str, path: &Path, origin: &Origin) -> Opt
     Some(item)
 }
 
-/// `target` in the syntax of a replacement. As in nginx, groups that `pattern` lacks are empty.
+/// Converts `target` to a regex replacement string. As in nginx, references to groups that `pattern` lacks are empty.
 pub(crate) fn replacement(target: &str, pattern: &str) -> String {
     let mut text = brace_groups(target);
     if let Some(parsed) = parse_bytes(pattern) {

@@ -1,7 +1,8 @@
 //! Turns the rewrites and locations of snippets into routes.
 //!
-//! nginx routes a rewritten request again. A route cannot, so the translation finds the path of the result in advance. If that is not
-//! one certain path of the same Ingress, the requests of the rewrite are rejected: they could bypass an access control.
+//! nginx routes a rewritten request again. Weir cannot, so the translation determines in advance which Ingress path serves the
+//! rewritten request. Unless that is always one path of the same Ingress, the requests are rejected, because they could bypass
+//! an access control.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +28,7 @@ use crate::resources::{Problem, unsupported};
 use crate::route_model::{Action, Path, Route, Rule, normalize_path};
 
 impl<'o> Ingress<'o> {
-    /// A route for each rewrite and location, on each host of its `paths`.
+    /// Returns a route for each snippet rewrite and location, on each host in `paths`.
     pub(crate) fn snippet_routes(
         &self,
         paths: &[PathEntry<'_>],
@@ -69,7 +70,8 @@ impl<'o> Ingress<'o> {
         routes
     }
 
-    /// Adds the rules of the rewrite at `index`. `own` has the paths of one host, at least one.
+    /// Adds the rules for the rewrite at `index` to `route`. `own` holds this Ingress's paths for one host, and must not be
+    /// empty.
     fn add_snippet_rewrite(
         &self,
         route: &mut Route<'o>,
@@ -119,7 +121,7 @@ impl<'o> Ingress<'o> {
         }
     }
 
-    /// A rewrite in a `configuration-snippet` must not take the requests of another Ingress.
+    /// Checks that a rewrite in a `configuration-snippet` does not match the requests of another Ingress.
     fn check_source(&self, rewrite: &Rewrite, entry: &PathEntry<'_>) -> Result<(), Problem> {
         let is_own = |prefix: &String| {
             let (certain, possible) = candidate_paths(entry, prefix, false);
@@ -138,7 +140,7 @@ impl<'o> Ingress<'o> {
         ))
     }
 
-    /// The path among `own` that serves the result of the rewrite at `index`.
+    /// Returns the path in `own` that serves requests after the rewrite at `index`.
     fn rewrite_destination<'p>(&self, index: usize, own: &[&'p PathEntry<'p>]) -> Result<&'p PathEntry<'p>, Problem> {
         let rewrite = &self.options.snippet_routes.rewrites[index];
         if self.options.is_passthrough || self.options.nginx_target.is_some() || self.options.redirect.is_some() {
@@ -183,7 +185,8 @@ impl<'o> Ingress<'o> {
         })
     }
 
-    /// Whether a snippet of the host may apply to a result, which begins with `start`, of the rewrite at `index`.
+    /// Whether another snippet rewrite or location of the host may apply after the rewrite at `index`, whose output begins with
+    /// `start`.
     fn is_routed_again(&self, index: usize, start: &str, entry: &PathEntry<'_>) -> bool {
         let rewrite = &self.options.snippet_routes.rewrites[index];
         let start = start.to_ascii_lowercase();
@@ -198,7 +201,7 @@ impl<'o> Ingress<'o> {
             .filter(|(ingress, _)| seen.insert(ingress.order));
         ingresses.any(|(ingress, _)| {
             let snippets = &ingress.options.snippet_routes;
-            // Those of the server run once, and those of a location on each visit.
+            // Server-level rewrites run once, and location-level rewrites each time the location is entered.
             let runs_later = |(other, later): &(usize, &Rewrite)| {
                 !later.is_host_wide || (rewrite.is_host_wide && rewrite.falls_through && *other > index)
             };
@@ -224,8 +227,8 @@ impl<'o> Ingress<'o> {
 
 type OwnedPath<'p> = (&'p Ingress<'p>, &'p IngressPath);
 
-/// The longest path of the host that takes all requests that begin with `start`, and the other paths that may take some of them.
-/// `is_whole` if `start` is the only request.
+/// Returns the longest path of the host that matches all requests beginning with `start`, and the other paths that may match
+/// some. If `is_exact`, `start` is the complete request path.
 fn candidate_paths<'p>(entry: &PathEntry<'p>, start: &str, is_exact: bool) -> (Option<OwnedPath<'p>>, Vec<OwnedPath<'p>>) {
     let fold = |text: &str| {
         if entry.host.has_patterns {
@@ -266,7 +269,7 @@ fn candidate_paths<'p>(entry: &PathEntry<'p>, start: &str, is_exact: bool) -> (O
     (certain, possible)
 }
 
-/// Whether the path `of` may get a request that begins with one of `literal_prefixes`.
+/// Whether `entry` may get a request whose path begins with one of the given prefixes.
 fn may_reach(entry: &PathEntry<'_>, prefixes: &[String]) -> bool {
     let own = entry
         .path
@@ -276,7 +279,7 @@ fn may_reach(entry: &PathEntry<'_>, prefixes: &[String]) -> bool {
     entry.backend.is_some() && prefixes.any(|prefix| prefix.starts_with(&own) || own.starts_with(&prefix))
 }
 
-/// Texts with one of which every path begins that the nginx regular expression `pattern` matches.
+/// Returns literal prefixes of the nginx regular expression `pattern`. Every matching path begins with one of them.
 fn literal_prefixes(pattern: &str) -> Vec<String> {
     let sequence = parse_anchored(pattern).map(|parsed| Extractor::new().extract(&parsed));
     let text = |literal: &Literal| String::from_utf8_lossy(literal.as_bytes()).into_owned();
@@ -284,14 +287,14 @@ fn literal_prefixes(pattern: &str) -> Vec<String> {
     texts.unwrap_or_else(|| vec!["/".to_owned()])
 }
 
-/// The parsed `pattern`, if it matches only at the start of a path.
+/// Parses `pattern`. Returns `None` unless it is anchored at the start of the path.
 fn parse_anchored(pattern: &str) -> Option<Hir> {
     let parsed = parse_bytes(pattern)?;
     let is_anchored = parsed.properties().look_set_prefix().contains(Look::Start);
     is_anchored.then_some(parsed)
 }
 
-/// The pattern for whole normalized paths in which nginx would find `pattern`.
+/// Converts the nginx `pattern`, which may match a substring, to one that matches a whole normalized path.
 fn full_path_pattern(pattern: &str, flags: &str) -> String {
     let source = PatternSource {
         is_nginx: true,
@@ -326,7 +329,7 @@ fn location_rule(label: String, location: &Location, entry: &PathEntry<'_>) -> R
     rule
 }
 
-/// Makes `action` send `path`, a part of a `rewrite` section, and the query of `rewrite` to its backend.
+/// Makes `action` forward requests with the path settings in `path` and the query parameters of `rewrite`.
 fn apply_rewrite(action: &mut Action, mut path: Item, rewrite: &Rewrite) {
     let keys = &mut action.filters.forward;
     if let Some(index) = keys.iter().position(|(key, _)| *key == "rewrite")

@@ -2,9 +2,9 @@
 
 use crate::route_model::{Action, Backend, ValueMatch, Match, Rule};
 
-/// Which requests a canary gets.
+/// The settings that select the requests of a canary Ingress.
 pub(crate) struct Canary {
-    /// In order of precedence.
+    /// The header and cookie conditions, in order of precedence.
     pub(crate) conditions: Vec<CanaryCondition>,
     pub(crate) weight: u32,
     pub(crate) weight_total: u32,
@@ -25,7 +25,8 @@ impl Canary {
         self.weight > 0
     }
 
-    /// The rules for requests that select `backend` or the main one by header or cookie. They keep the filters of `main`.
+    /// Returns the rules that select the canary `backend` or the main backend by header or cookie. They keep the filters of
+    /// `main`.
     pub(crate) fn conditional_rules(&self, main: &Rule, backend: &Backend) -> Vec<Rule> {
         let rule = |(index, condition): (usize, &CanaryCondition)| {
             let matches = main.matches.iter().map(|one| Match {
@@ -45,7 +46,7 @@ impl Canary {
         self.conditions.iter().enumerate().map(rule).collect()
     }
 
-    /// Gives `backend` its weight of the remaining requests.
+    /// Adds the canary `backend` to `main`, and splits the requests between the two by weight.
     pub(crate) fn split(&self, main: &mut Action, backend: Backend) {
         if let Some(first) = main.backends.first_mut().filter(|_| self.weight > 0) {
             first.weight = self.weight_total - self.weight;

@@ -11,7 +11,7 @@ use crate::resources::{Hostname, Kind, Name, Objects, Problem, unsupported};
 /// The target of `auth-url`, and the settings of its subrequest.
 pub(crate) struct AuthService {
     is_https: bool,
-    /// May be `$host`.
+    /// The host of the URL, which may be the variable `$host`.
     host: String,
     port: u16,
     /// The `external_auth` section without `upstream`.
@@ -40,7 +40,7 @@ impl AuthService {
         })
     }
 
-    /// The Service port that the URL names as `NAME.NAMESPACE.svc…`, or as `NAME.NAMESPACE` if that Service exists.
+    /// Returns the Service and port if the URL's host is `NAME.NAMESPACE.svc…`, or is `NAME.NAMESPACE` and that Service exists.
     pub(crate) fn service(&self, objects: &Objects) -> Option<(Name, u16)> {
         let mut labels = self.host.split('.');
         let (name, namespace) = (labels.next()?, labels.next()?);
@@ -52,7 +52,7 @@ impl AuthService {
         is_service.then_some((service, self.port))
     }
 
-    /// The host and path of the URL, for a request to `host`.
+    /// Returns the host and path of the URL, for a request to `host`.
     pub(crate) fn endpoint(&self, host: &str) -> (String, &str) {
         let path = text_at(&self.settings, "path").unwrap_or_default();
         (
@@ -61,7 +61,7 @@ impl AuthService {
         )
     }
 
-    /// The path of the sign-in page, if that is on `host`.
+    /// Returns the path of the sign-in page, if the page is on `host`.
     pub(crate) fn sign_in_path(&self, host: &str) -> Option<&str> {
         let url = self.settings.get("sign_in")?.as_text()?.split('?').next()?;
         let Some((_, rest)) = url.split_once("://") else {
@@ -71,7 +71,7 @@ impl AuthService {
         (authority == "{host}" || authority == host).then_some(path)
     }
 
-    /// Resolves the URL for a path of `host`, in an Ingress of `namespace`.
+    /// Resolves the URL to an upstream, for requests to `host` in an Ingress of `namespace`.
     pub(crate) fn upstream(
         &self,
         host: &str,

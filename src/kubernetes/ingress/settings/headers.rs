@@ -8,7 +8,7 @@ use crate::document::put_unless_empty;
 /// The nginx variables that are constant for one path, in the order of [`Variables`].
 const PATH_VARIABLES: [&str; 4] = ["$namespace", "$ingress_name", "$service_name", "$service_port"];
 
-/// `proxy_set_header` directives that ask for Weir's own behavior.
+/// The `proxy_set_header` names and values that match Weir's default behavior.
 pub(crate) const BUILT_IN_HEADERS: [(&str, &[&str]); 7] = [
     (
         "connection",
@@ -38,14 +38,14 @@ pub(crate) struct HeaderChanges(Vec<(String, HeaderChange)>);
 #[derive(Clone)]
 pub(crate) enum HeaderChange {
     Set(String),
-    /// Unless a trusted proxy sent it.
+    /// Sets the header unless a trusted proxy sent it.
     Default(String),
     Add(Vec<String>),
     Remove,
 }
 
 impl HeaderChanges {
-    /// The headers that ingress-nginx sends in addition to Weir's own.
+    /// Returns the forwarding headers that ingress-nginx sends in addition to those that Weir sends.
     pub(crate) fn forwarded() -> Self {
         let scheme = r#"$(headers["x-forwarded-proto"])"#;
         let port = r#"$(headers["x-forwarded-proto"] == "https" and "443" or "80")"#;
@@ -63,7 +63,8 @@ impl HeaderChanges {
         }
     }
 
-    /// Sets a header, or else removes the client's, unless Weir sets it or `value` is the client's anyway.
+    /// Sets a header, or removes the client's header if `value` is unsupported. Does nothing if Weir already sets the header,
+    /// or if `value` copies a client header.
     pub(crate) fn set_or_remove(&mut self, name: &str, value: &str) {
         let is_own = BUILT_IN_HEADERS.iter().any(|(existing, _)| existing.eq_ignore_ascii_case(name))
             || self.0.iter().any(|(existing, _)| existing.eq_ignore_ascii_case(name));
@@ -76,7 +77,7 @@ impl HeaderChanges {
         }
     }
 
-    /// Applies the `apply` of a snippet. `None` if no route can do that.
+    /// Adds a header change from a snippet. Returns `None` if a route cannot express it.
     pub(crate) fn apply(&mut self, name: &str, change: HeaderChange) -> Option<()> {
         let value = match &change {
             HeaderChange::Set(value) | HeaderChange::Default(value) => value,
@@ -104,7 +105,7 @@ impl HeaderChanges {
         Some(())
     }
 
-    /// As a `request_headers` or `response_headers` section; `None` if nothing changes.
+    /// Converts the changes to a `request_headers` or `response_headers` section; `None` if there are none.
     pub(crate) fn to_item(&self, variables: Variables<'_>, origin: &Origin) -> Option<Item> {
         let (mut item, mut removed) = (Item::section(origin), Vec::new());
         for (name, change) in &self.0 {
@@ -129,7 +130,7 @@ impl HeaderChanges {
     }
 }
 
-/// Replaces the variables that are constant for one path.
+/// Substitutes the nginx variables in `text` that are constant for one path.
 pub(crate) fn expand_variables(text: &str, variables: Variables<'_>) -> String {
     let pairs = PATH_VARIABLES.into_iter().zip(variables);
     pairs.fold(text.to_owned(), |text, (name, value)| text.replace(name, value))

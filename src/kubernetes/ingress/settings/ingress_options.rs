@@ -13,16 +13,16 @@ use crate::resources::spec::ingress::IngressPath;
 use crate::resources::{Hostname, Keychain, Name, Problem};
 use crate::validation::{is_enforcing, restricts_addresses};
 
-/// The request handling that annotations add to the `spec`.
+/// The settings that the annotations of an Ingress add to its `spec`.
 #[derive(Default)]
 pub(crate) struct IngressOptions {
     /// The status of the redirect to HTTPS; `None` disables it.
     pub(crate) https_status: Option<u16>,
-    /// The redirect applies even without a certificate.
+    /// Whether the redirect to HTTPS applies even to hosts without a certificate.
     pub(crate) is_https_forced: bool,
-    /// The Ingress is of Kong's class, whose wildcards and default backend differ from the specification.
+    /// Whether the Ingress has Kong's class, whose wildcards and default backend differ from the specification.
     pub(crate) is_kong: bool,
-    /// The Ingress is taken over from ingress-nginx, whose defaults apply.
+    /// Whether the Ingress is taken over from ingress-nginx, whose defaults then apply.
     pub(crate) is_nginx: bool,
     /// The `Strict-Transport-Security` value for hosts with TLS.
     pub(crate) hsts: Option<String>,
@@ -30,67 +30,67 @@ pub(crate) struct IngressOptions {
     /// The `basic_auth` section, and the Secret that its users come from.
     pub(crate) basic_auth: Option<Item>,
     pub(crate) htpasswd_secret: Option<Name>,
-    /// It asks for TLS passthrough for its hosts.
+    /// Whether the Ingress requests TLS passthrough for its hosts.
     pub(crate) is_passthrough: bool,
     pub(crate) cookie: Option<SessionCookie>,
     pub(crate) request_headers: HeaderChanges,
     pub(crate) response_headers: HeaderChanges,
-    /// The `Host` that the backend sees.
+    /// The `Host` header that is sent to the backend.
     pub(crate) upstream_host: Option<String>,
     /// The `X-Forwarded-Prefix` of rewritten requests.
     pub(crate) forwarded_prefix: Option<String>,
-    /// Each host with or without `www.` redirects to the one that the Ingress has.
+    /// Whether the `www.` or non-`www.` variant of each host redirects to that host.
     pub(crate) redirects_www: bool,
     /// Set if the Ingress is a canary of another one.
     pub(crate) canary: Option<Canary>,
-    /// Paths are regular expressions.
+    /// Whether the paths are regular expressions.
     pub(crate) uses_regex: bool,
-    /// The redirect that replaces the backend.
+    /// The redirect that is returned instead of forwarding to the backend.
     pub(crate) redirect: Option<Item>,
-    /// The redirect for `/`.
+    /// The redirect for requests to `/`.
     pub(crate) app_root: Option<Item>,
-    /// The path that upstreams see, in which `$1` is the first group.
+    /// The rewritten path that is sent upstream, in which `$1` is the first capture group.
     pub(crate) rewrite_target: Option<String>,
-    /// The same from `rewrite-target`, which does not apply to a path that equals it.
+    /// The rewritten path from nginx's `rewrite-target`. It does not apply to an Ingress path that equals it.
     pub(crate) nginx_target: Option<String>,
-    /// Upstreams see the path without what matched.
+    /// Whether the matched part of the path is removed before forwarding.
     pub(crate) strips_path: bool,
-    /// Marks a path as a regular expression, instead of `/~`.
+    /// The prefix that marks a path as a regular expression, if it is not `/~`.
     pub(crate) regex_prefix: Option<String>,
-    /// More hosts with the same paths.
+    /// Additional hosts that serve the same paths.
     pub(crate) aliases: Vec<Hostname>,
     /// Proxy route settings for all requests, and for forwarded requests only.
     pub(crate) common_settings: Vec<(&'static str, Item)>,
     pub(crate) forward_settings: Vec<(&'static str, Item)>,
-    /// The backend's protocol.
+    /// Whether the backend uses HTTP/2, and whether it uses TLS.
     pub(crate) is_http2: bool,
     pub(crate) is_tls: bool,
-    /// The backend is called over TLS if the client came that way.
+    /// Whether the backend is called over TLS when the client connected over TLS.
     pub(crate) uses_listener_scheme: bool,
     pub(crate) proxy_tls: ProxyTls,
-    /// The rewrites and locations of its snippets.
+    /// The `rewrite` and `location` directives of the snippets.
     pub(crate) snippet_routes: SnippetRoutes,
-    /// It has an access rule that does not come from the ConfigMap, or overrides one that does.
+    /// Whether the Ingress has an access rule that does not come from the ConfigMap, or overrides one that does.
     pub(crate) has_own_access_rules: bool,
-    /// It has Kong plugins that may limit or restrict requests.
+    /// Whether the Ingress has Kong plugins that may limit or restrict requests.
     pub(crate) has_restricting_plugins: bool,
     pub(crate) tuning: UpstreamOptions,
     /// Rate limit rules, each with the suffix of its name.
     pub(crate) limits: Vec<(&'static str, Item)>,
     /// The reason for rejecting all requests: an access control that Weir cannot enforce.
     pub(crate) closed_reason: Option<String>,
-    /// The annotation that closes all Ingresses with the same host.
+    /// The unenforceable annotation that causes all Ingresses with the same host to reject requests.
     pub(crate) host_closed_by: Option<String>,
     /// Messages about unsupported annotations.
     pub(crate) warnings: Vec<String>,
-    /// Remarks that are no difference from the previous controller.
+    /// Informational messages that do not indicate a difference from the previous controller.
     pub(crate) advisories: Vec<String>,
-    /// Limits and access rules that are not enforced as written.
+    /// Messages about limits and access rules that are not enforced as written.
     pub(crate) unenforced: Vec<String>,
 }
 
 impl IngressOptions {
-    /// Closes the Ingress, and reports `reason`.
+    /// Makes the Ingress reject all requests with 503, and reports `reason`.
     pub(crate) fn close(&mut self, reason: &str) {
         let text = format!("{reason}; requests are rejected with 503");
         self.unenforced.push(text.clone());
@@ -109,12 +109,12 @@ impl IngressOptions {
             .push(format!("`{annotation}` is not enforced; {remedy}"));
     }
 
-    /// Whether it has an access control, or is closed in place of one.
+    /// Whether the Ingress has an access control, or rejects all requests because one cannot be enforced.
     pub(crate) fn is_protected(&self) -> bool {
         self.authenticates() || self.restricts_addresses()
     }
 
-    /// Whether it has an access control that needs the request, or is closed in place of one.
+    /// Whether the Ingress authenticates requests, or rejects all requests because an access control cannot be enforced.
     pub(crate) fn authenticates(&self) -> bool {
         self.closed_reason.is_some() || self.auth.is_some() || self.basic_auth.is_some()
     }
@@ -124,18 +124,18 @@ impl IngressOptions {
         sections.any(|(key, section)| *key == "ip_restriction" && restricts_addresses(section))
     }
 
-    /// Whether it has a rate limit that can reject a request.
+    /// Whether the Ingress has a rate limit that can reject a request.
     pub(crate) fn is_limited(&self) -> bool {
         self.limits.iter().any(|(_, rule)| is_enforcing(rule))
     }
 
-    /// The `rewrite-target` that applies to `path`.
+    /// Returns the `rewrite-target` that applies to `path`.
     pub(crate) fn target_for(&self, path: &IngressPath) -> Option<&str> {
         let written = if path.path.is_empty() { "/" } else { &path.path };
         self.nginx_target.as_deref().filter(|target| *target != written)
     }
 
-    /// Adds the protocol and the connection settings to `forward_settings`, for a path of `host`.
+    /// Adds the protocol and the connection settings to an upstream, for requests to `host`.
     pub(crate) fn configure_upstream(
         &self,
         mut upstream: Upstream,
@@ -156,7 +156,7 @@ impl IngressOptions {
         Ok(upstream)
     }
 
-    /// Whether the backend is always called over TLS. The backend of TLS passthrough also gets plain HTTP requests that way.
+    /// Whether the backend is always called over TLS. With TLS passthrough, plain HTTP requests are also forwarded over TLS.
     pub(crate) fn uses_tls(&self) -> bool {
         self.is_tls || self.is_passthrough
     }

@@ -8,13 +8,13 @@ use crate::resources::{Hostname, Keychain, Name, Problem, unsupported};
 #[derive(Default)]
 pub(crate) struct ProxyTls {
     pub(crate) server_name: Option<String>,
-    /// Has the CA certificates, and may have a client certificate.
+    /// The Secret with the CA certificates and an optional client certificate.
     pub(crate) secret: Option<Name>,
     pub(crate) verifies_server: bool,
 }
 
 impl ProxyTls {
-    /// The TLS settings for `upstream`, in a path of `host`. Those of a BackendTLSPolicy take precedence.
+    /// Returns the TLS settings for `upstream`, for requests to `host`. The settings of a BackendTLSPolicy take precedence.
     pub(crate) fn resolve(
         &self,
         upstream: &Upstream,

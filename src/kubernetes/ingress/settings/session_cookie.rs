@@ -8,14 +8,14 @@ use crate::document::section_of;
 /// The cookie of `affinity: cookie`.
 pub(crate) struct SessionCookie {
     pub(crate) name: String,
-    /// Without it, that of the Ingress path applies.
+    /// The cookie's `Path` attribute. Defaults to the Ingress path.
     pub(crate) path: Option<String>,
-    /// The other attributes.
+    /// The cookie attributes other than `Path`.
     pub(crate) attributes: Vec<String>,
 }
 
 impl SessionCookie {
-    /// The `session_cookie` section for an Ingress path.
+    /// Returns the `session_cookie` section for an Ingress path.
     pub(crate) fn to_item(&self, path: &str, origin: &Origin) -> Item {
         let path = self.path.as_deref().unwrap_or(path);
         let attributes = format!("Path={path}; {}", self.attributes.join("; "));

@@ -12,26 +12,26 @@ pub(crate) struct SnippetRoutes {
 /// A `rewrite` directive.
 #[derive(Clone)]
 pub(crate) struct Rewrite {
-    /// Starts with `^`.
+    /// The regular expression to match, which starts with `^`.
     pub(crate) pattern: String,
     /// The new path, in which `$1` is the first group.
     pub(crate) path: String,
     /// Constant query parameters to add.
     pub(crate) query: Vec<(String, String)>,
-    /// It redirects the client, with this section apart from the path.
+    /// The `redirect` section without its path, if the directive redirects the client.
     pub(crate) redirect: Option<Item>,
-    /// It comes from `server-snippet`, and so applies to all paths of the host.
+    /// Whether the directive comes from `server-snippet`, and so applies to all paths of the host.
     pub(crate) is_host_wide: bool,
-    /// It has no flag, so the following rewrites see its result.
+    /// Whether the directive has no flag, so that the following rewrites apply to its result.
     pub(crate) falls_through: bool,
-    /// It has the flag `break` in a `configuration-snippet`, so its result is not routed again.
+    /// Whether the directive has the flag `break` in a `configuration-snippet`, so that its result is not routed again.
     pub(crate) keeps_backend: bool,
 }
 
-/// A `location` block that answers by itself.
+/// An nginx `location` block that responds directly, without a backend.
 #[derive(Clone)]
 pub(crate) struct Location {
-    /// `=`, `~`, `~*`, `^~` or nothing.
+    /// The match modifier: `=`, `~`, `~*`, `^~` or empty.
     pub(crate) modifier: String,
     pub(crate) path: String,
     pub(crate) response: LocationResponse,
@@ -40,6 +40,6 @@ pub(crate) struct Location {
 #[derive(Clone)]
 pub(crate) enum LocationResponse {
     Status(u16),
-    /// A `redirect` section.
+    /// Redirects the client as this `redirect` section specifies.
     Redirect(Item),
 }

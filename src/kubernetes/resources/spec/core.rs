@@ -34,17 +34,17 @@ pub(crate) struct ServicePort {
     pub(crate) port: u16,
     pub(crate) protocol: Option<String>,
     pub(crate) app_protocol: Option<String>,
-    /// A number, or the name of a port of the pods.
+    /// The port of the pods, as a number or a name.
     pub(crate) target_port: serde_json::Value,
 }
 
 impl ServicePort {
-    /// Its `targetPort`, if that is a number.
+    /// Returns `targetPort`, if it is a number.
     pub(crate) fn target_port_number(&self) -> Option<u16> {
         self.target_port.as_u64()?.try_into().ok()
     }
 
-    /// A Service can have the same port number for TCP and UDP.
+    /// Whether the port uses TCP. A Service can have the same port number for TCP and UDP.
     pub(crate) fn is_tcp(&self) -> bool {
         self.protocol.as_deref().is_none_or(|protocol| protocol == "TCP")
     }
@@ -62,7 +62,7 @@ pub(crate) struct LoadBalancer {
     pub(crate) ingress: Vec<LoadBalancerIngress>,
 }
 
-/// Where clients find a Service.
+/// An external address of a `LoadBalancer` Service.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct LoadBalancerIngress {
@@ -96,13 +96,13 @@ pub(crate) struct Endpoint {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct EndpointConditions {
-    /// Unknown counts as ready.
+    /// Whether the endpoint is ready. `None` counts as ready.
     pub(crate) ready: Option<bool>,
-    /// Unknown is as `ready`.
+    /// Whether the endpoint is serving. `None` means the same as `ready`.
     pub(crate) serving: Option<bool>,
 }
 
-/// The texts of a Secret, in base64, or of a `ConfigMap`, as they are.
+/// A Secret, whose `data` values are base64, or a `ConfigMap`, whose values are plain text.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct DataObject {
@@ -111,7 +111,7 @@ pub(crate) struct DataObject {
 }
 
 impl DataObject {
-    /// The text that a Secret has under `key`.
+    /// Returns the base64-decoded value of a Secret's `key`.
     pub(crate) fn decoded(&self, key: &str) -> Option<String> {
         String::from_utf8(STANDARD.decode(self.data.get(key)?).ok()?).ok()
     }

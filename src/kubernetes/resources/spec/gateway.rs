@@ -43,7 +43,7 @@ pub(crate) struct ListenerSetSpec {
     pub(crate) listeners: Vec<Lenient<Listener>>,
 }
 
-/// An address that the Gateway is to have.
+/// An address that is requested for a Gateway.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct GatewayAddress {
     pub(crate) r#type: Option<String>,
@@ -72,7 +72,7 @@ pub(crate) struct GatewayBackendTls {
     pub(crate) client_certificate_ref: Option<Reference>,
 }
 
-/// How clients prove who they are.
+/// The client certificate validation settings of a Gateway.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct FrontendTls {
@@ -158,7 +158,7 @@ pub(crate) struct LabelExpression {
 }
 
 impl LabelSelector {
-    /// Whether it selects what has `labels`. What it says in words that nobody knows selects nothing.
+    /// Whether the selector matches `labels`. An expression with an unknown operator matches nothing.
     pub(crate) fn selects(&self, labels: &BTreeMap<String, String>) -> bool {
         let is_met = |expression: &LabelExpression| {
             let value = labels.get(&expression.key);
@@ -215,7 +215,7 @@ pub(crate) struct PolicyTarget {
     pub(crate) group: String,
     pub(crate) kind: String,
     pub(crate) name: String,
-    /// The name of a port of the Service.
+    /// The targeted section: a port of a Service, a listener of a Gateway or a rule of a route.
     pub(crate) section_name: Option<String>,
 }
 

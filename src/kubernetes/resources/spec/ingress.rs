@@ -58,7 +58,7 @@ pub(crate) struct IngressService {
     pub(crate) port: IngressPort,
 }
 
-/// By its number, or by its name.
+/// A Service port, identified by number or by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct IngressPort {

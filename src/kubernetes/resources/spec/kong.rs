@@ -25,7 +25,8 @@ pub(crate) struct ConfigSource {
 }
 
 impl ConfigSource {
-    /// The Secret that a plugin in `namespace` refers to. Only a cluster plugin, which has none, may choose the namespace.
+    /// Returns the Secret that a plugin in `namespace` refers to. Only a cluster plugin, which has no namespace, may choose the
+    /// Secret's.
     pub(crate) fn secret(&self, namespace: &str) -> Name {
         let reference = &self.secret_key_ref;
         let namespace = if namespace.is_empty() {
@@ -41,7 +42,7 @@ impl ConfigSource {
 pub(crate) struct SecretKeyRef {
     pub(crate) name: String,
     pub(crate) key: String,
-    /// Only where the plugin is in none itself.
+    /// The namespace of the Secret. Only a `KongClusterPlugin` uses it.
     #[serde(default)]
     pub(crate) namespace: String,
 }
@@ -49,7 +50,7 @@ pub(crate) struct SecretKeyRef {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ConfigPatch {
-    /// A JSON pointer.
+    /// The JSON pointer to the setting to patch.
     #[serde(default)]
     pub(crate) path: String,
     pub(crate) value_from: ConfigSource,
@@ -60,14 +61,14 @@ pub(crate) struct ConfigPatch {
 pub(crate) struct Consumer {
     pub(crate) username: String,
     pub(crate) custom_id: String,
-    /// Names of Secrets.
+    /// The names of the credential Secrets.
     pub(crate) credentials: Vec<String>,
     #[serde(rename = "consumerGroups")]
     pub(crate) groups: Vec<String>,
 }
 
 impl Consumer {
-    /// Its `username`, or else its `custom_id`.
+    /// Returns `username`, or `custom_id` if that is empty.
     pub(crate) fn name(&self) -> &str {
         match &*self.username {
             "" => &self.custom_id,

@@ -10,7 +10,7 @@ use super::gateway::PolicyTarget;
 pub(crate) struct LimitPolicySpec {
     #[serde(default)]
     pub(crate) target_refs: Vec<PolicyTarget>,
-    /// As the configuration has them, in camelCase.
+    /// The rate limit rules, in the format of the configuration file but with camelCase keys.
     #[serde(default)]
     pub(crate) rules: Vec<Value>,
 }

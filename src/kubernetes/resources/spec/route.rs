@@ -13,11 +13,12 @@ pub(crate) struct RouteSpec<R> {
     pub(crate) parent_refs: Vec<ParentRef>,
     #[serde(default)]
     pub(crate) hostnames: Vec<String>,
-    /// Without any, there is one that takes everything.
+    /// The rules. If absent, the route has one rule that matches all requests.
     pub(crate) rules: Option<Vec<Lenient<R>>>,
 }
 
-/// What a route is attached to. It is written to the status as it was read, with defaults as the API server has them.
+/// A reference to the parent that a route attaches to. It is written back to the status as read, with the API server's
+/// defaults.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ParentRef {
@@ -68,7 +69,7 @@ pub(crate) struct PathMatch {
     pub(crate) value: Option<String>,
 }
 
-/// A header field or a parameter of the query, by what its value is compared with.
+/// The name and value of a header or query parameter, with the match type if it is used in a match.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct NamedValue {
     pub(crate) r#type: Option<String>,
@@ -101,7 +102,7 @@ pub(crate) struct GrpcMethod {
     pub(crate) method: String,
 }
 
-/// How long requests may take (GEP-2257).
+/// The request timeouts of a rule (GEP-2257).
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Timeouts {

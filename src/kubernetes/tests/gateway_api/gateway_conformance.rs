@@ -1,4 +1,4 @@
-//! The core tests of the conformance suite for `GatewayClass` and `Gateway`, each with objects in its shape.
+//! The core conformance tests for `GatewayClass` and `Gateway`, with objects modeled on those of the suite.
 
 use serde_json::json;
 

@@ -15,7 +15,7 @@ fn open_gateway() -> String {
     gateway("allowedListeners: {namespaces: {from: All}},")
 }
 
-/// A set and a route that is attached to it, both called `name`.
+/// Returns a `ListenerSet` and a route that is attached to it, both called `name`.
 fn listener_set(namespace: &str, name: &str, year: u16, listener: &str) -> String {
     format!(
         "

@@ -1,4 +1,4 @@
-//! The core tests of the conformance suite for `HTTPRoute`, each with objects in its shape.
+//! The core conformance tests for `HTTPRoute`, with objects modeled on those of the suite.
 
 use crate::tests::{ConformanceCase, Cluster, check};
 

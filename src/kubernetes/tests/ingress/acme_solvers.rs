@@ -12,7 +12,7 @@ use crate::tests::{Cluster, elements, text};
 const CHALLENGE: &str = "a.test/.well-known/acme-challenge/NzRQOsG_xaaa-bbbb";
 const SOLVER: &str = "web_one_8080";
 
-/// The Ingress that cert-manager creates, with further `annotations`.
+/// Returns the solver Ingress that cert-manager creates, with additional `annotations`.
 fn solver(annotations: &str, class: &str, path_type: &str) -> String {
     let annotations = format!("whitelist-source-range: '0.0.0.0/0,::/0', {annotations}");
     in_namespace(

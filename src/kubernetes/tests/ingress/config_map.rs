@@ -9,7 +9,7 @@ use crate::resources::Kind;
 use crate::tests::Cluster;
 use crate::translate::pipeline::translate;
 
-/// A cluster whose ConfigMap had `data`.
+/// Returns a cluster in which the ConfigMap of ingress-nginx had `data` and was then deleted.
 fn uninstalled(data: &str) -> Cluster {
     let mut cluster = cluster(&[config_map(data), ingress("web", "", "a.test/ one", "")]);
     cluster

@@ -11,7 +11,7 @@ use crate::tests::{Cluster, assert_resolves, elements, text};
 pub(crate) const HTTP: &str = "weir_ingress__80";
 pub(crate) const TLS: &str = "tls: [{hosts: [a.test], secretName: cert}],";
 
-/// An Ingress with one path. `annotations` are a YAML mapping without prefixes, and `url` is `HOST/PATH SERVICE`.
+/// Returns an Ingress with one path. `annotations` are a YAML mapping without prefixes, and `url` is `HOST/PATH SERVICE`.
 pub(crate) fn ingress(name: &str, annotations: &str, url: &str, more: &str) -> String {
     let annotations: serde_json::Map<String, Value> =
         serde_saphyr::from_str(&format!("{{{annotations}}}")).unwrap();
@@ -42,7 +42,7 @@ pub(crate) fn cluster(objects: &[String]) -> Cluster {
     cluster
 }
 
-/// A cluster with the Ingress `web` for `a.test/`, and that route.
+/// Returns a cluster with only the Ingress `web` for `a.test/`, and the route of that Ingress.
 pub(crate) fn single_ingress(annotations: &str) -> (Cluster, Value) {
     let cluster = cluster(&[ingress("web", annotations, "a.test/ one", "")]);
     let route = cluster.route("ingress_infra_web_0-0");

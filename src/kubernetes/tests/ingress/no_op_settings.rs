@@ -10,7 +10,7 @@ use super::tenants::{in_namespace, random_ingress};
 use crate::ingress::NGINX_PREFIX;
 use crate::tests::{Cluster, outcome};
 
-/// Annotations of ingress-nginx.
+/// Sets of ingress-nginx annotations that enforce nothing.
 const ANNOTATIONS: [&[(&str, &str)]; 12] = [
     &[("whitelist-source-range", "0.0.0.0/0,::/0")],
     &[("whitelist-source-range", "::/0, 128.0.0.0/1, 0.0.0.0/1, 10.0.0.1")],
@@ -41,7 +41,7 @@ const PLUGINS: [&str; 5] = [
     "plugin: correlation-id",
 ];
 
-/// The rules of a LimitPolicy.
+/// `LimitPolicy` rules that enforce nothing.
 const RULES: [&str; 4] = [
     "",
     "{windows: 5/minute, shadow: true}",
@@ -49,7 +49,7 @@ const RULES: [&str; 4] = [
     "{windows: 5/minute, exempt: [0.0.0.0/0, '::/0']}",
 ];
 
-/// Returns the Ingress `name` with a random neutral setting, and the objects that belong to that.
+/// Returns the Ingress `name` with a random setting that enforces nothing, and the objects that the setting needs.
 fn with_neutral_setting(random: &mut StdRng, name: &str, ingress: &str) -> String {
     let annotated = |text: &str| ingress.replacen("annotations: {", &format!("annotations: {{{text}"), 1);
     let plugin = format!(
@@ -96,7 +96,7 @@ fn with_neutral_setting(random: &mut StdRng, name: &str, ingress: &str) -> Strin
     }
 }
 
-/// The route and the result of each request.
+/// Returns the route and the result of each test request.
 fn routing(objects: &str) -> Vec<Value> {
     let mut cluster = Cluster::new(
         "- {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}",

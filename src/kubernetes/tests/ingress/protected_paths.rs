@@ -1,4 +1,4 @@
-//! No spelling of a request, and no other Ingress, takes the requests of a protected path.
+//! Neither another percent-encoding of a request nor another Ingress bypasses a protected path.
 
 use serde_json::{Value, json};
 use weir_config::request::path::{EscapedSlashes, normalize};
@@ -9,7 +9,7 @@ use crate::tests::{Cluster, elements};
 const ALLOWLIST: &str = "allowlist-source-range: 10.0.0.0/8";
 const REGEX: &str = "use-regex: 'true'";
 
-/// A cluster whose namespaces share all hosts.
+/// Returns a cluster whose namespaces share all hosts.
 fn cluster(objects: &[String]) -> Cluster {
     let mut cluster = super::nginx::cluster(objects);
     cluster.options.shared_hosts = vec!["*".to_owned()];
@@ -17,7 +17,7 @@ fn cluster(objects: &[String]) -> Cluster {
     cluster
 }
 
-/// The Service `two` is behind the protected path.
+/// Whether a request for `path` reaches the Service `two`, which is behind the protected path.
 fn is_protected(cluster: &Cluster, path: &str) -> bool {
     let path = normalize(path, EscapedSlashes::Check).unwrap();
     let answer = cluster.send(HTTP, &format!("a.test{path}"));

@@ -18,7 +18,7 @@ const NEXTCLOUD: &str = r"server-snippet: 'server_tokens off; proxy_hide_header 
 const ARTIFACTORY: &str = r"configuration-snippet: 'rewrite ^/(v2)/token /artifactory/api/docker/null/v2/token;
     rewrite ^/(v2)/([^\/]*)/(.*) /artifactory/api/docker/$2/$1/$3;'";
 
-/// The status, or the upstream and the URL that it gets, for an HTTPS request to `a.test`.
+/// Returns the response status, or the upstream and the forwarded URL, for an HTTPS request to `a.test`.
 fn served(cluster: &Cluster, path: &str) -> String {
     let route = cluster
         .route_for(HTTP, &format!("a.test{path} scheme:https"))
@@ -46,7 +46,7 @@ fn served(cluster: &Cluster, path: &str) -> String {
         .to_owned()
 }
 
-/// An Ingress with the path `/` for the Service `one`, and `/artifactory/` for `two`.
+/// Returns an Ingress with the path `/` for the Service `one`, and `/artifactory/` for `two`.
 fn two_paths(annotations: &str) -> String {
     let second = "{path: /artifactory/, pathType: ImplementationSpecific, backend: {service: {name: two, port: {number: 8080}}}}, ";
     ingress("web", annotations, "a.test/ one", "").replace("paths: [", &format!("paths: [{second}"))

@@ -1,4 +1,4 @@
-//! A namespace can neither take over nor disable what an older one has.
+//! A namespace can neither take over nor disable the hosts, routes and limits of an older namespace.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -11,7 +11,7 @@ use crate::tests::{Cluster, elements, text};
 
 pub(crate) const ALLOWLIST: &str = "allowlist-source-range: 10.0.0.0/8";
 
-/// Moves the objects in `text` to `namespace`, and makes them as old as `year`.
+/// Moves the objects in `text` to `namespace`, and sets their creation time to `year`.
 pub(crate) fn in_namespace(namespace: &str, year: u16, text: &str) -> String {
     text.replace(
         "- {kind:",
@@ -19,7 +19,7 @@ pub(crate) fn in_namespace(namespace: &str, year: u16, text: &str) -> String {
     )
 }
 
-/// A newer Ingress in the namespace `web`.
+/// Returns a newer Ingress in the namespace `web`.
 fn newer_ingress(annotations: &str, url: &str) -> String {
     in_namespace(
         "web",
@@ -92,7 +92,7 @@ pub(crate) fn random_ingress(random: &mut StdRng, name: &str, hosts: &[&str]) ->
         .replace("annotations: {", &format!("annotations: {{{conditions}"))
 }
 
-/// Everything that decides how the request is handled, and the path of the Ingress that does.
+/// Returns all settings that determine how `request` is handled, and the Ingress path that handles it.
 pub(crate) fn handling(cluster: &Cluster, request: &str) -> Option<Value> {
     let mut route = cluster.route_for(HTTP, request)?;
     let name = text(&route["name"]);

@@ -6,7 +6,7 @@ use crate::options::Options;
 use crate::resources::{Kind, Name};
 use crate::tests::{Cluster, assert_resolves, elements, text};
 
-/// What the Gateway of all Ingresses is called.
+/// The names of the HTTP and HTTPS listeners that all Ingresses share.
 const LISTENER: &str = "weir_ingress__80";
 const HTTPS_LISTENER: &str = "weir_ingress__443";
 
@@ -25,7 +25,7 @@ fn path(path: &str, r#type: &str) -> String {
     )
 }
 
-/// A cluster that takes over the Ingresses of `others`.
+/// Returns a cluster that takes over the Ingresses of the controllers in `others`.
 fn cluster(others: &str, objects: &str) -> Cluster {
     let mut cluster = Cluster::new("");
     cluster.options = Options {

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use crate::tests::{Cluster, elements};
 
-/// An `HTTPRoute` and an Ingress for `/api` with the `route` annotations, both leading to a Service with the `service` ones.
+/// Returns a cluster with an `HTTPRoute` and an Ingress for `/api`. Both have the `route` annotations, and forward to a Service
+/// with the `service` annotations.
 fn cluster(route: &str, service: &str) -> Cluster {
     let prefixed = |text: &str| {
         let entries = text.split("; ").filter(|entry| !entry.is_empty());

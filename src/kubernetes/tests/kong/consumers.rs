@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::tests::{Cluster, assert_resolves, elements};
 
-/// A route in `namespace` that references the plugin `p`.
+/// Returns a route in `namespace` that references the plugin `p`.
 fn route(namespace: &str) -> String {
     format!(
         "
@@ -13,7 +13,7 @@ fn route(namespace: &str) -> String {
     )
 }
 
-/// The cluster plugin `p`, and a consumer or group in the namespace `app` that references it.
+/// Returns the cluster plugin `p`, and a consumer or group in the namespace `app` that references it.
 fn referenced_plugin(plugin: &str, kind: &str) -> String {
     format!(
         "
@@ -89,7 +89,7 @@ fn a_transformer_stays_on_routes_in_other_namespaces() {
     );
 }
 
-/// A route with an ACL `deny` list, and a consumer with an API key and the credential `second`.
+/// Returns a cluster with a route that has an ACL `deny` list, and a consumer with an API key and the credential `second`.
 fn with_credential(second: &str, auth: &str) -> Cluster {
     Cluster::new(&format!(
         "{}

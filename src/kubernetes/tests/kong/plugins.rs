@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::tests::{Cluster, assert_resolves, elements, text};
 
-/// A route with two rules, of which the second leads to an annotated Service.
+/// Returns a route with two rules, of which the second forwards to an annotated Service.
 fn shop_route(annotations: &str, of_service: &str) -> String {
     format!(
         "
@@ -29,7 +29,7 @@ fn route(cluster: &Cluster, name: &str) -> Value {
         .unwrap()
 }
 
-/// The limits: what each counts by, and for which routes.
+/// Returns a summary of each rate limit rule, with its counter key and its routes.
 fn rules(cluster: &Cluster) -> Vec<String> {
     let rule = |rule: &Value| {
         let routes: Vec<_> = elements(&rule["route"]).iter().map(text).collect();

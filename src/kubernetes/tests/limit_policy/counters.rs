@@ -19,7 +19,7 @@ const LIMITED: &str = "
 - {kind: LimitPolicy, name: route, spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], rules: [{name: each, by: route, windows: 5/minute}]}}
 ";
 
-/// The counters of each proxy route whose name starts with `prefix`: rule names with their route or upstream keys.
+/// Returns the counters of each proxy route whose name starts with `prefix`: rule names with their route or upstream keys.
 fn counters(cluster: &Cluster, prefix: &str) -> BTreeSet<BTreeSet<String>> {
     let config = crate::translate::pipeline::translate(&cluster.objects, &cluster.options)
         .configuration

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::tests::{Cluster, assert_resolves, elements, text};
 
-/// Two listeners for hosts, with routes to two Services.
+/// A Gateway with two listeners for different hosts, and routes to two Services.
 const SHOP: &str = "
 - {kind: Gateway, name: shop, spec: {gatewayClassName: weir, listeners: [
     {name: any, port: 80, protocol: HTTP}, {name: vip, port: 80, protocol: HTTP, hostname: vip.test}]}}
@@ -34,7 +34,8 @@ fn target(kind: &str, name: &str, section: &str) -> String {
     format!("{{group: {group}, kind: {kind}, name: {name}{section}}}")
 }
 
-/// The rules of the proxy in short: the name of each, and how many routes of each rule of `cart` it is for, or its upstream.
+/// Returns a summary of each rate limit rule: its name, and either its upstream or its number of proxy routes for each rule of
+/// `cart`.
 fn rules(cluster: &Cluster) -> Vec<String> {
     let rule = |rule: &Value| {
         let scope = [&rule["route"], &rule["upstream"]].map(elements).concat();

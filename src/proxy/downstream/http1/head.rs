@@ -7,14 +7,14 @@ use hyper::ext::ReasonPhrase;
 use crate::protocol::headers::hop_by_hop::{accepts_trailers, content_length, has_connection_close, requests_keep_alive};
 use crate::protocol::http1::{Encoder, has_no_content, write_field};
 
-/// What the form of a response depends on.
+/// The properties of a request that determine how its response is framed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ResponseOptions {
-    /// The client speaks HTTP/1.0.
+    /// Whether the client uses HTTP/1.0.
     is_http10: bool,
     is_head: bool,
     accepts_trailers: bool,
-    /// Another request may follow.
+    /// Whether another request may follow on the connection.
     pub(super) keep_alive: bool,
 }
 
@@ -30,8 +30,8 @@ impl ResponseOptions {
     }
 }
 
-/// Writes the head of `response` with its `lines`, and says how its body is to be written. What delimits the body is said here alone, whatever
-/// its fields say; `form` learns whether the connection goes on.
+/// Writes the head of `response` with its preformatted header `lines`, and returns the encoder for its body. The framing
+/// headers are generated here, replacing those of the response. Updates `keep_alive` in `options`.
 pub(super) fn write<B: Body>(
     response: &Response<B>,
     lines: &[u8],
@@ -77,11 +77,11 @@ pub(super) fn write<B: Body>(
     encoder
 }
 
-/// The length that the head says, and how the body is written (RFC 9112 §6.3).
+/// Returns the `Content-Length` to send, if any, and the encoder for the body (RFC 9112 §6.3).
 fn framing<B: Body>(response: &Response<B>, options: ResponseOptions) -> (Option<u64>, Encoder) {
     let (status, headers, body) = (response.status(), response.headers(), response.body());
     let declared = || content_length(headers);
-    // RFC 9110 §8.6: a 304, and the answer to a HEAD, may tell of content that they do not have.
+    // RFC 9110 §8.6: a 304, and the response to a HEAD, may declare the length of a body that they omit.
     if has_no_content(status) {
         return (
             declared().filter(|_| status == StatusCode::NOT_MODIFIED),
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
     use crate::protocol::http1::{Limits, RequestReader};
 
-    /// A body of so many bytes, if that is known.
+    /// A body with an optional known length.
     struct SizedBody(Option<u64>);
 
     impl Body for SizedBody {
@@ -134,7 +134,7 @@ mod tests {
         }
     }
 
-    /// The fields of the response to `head`, how its body is written, and whether the connection goes on.
+    /// Returns the headers of the response to `head`, its body encoding, and whether the connection is kept alive.
     fn render(head: &str, status: u16, declared: Option<u64>, bytes: Option<u64>) -> String {
         let mut reader = RequestReader::new(Limits {
             request_line_bytes_max: 100,

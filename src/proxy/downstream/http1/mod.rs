@@ -67,7 +67,8 @@ impl Http1Connection {
         boxed(self.close()).await
     }
 
-    /// Reads the next head, and returns the future that answers it. Returns `None` if the connection ends first.
+    /// Reads the next request head, and returns the future that produces its response. Returns `None` if the connection ends
+    /// first.
     fn poll_request(&self, cx: &mut Context<'_>) -> Poll<Option<(Boxed<'static, ServeResult>, ResponseOptions)>> {
         let mut shared = self.shared.borrow_mut();
         if shared.input.bytes.is_empty() && !ready!(self.poll_read_head(&mut shared, cx)) {
@@ -175,7 +176,7 @@ impl Http1Connection {
         encoder
     }
 
-    /// Writes the body of `response` as fast as the client reads it. `gathered` is the result of buffering its first part. Its
+    /// Writes the body of `response` as fast as the client reads it. `buffered` is the result of buffering its first part. Its
     /// last part stays in the buffer.
     async fn stream_body(
         &self,

@@ -18,12 +18,13 @@ use crate::protocol::body::{BodySource, DISCARDED_BYTES_MAX};
 use crate::protocol::headers::expect::has_expect_continue;
 use crate::protocol::http1::{BodyReader, Limits, RequestReader, ReadBuffer, WriteBuffer};
 
-/// No more of a body is read before somebody asks for it.
+/// The maximum number of request body bytes that are read ahead of the body's reader.
 const READ_AHEAD_MAX: usize = 8 * 1024;
-/// The same for a queued request. A disconnect shows only behind the body, and must be seen before the request is charged.
+/// The read-ahead limit in bytes for a queued request. A disconnect is only visible after the body, and must be detected before
+/// the request is charged.
 const QUEUED_READ_AHEAD_MAX: usize = 1024 * 1024;
 
-/// Both directions of a connection.
+/// The stream, buffers and parser state of an HTTP/1 connection.
 pub(super) struct SharedIo {
     connection: Rc<Connection>,
     /// `None` once the connection's task has ended.
@@ -31,24 +32,24 @@ pub(super) struct SharedIo {
     pub(super) input: ReadBuffer,
     pub(super) output: WriteBuffer,
     parser: RequestReader,
-    /// What is left of the body of the request.
+    /// The decoder for the rest of the request body.
     body: BodyReader,
-    /// Somebody may still read that.
+    /// Whether the request body still has a reader.
     has_reader: bool,
-    /// Who waits for more of it.
+    /// The waker of the task that waits for more of the body.
     reader_waker: Option<Waker>,
-    /// Why nothing more is read.
+    /// The error that ended reading, if any.
     read_error: Option<io::ErrorKind>,
     continue_state: ContinueState,
 }
 
-/// A client may wait to be told to go on with its body (RFC 9110 §10.1.1).
+/// The state of `Expect: 100-continue` for the current request (RFC 9110 §10.1.1).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ContinueState {
-    /// It does not, or no more.
+    /// The client does not wait for `100 Continue`, or no longer does.
     Done,
     Expected,
-    /// The body is asked for, and the word is on its way.
+    /// `100 Continue` is buffered, but has not been flushed yet.
     Sending,
 }
 
@@ -126,14 +127,14 @@ impl SharedIo {
     }
 
     /// Waits, after the response, until the request has ended. Returns whether all of its body was read. A body without a
-    /// reader is discarded if the response promised that the connection `is_kept`.
+    /// reader is discarded if the response promised `keep_alive`.
     pub(super) fn poll_request_end(&mut self, keep_alive: bool, cx: &mut Context<'_>) -> Poll<bool> {
         if self.has_reader && self.read_error.is_none() {
             self.wake_failed_reader();
             return Poll::Pending;
         }
         if self.has_body_left() && keep_alive && !self.connection.is_draining() {
-            // The heartbeat applies `discard_timeout`.
+            // The worker's timer applies `discard_timeout`.
             self.connection.io_state().start_lingering();
             ready!(self.poll_discard(cx));
             self.connection.io_state().stop_lingering();
@@ -162,7 +163,7 @@ impl SharedIo {
         }
     }
 
-    /// The worker reports a body that is too slow only to the connection's task.
+    /// Wakes the body's reader if the body has failed, because the worker reports a slow body only to the connection's task.
     fn wake_failed_reader(&mut self) {
         let is_broken = self.connection.io_state().violation().is_some();
         self.reader_waker
@@ -171,7 +172,8 @@ impl SharedIo {
             .for_each(Waker::wake);
     }
 
-    /// What the connection's task does while it waits for a response, or a part of one. Ready when the client has gone.
+    /// Flushes `100 Continue` and reads ahead while the connection's task waits for response data. Ready when the client has
+    /// disconnected.
     pub(super) fn poll_disconnect(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         if self.continue_state == ContinueState::Sending {
             match self.poll_flush(cx) {
@@ -196,7 +198,7 @@ impl SharedIo {
             self.wake_failed_reader();
             return Poll::Pending;
         }
-        // Of the next request, no more is read than shows that the client is there.
+        // Reads only enough of the next request to show that the client is still connected.
         let enough = if !self.has_body_left() {
             self.input.end_message();
             1
@@ -207,12 +209,12 @@ impl SharedIo {
         };
         while self.read_error.is_none() && self.continue_state != ContinueState::Expected && self.input.bytes.len() < enough {
             let polled = self.poll_fill(cx);
-            // Nobody waits for the body now, so this time is not held against the client.
+            // No reader is waiting, so this time does not count toward the body timeout.
             let io_state = self.connection.io_state();
             io_state.set_body_state(io_state.is_in_body(), false);
             match ready!(polled) {
                 Ok(()) => self.update_body_state(),
-                // Its reader finds that out, and the client is told why.
+                // The body's reader gets the error, so that the client receives an error response.
                 Err(error) if self.is_truncated() && !is_queued => self.read_error = Some(error.kind()),
                 Err(error) => return Poll::Ready(error),
             }
@@ -220,7 +222,7 @@ impl SharedIo {
         Poll::Pending
     }
 
-    /// Whether the end of what can be read lies within the body of a request.
+    /// Returns whether the input ends before the request body is complete.
     fn is_truncated(&mut self) -> bool {
         self.has_body_left() && (!self.has_body_arrived() || self.connection.io_state().violation().is_some())
     }
@@ -229,7 +231,7 @@ impl SharedIo {
         self.body.ends_within(&self.input.bytes) == Ok(true)
     }
 
-    /// Reads more of what the client says; that it has ended is an error.
+    /// Reads more input into the buffer. The end of the stream is an error.
     pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let io_state = self.connection.io_state();
@@ -252,7 +254,7 @@ impl SharedIo {
         Poll::Ready(Ok(()))
     }
 
-    /// Tells the heartbeat whether the client still owes a part of the body.
+    /// Records, for the body timeout, whether a part of the body has yet to arrive.
     fn update_body_state(&mut self) {
         let has_arrived = self.has_body_arrived();
         self.connection.io_state().set_body_state(!has_arrived, false);
@@ -275,13 +277,13 @@ impl SharedIo {
         }
     }
 
-    /// Writes all that is unsent.
+    /// Writes all buffered output.
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         self.output.poll_flush(stream, cx)
     }
 
-    /// The connection, for another use or its end. Whoever still reads from it fails.
+    /// Takes the stream, to reuse or close it. Further reads of the request body fail.
     pub(super) fn take_stream(&mut self) -> Option<PrefixedStream> {
         self.reader_waker.take().into_iter().for_each(Waker::wake);
         self.connection.set_waiting_bytes(0);

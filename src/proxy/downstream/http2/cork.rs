@@ -11,17 +11,18 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Four full TLS records (RFC 8446 §5.1), and as much as rustls takes at once.
+/// The maximum size of the write buffer: four full TLS records (RFC 8446 §5.1), and as much as rustls accepts at once.
 const BUFFER_BYTES_MAX: usize = 64 * 1024;
 
-/// A stream on which a flush sends nothing: whoever polls its writer has a copy, and calls [`Cork::poll_send`] afterwards.
+/// A stream that buffers writes and ignores flushes. The task that polls the writer holds a clone, and calls
+/// [`Cork::poll_send`] afterward.
 pub(crate) struct Cork<T>(Rc<RefCell<CorkState<T>>>);
 
 struct CorkState<T> {
     io: T,
-    /// Has no room while it is empty: a connection that waits holds none.
+    /// The buffered output. It is deallocated while empty, so an idle connection holds no memory.
     buffer: Vec<u8>,
-    /// How many of these are gone, once they are being sent. No more are taken then.
+    /// The number of buffered bytes already written, while a send is in progress. No more data is accepted until it ends.
     sent: Option<usize>,
 }
 
@@ -45,13 +46,13 @@ impl<T: AsyncWrite + Unpin> Cork<T> {
         Rc::into_inner(self.0).map(|state| state.into_inner().io)
     }
 
-    /// Sends all that was gathered.
+    /// Sends all buffered output.
     pub(crate) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut state = self.0.borrow_mut();
         let was_blocked = state.sent.is_some();
         let polled = state.poll_send(cx);
         if was_blocked && polled.is_ready() {
-            // The writer may wait for this room, and the socket has no more to tell of.
+            // The writer may be waiting for buffer space, and the socket will not wake it again.
             cx.waker().wake_by_ref();
         }
         polled
@@ -102,7 +103,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Cork<T> {
         }
         let (before, buffer) = (state.buffer.len(), &mut state.buffer);
         if before > 0 {
-            // More than one write: it would grow again and again.
+            // After a second write, allocate once instead of growing repeatedly.
             buffer.reserve_exact(BUFFER_BYTES_MAX - before);
         }
         for part in parts {

@@ -11,7 +11,7 @@ use super::frame_meter::{FrameViolation, FrameMeter};
 use crate::connection::io_state::ConnectionIo;
 use crate::transport::write_through::write_through;
 
-/// Ends a client's HTTP/2 connection that is flooded, or whose frames cannot be.
+/// A transport wrapper that closes an HTTP/2 connection if the client floods it or sends invalid frames.
 pub(crate) struct FrameGuard<T> {
     io: T,
     meter: FrameMeter,
@@ -41,7 +41,7 @@ impl<T> FrameGuard<T> {
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin> FrameGuard<T> {
-    /// Tells the client of `error`, once, as far as there is room to: the connection ends anyway.
+    /// Sends a GOAWAY for `error` once, without blocking, and returns the I/O error that ends the connection.
     fn fail(&mut self, cx: &mut Context<'_>, error: FrameViolation) -> io::Error {
         if !self.has_sent_goaway {
             self.has_sent_goaway = true;
@@ -70,7 +70,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for FrameGuard<T> {
         this.io_state.set_control_debt(debt);
         this.io_state.count_streams(this.meter.take_opened());
         match this.error {
-            // What came before is answered first.
+            // The frames before the invalid one are processed first.
             Some(error) if passed == 0 => Poll::Ready(Err(this.fail(cx, error))),
             _ => Poll::Ready(Ok(())),
         }

@@ -7,9 +7,9 @@
 
 use super::open_streams::{ClientStreams, ClosedStream};
 
-/// Control frames that a connection may have sent for nothing; the worker's heartbeat makes up for some.
+/// The maximum number of control frames that useful traffic has not offset. The worker forgives some at each tick.
 const CONTROL_DEBT_MAX: u32 = 1000;
-/// Control frames that a request makes up for, as Envoy allows window updates per DATA frame.
+/// The number of control frames that each request allows, as Envoy allows window updates per DATA frame.
 const CONTROL_PER_REQUEST: u32 = 10;
 /// Control frames that each DATA frame sent to the client allows. grpc-go answers one with up to two WINDOW_UPDATEs, a PING
 /// and SETTINGS. The credit accumulates, because the answers to megabytes of buffered data may arrive together.
@@ -18,7 +18,7 @@ const CONTROL_PER_DATA_FRAME: u32 = 4;
 /// clients do not need one: they send bandwidth probes only in response to the DATA frames that they receive.
 const DATA_BYTES_PER_CONTROL: usize = 1024;
 
-/// What a client that speaks HTTP/2 sends first (RFC 9113 §3.4).
+/// The length of the HTTP/2 client preface (RFC 9113 §3.4).
 const PREFACE_BYTES: usize = 24;
 const HEADER_BYTES: usize = 9;
 const SETTING_BYTES: usize = 6;
@@ -35,38 +35,38 @@ const PING: u8 = 6;
 const WINDOW_UPDATE: u8 = 8;
 const CONTINUATION: u8 = 9;
 
-/// Why a connection ends, with the code that its client is told (RFC 9113 §7).
+/// A reason to close the connection. The discriminant is the error code of the GOAWAY (RFC 9113 §7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FrameViolation {
-    /// A promise, which only servers make (RFC 9113 §8.4). h2 would read its header block first.
+    /// A PUSH_PROMISE, which only servers may send (RFC 9113 §8.4). h2 would read its header block first.
     #[error("client sent a PUSH_PROMISE frame")]
     Protocol = 1,
-    /// A window that no stream can have (RFC 9113 §6.5.2).
+    /// An initial window size above the maximum (RFC 9113 §6.5.2).
     #[error("client sent an out-of-range SETTINGS value")]
     FlowControl = 3,
-    /// More of a stream that the client has ended or reset (RFC 9113 §5.1).
+    /// A frame on a stream that the client has ended or reset (RFC 9113 §5.1).
     #[error("client sent a frame on a stream that it had closed")]
     StreamClosed = 5,
-    /// A frame of a length that its type cannot have (RFC 9113 §4.2). h2 reports another error.
+    /// A frame whose length is invalid for its type (RFC 9113 §4.2). h2 reports a different error.
     #[error("client sent a frame with an invalid length")]
     FrameSize = 6,
-    /// Too many frames that bring nothing.
+    /// Too many control frames relative to useful traffic.
     #[error("client sent too many frames (flood protection)")]
     Flood = 11,
 }
 
-/// Weighs the frames of one connection (RFC 9113 §4.1). Pure.
+/// Validates the frame headers of one connection (RFC 9113 §4.1), and counts its control frames. Pure.
 #[derive(Debug, Default)]
 pub(crate) struct FrameMeter {
-    /// Bytes before the next frame's head.
+    /// The number of bytes before the next frame header.
     skip_bytes: usize,
     head: [u8; HEADER_BYTES],
     head_filled: usize,
-    /// One setting, while a SETTINGS frame is passed over.
+    /// The bytes of the current setting, while a SETTINGS payload is read.
     setting: [u8; SETTING_BYTES],
     setting_filled: usize,
     streams: ClientStreams,
-    /// A header block has begun and not ended: nothing but CONTINUATION may come, as h2 sees to.
+    /// Whether a header block is incomplete. h2 ensures that only CONTINUATION frames follow.
     is_in_headers: bool,
     /// Streams opened since the guard last took the count.
     opened: u32,
@@ -74,7 +74,7 @@ pub(crate) struct FrameMeter {
     credit: u32,
     /// Received DATA bytes that have not allowed a control frame yet.
     data_bytes: usize,
-    /// Bytes that answer control frames and are yet to be written.
+    /// The bytes of replies to control frames that have not been written yet.
     reply_bytes: usize,
 }
 
@@ -86,8 +86,8 @@ impl FrameMeter {
         }
     }
 
-    /// Weighs the frames that begin in `bytes`, the next ones of the connection, and answers how many of
-    /// them may pass. `spent` is what control frames have cost so far.
+    /// Checks the frames that begin in `bytes`, the next input of the connection. Returns the number of bytes that may be
+    /// passed on, and any violation. `debt` is the number of control frames that have not been offset.
     pub(crate) fn inspect(&mut self, bytes: &[u8], debt: &mut u32) -> (usize, Result<(), FrameViolation>) {
         let mut rest = bytes;
         while !rest.is_empty() {
@@ -117,8 +117,8 @@ impl FrameMeter {
         (bytes.len(), Ok(()))
     }
 
-    /// Weighs `bytes` bytes that were written: what goes to the client is use of the connection, unless it
-    /// only answers control frames. Returns how many of them do.
+    /// Records a write of `bytes` bytes. Output reduces `debt`, except for replies to control frames. Returns the number of
+    /// bytes that are such replies.
     pub(crate) fn record_write(&mut self, bytes: usize, debt: &mut u32) -> usize {
         let replies = bytes.min(self.reply_bytes);
         self.reply_bytes -= replies;
@@ -130,7 +130,7 @@ impl FrameMeter {
         replies
     }
 
-    /// Allows the control frames that may answer `frames` DATA frames.
+    /// Grants credit for the control frames that the client may send in response to `frames` DATA frames.
     pub(crate) fn record_data_frames(&mut self, frames: u32) {
         let earned = frames.saturating_mul(CONTROL_PER_DATA_FRAME);
         self.credit = self.credit.saturating_add(earned);
@@ -148,7 +148,7 @@ impl FrameMeter {
         }
     }
 
-    /// The GOAWAY that tells the client of `fault` (RFC 9113 §6.8).
+    /// Returns the GOAWAY frame that reports `error` to the client (RFC 9113 §6.8).
     pub(crate) fn goaway(&self, error: FrameViolation) -> [u8; GOAWAY_BYTES] {
         let mut frame = [0; GOAWAY_BYTES];
         let (head, payload) = frame.split_at_mut(HEADER_BYTES);
@@ -159,7 +159,8 @@ impl FrameMeter {
         frame
     }
 
-    /// What is passed over is the payload of SETTINGS. The preface comes before any head.
+    /// Returns whether the bytes being skipped are a SETTINGS payload. The preface precedes any frame header, so it never
+    /// matches.
     fn is_in_settings(&self) -> bool {
         let [.., kind, _, _, _, _, _] = self.head;
         self.head_filled == 0 && kind == SETTINGS
@@ -202,7 +203,7 @@ impl FrameMeter {
             self.is_in_headers = flags & END_HEADERS == 0;
         }
         match kind {
-            // An empty one that ends nothing does nothing.
+            // An empty DATA frame without END_STREAM counts as a control frame.
             DATA if self.skip_bytes > 0 || flags & END_STREAM != 0 => {
                 let bytes = self.data_bytes + self.skip_bytes;
                 self.data_bytes = bytes % DATA_BYTES_PER_CONTROL;
@@ -215,7 +216,7 @@ impl FrameMeter {
                 // For its RST_STREAM and trailers, which may follow long after and together with those of other streams.
                 self.credit = self.credit.saturating_add(2);
             }
-            // Which are answered, and their answers.
+            // These frames and their acknowledgments count as control frames. The replies do not count as useful output.
             SETTINGS | PING => {
                 self.charge(debt);
                 if flags & ACK == 0 {
@@ -230,7 +231,7 @@ impl FrameMeter {
         Ok(())
     }
 
-    /// Keeps track of the streams that a client has yet to end.
+    /// Tracks the streams that the client has not ended yet.
     fn track_stream(&mut self, kind: u8, ends: bool, stream: u32) -> Result<(), FrameViolation> {
         let tracked = match kind {
             HEADERS => self.streams.on_headers(stream, ends),
@@ -278,7 +279,7 @@ mod tests {
         }
     }
 
-    /// How many of `frame`, each after `before`, pass; at most 5,000.
+    /// Returns how many copies of `frame`, each preceded by `before`, are accepted; at most 5,000.
     fn count_accepted(before: &[u8], frame: &[u8], written: usize) -> usize {
         let (mut meter, mut debt, mut stream) = (FrameMeter::new(), 0, 1);
         let (mut before, mut frame) = (before.to_vec(), frame.to_vec());

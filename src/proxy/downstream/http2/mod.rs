@@ -37,9 +37,9 @@ use cork::Cork;
 use frame_guard::FrameGuard;
 use upload_window::UploadWindow;
 
-/// Most concurrent requests of one connection: the least that RFC 9113 §6.5.2 recommends.
+/// The maximum number of concurrent streams per connection: the minimum that RFC 9113 §6.5.2 recommends.
 const STREAMS_MAX: u32 = 100;
-/// What a client may send of one request's body before its upstream takes it: 5 MB/s from 50 ms away.
+/// The stream window in bytes, which bounds the request body data that waits for the upstream. It allows 5 MB/s at 50 ms.
 const UPLOAD_WINDOW: u32 = 256 << 10;
 /// Streams without a response at which a connection is closed gracefully. A client that cancels this fast keeps its other
 /// streams and reconnects. The count covers Rapid Reset (CVE-2023-44487) and MadeYouReset (CVE-2025-8671) alike.
@@ -49,11 +49,11 @@ const UNANSWERED_MAX: u32 = 600;
 /// Stream errors in the life of a connection. Bounds the resets that h2 queues for a client that does not read. Streams
 /// refused before the client has seen the SETTINGS count too.
 const STREAM_ERRORS_MAX: usize = 1000;
-/// How often a client that says nothing is asked whether it is still there, and how long it may take to say so.
+/// The idle time after which a client is pinged. `PING_TIMEOUT` is the time that it has to reply.
 const PING_INTERVAL: Duration = Duration::from_secs(60);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a client without requests may take to say that it knows that the connection ends. Some read nothing while they are
-/// idle. What it has sent by then is answered: it is more than a round trip (RFC 9113 §6.8).
+/// How long a client without open streams has to acknowledge a graceful shutdown; some clients do not read while idle. This
+/// exceeds a round trip, so requests that were already sent are served (RFC 9113 §6.8).
 const GOAWAY_GRACE: Duration = Duration::from_secs(1);
 
 type Io = BudgetedIo<FrameGuard<Cork<PrefixedStream>>>;
@@ -66,14 +66,14 @@ pub(crate) enum Shutdown {
     Abrupt,
 }
 
-/// Ends with the connection.
+/// A future that serves an HTTP/2 connection until it ends.
 pub(crate) struct Http2Connection {
     connection: Rc<Connection>,
     state: State,
     cork: Cork<PrefixedStream>,
     inflows: Rc<RecvBodies>,
     window: UploadWindow,
-    /// Once it drains: until when a client is waited for that has nothing under way.
+    /// While draining, the deadline after which a connection without open streams is closed.
     drain_timer: Option<Pin<Box<Sleep>>>,
 }
 
@@ -83,7 +83,7 @@ enum State {
 }
 
 impl Http2Connection {
-    /// Answers what comes by `io` over `connection`, within the bounds that `config` had when it began.
+    /// Creates a server for `connection` on `io`. It keeps the limits of `config` for its lifetime.
     pub(crate) fn new(connection: &Rc<Connection>, io: PrefixedStream, config: &ProxyConfig) -> Self {
         let cork = Cork::new(io);
         let io = FrameGuard::new(cork.clone(), Arc::clone(connection.io_state()));
@@ -110,8 +110,8 @@ impl Http2Connection {
         }
     }
 
-    /// Has the client begin no more requests, and ends once those under way are answered. It learns that before it takes
-    /// effect, by the first of two GOAWAYs (RFC 9113 §6.8), so that no request of its own can cross it.
+    /// Starts a graceful shutdown, which ends the connection once the open streams are complete. The first of two GOAWAYs warns
+    /// the client in advance (RFC 9113 §6.8), so that no request in transit is lost.
     pub(crate) fn drain(&mut self) {
         self.drain_timer = Some(Box::pin(sleep(GOAWAY_GRACE)));
         if let State::Open(http, _) = &mut self.state {
@@ -126,8 +126,8 @@ impl Http2Connection {
     }
 }
 
-/// What h2 refuses, it refuses without a word to the client, the log or the metrics. So that is twice what Weir takes: heads
-/// between the two are answered as over HTTP/1.
+/// Returns h2's limit on the size of a header list. h2 rejects larger ones without an error message, log entry or metric, so
+/// the limit is twice Weir's. Sizes in between get the same response as over HTTP/1.
 fn header_list_max(config: &ProxyConfig) -> u32 {
     u32::try_from(config.header_bytes_max.saturating_mul(2)).unwrap_or(u32::MAX)
 }
@@ -141,7 +141,7 @@ impl Future for Http2Connection {
         let ended = self.poll_streams(cx);
         self.inflows.end_poll();
         self.resize_window();
-        // At an end that h2 has not waited for, as far as there is room.
+        // Even if h2 has ended the connection, write as much as the socket accepts.
         match self.cork.poll_send(cx) {
             Poll::Ready(Err(_)) => Poll::Ready(Shutdown::Abrupt),
             _ => ended,
@@ -209,12 +209,12 @@ impl Http2Connection {
     }
 }
 
-/// Whether the client is still there: asked once it has said nothing for a while.
+/// Detects a dead client by pinging it after a period without input.
 struct KeepAlive {
     pings: PingPong,
     timer: Pin<Box<Sleep>>,
     awaits_pong: bool,
-    /// Reads that had moved bytes when the timer was set.
+    /// The connection's read count when the timer was set.
     reads: u32,
 }
 
@@ -228,7 +228,7 @@ impl KeepAlive {
         }
     }
 
-    /// Ready when the client does not answer.
+    /// Returns ready when the client fails to reply to a ping in time.
     fn poll_timeout(&mut self, io_state: &ConnectionIo, cx: &mut Context<'_>) -> Poll<()> {
         loop {
             if self.awaits_pong && self.pings.poll_pong(cx).is_ready() {
@@ -237,7 +237,7 @@ impl KeepAlive {
             }
             ready!(self.timer.as_mut().poll(cx));
             let has_read = std::mem::replace(&mut self.reads, io_state.reads()) != io_state.reads();
-            // What it has yet to take stands before the question, and has a time of its own.
+            // A ping would queue behind unread output, which has its own timeout.
             if has_read || io_state.is_blocked() {
                 self.timer.set(sleep(PING_INTERVAL));
             } else if self.awaits_pong {

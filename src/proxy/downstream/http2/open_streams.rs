@@ -1,37 +1,37 @@
 //! Tracks the HTTP/2 streams that a client has not ended yet.
 
-/// Most of them that are remembered: more than may be open at once, since streams that Weir has reset stay as long as
-/// their client does not end them.
+/// The maximum number of tracked streams. It exceeds the concurrency limit, because streams that Weir has reset stay until the
+/// client ends them.
 const TRACKED_MAX: usize = 512;
 
-/// The client's half of its streams (RFC 9113 §5.1). Pure.
+/// The state of the client's sending side of each stream (RFC 9113 §5.1). Pure.
 #[derive(Debug, Default)]
 pub(crate) struct ClientStreams {
-    /// Streams that have begun and that the client has neither ended nor reset, in rising order.
+    /// The IDs of the streams that the client has opened and neither ended nor reset, in ascending order.
     open: Vec<u32>,
-    /// The last stream that has begun.
+    /// The ID of the last stream that the client opened.
     last_id: u32,
-    /// Nothing is known of streams up to this one.
+    /// The state of streams up to this ID is unknown.
     untracked_max: u32,
 }
 
-/// A frame for a stream that its sender has ended (RFC 9113 §5.1, STREAM_CLOSED).
+/// The error for a frame on a stream that its sender has ended (RFC 9113 §5.1, STREAM_CLOSED).
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ClosedStream;
 
 impl ClientStreams {
-    /// The last stream that has begun; 0 before any has.
+    /// Returns the ID of the last stream that the client opened, or 0 if there is none.
     pub(crate) fn last_id(&self) -> u32 {
         self.last_id
     }
 
-    /// HEADERS: the beginning of a request, or its trailers.
+    /// Records a HEADERS frame, which opens a stream or carries its trailers.
     pub(crate) fn on_headers(&mut self, stream: u32, ends: bool) -> Result<(), ClosedStream> {
         if stream <= self.last_id {
             return self.on_data(stream, ends);
         }
         if stream > self.last_id.saturating_add(2) {
-            // What is passed over is closed, too, but by another error (RFC 9113 §5.1.1).
+            // Skipped stream IDs are closed too, but require a different error (RFC 9113 §5.1.1).
             self.untracked_max = stream - 2;
         }
         self.last_id = stream;
@@ -44,7 +44,7 @@ impl ClientStreams {
         Ok(())
     }
 
-    /// DATA. What was never begun is left to who knows of it.
+    /// Records a DATA frame. Frames on streams that were never opened are left for h2 to reject.
     pub(crate) fn on_data(&mut self, stream: u32, ends: bool) -> Result<(), ClosedStream> {
         match self.open.binary_search(&stream) {
             Ok(index) if ends => drop(self.open.remove(index)),
@@ -55,7 +55,7 @@ impl ClientStreams {
         Ok(())
     }
 
-    /// RST_STREAM.
+    /// Records a RST_STREAM frame.
     pub(crate) fn on_reset(&mut self, stream: u32) {
         if let Ok(index) = self.open.binary_search(&stream) {
             self.open.remove(index);

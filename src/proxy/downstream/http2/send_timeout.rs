@@ -1,4 +1,5 @@
-//! Applies `proxy.send_timeout` to one HTTP/2 response, so that a paused stream does not end its neighbors.
+//! Applies `proxy.send_timeout` to one HTTP/2 response, so that a stalled stream does not end the other streams of its
+//! connection.
 
 #![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
@@ -20,7 +21,7 @@ const FRAME_BYTES: usize = 16 << 10;
 /// The rate is the connection's, because a stream may also wait for its share of a slow connection.
 pub(crate) struct SendTimeout<'c> {
     connection: &'c Connection,
-    /// Created when the stream first blocks.
+    /// The current measurement interval, created when the stream first blocks.
     interval: Option<Interval>,
     pub(crate) has_expired: bool,
 }
@@ -29,7 +30,7 @@ struct Interval {
     timer: Pin<Box<Sleep>>,
     /// The time that was left when the stream became unblocked; `None` while it is blocked.
     remaining: Option<Duration>,
-    /// Bytes that the client must take in this interval, and those that it had taken before.
+    /// The minimum number of bytes that the client must acknowledge in this interval, beyond `acked_before`.
     bytes_min: u64,
     acked_before: u64,
 }
@@ -67,7 +68,7 @@ impl SendTimer for &mut SendTimeout<'_> {
             }
             ready!(interval.timer.as_mut().poll(cx));
             let acked = io_state.acked().wrapping_sub(interval.acked_before);
-            // A full socket blocks all streams, and the heartbeat times that.
+            // A full socket blocks all streams, and the connection's timeout covers that.
             if acked < interval.bytes_min && !io_state.is_blocked() {
                 self.has_expired = true;
                 return Poll::Ready(());

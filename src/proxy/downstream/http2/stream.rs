@@ -24,10 +24,11 @@ use crate::protocol::http1::target;
 use crate::protocol::http2::{RecvBodies, BodySender, Responder, SendTimer, reset_reason};
 use crate::runtime::deferred::Boxed;
 
-/// The longest error response that is buffered because it may make the client stop its upload.
+/// The maximum size of an error response that is buffered before it is sent, because its status may make the client abort its
+/// upload.
 const BUFFERED_ERROR_BYTES_MAX: u64 = 64 << 10;
 
-/// Starts a task that answers `request`. Its body is registered with `inflows`.
+/// Spawns a task that serves `request`, and registers its body with `inflows`.
 pub(crate) fn spawn(
     connection: &Rc<Connection>,
     inflows: &Rc<RecvBodies>,

@@ -17,9 +17,10 @@ const WINDOW_BYTES_MIN: u32 = 65_535;
 /// The window of one connection, and its share of the node's buffered uploads.
 pub(crate) struct UploadWindow {
     connection: Rc<Connection>,
-    /// The part for bodies that are being forwarded.
+    /// The part of the window for bodies that are being forwarded.
     active_bytes: u32,
-    /// The part that makes up for the bodies of waiting requests, which would otherwise block the admitted ones.
+    /// The part of the window that compensates for the bodies of queued requests, which would otherwise block the admitted
+    /// ones.
     waiting_bytes: u32,
 }
 

@@ -19,14 +19,14 @@ use crate::route::policy::authentication;
 use crate::route::{Destination, DirectResponse, RouteOutcome, normalize_host};
 use crate::runtime::deferred::{Deferred, done, later};
 
-/// The target of a request, or the reply that Weir sends instead.
+/// A future for the target of a request, or for the local reply that Weir sends instead.
 pub(crate) type AdmissionFuture<'r, 'c> = Deferred<'r, Result<ForwardTarget<'c>, LocalReply>>;
 
-/// A request whose decision may take time.
+/// A request whose rate limit decision may have to wait.
 struct PendingAdmission<'c> {
     charges: Charges,
     step: RouteOutcome<'c>,
-    /// `None` if rule options determine the charges, so that there has been no attempt yet.
+    /// The state after the first decision attempt; `None` if there was none, because rule options determine the charges.
     pending: Option<PendingDecision>,
 }
 

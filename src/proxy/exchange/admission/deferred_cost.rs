@@ -1,4 +1,4 @@
-//! Costs under `hits.hold: false`: a request passes while its limit has room, and is counted only after its response.
+//! Costs under `hits.hold: false`: a request passes while its limit is not exhausted, and is counted only after its response.
 
 use weir_core::decide::{Adjustment, Charge, Decision, SyncAction, Outcome, WindowState};
 use weir_telemetry::clock::wall_clock;
@@ -6,17 +6,17 @@ use weir_telemetry::clock::wall_clock;
 use crate::rate_limit::charge::Charges;
 use crate::state::shared::ProxyShared;
 
-/// The charges of a request that hold nothing.
+/// The charges of a request that reserve no hits, and are counted only after the response.
 #[derive(Default)]
 pub(crate) struct DeferredCharges {
     pub(crate) charges: Charges,
-    /// The windows of those under enforced rules.
+    /// The window states of the charges whose rules are enforced.
     windows: Vec<WindowState>,
 }
 
 impl DeferredCharges {
-    /// Moves out of `charges` those that hold nothing and have room. The others take the ordinary decision, which also
-    /// handles denials, queues and bans.
+    /// Moves out of `charges` those that reserve no hits and whose limits are not exhausted. The others go through the ordinary
+    /// decision, which also handles denials, queues and bans.
     #[inline]
     pub(crate) fn take_from(shared: &ProxyShared, charges: [&mut Charges; 2]) -> Option<Box<Self>> {
         if shared.deferred_rules.is_empty() {
@@ -46,7 +46,7 @@ impl DeferredCharges {
         true
     }
 
-    /// Adds its windows to the `decision` on the other charges, for the response headers.
+    /// Adds the windows of these charges to the `decision` on the other charges, for the response headers.
     pub(crate) fn add_to(&self, decision: &mut Decision) {
         // The counter has appeared after an earlier response, when the client's name was no longer available.
         decision.created |= self.windows.iter().any(|state| state.remaining < state.limit);

@@ -1,4 +1,5 @@
-//! The quota route: evaluates each rule as one of its own routes would, if the caller can use that route.
+//! The quota route, which reports a caller's usage. Each rule is evaluated as on a route that uses it and that the caller can
+//! access.
 
 use std::borrow::Cow;
 

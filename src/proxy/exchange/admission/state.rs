@@ -28,7 +28,7 @@ use crate::state::shared::ProxyShared;
 use crate::telemetry::access_log::{CountedClient, Denial, LimitDecision};
 use crate::upstream::UpstreamError;
 
-/// The rule name for a list that applies to all rules.
+/// The rule name that is reported for allow and deny lists that apply to all rules.
 const ALL_RULES: &str = weir_node::RuleCounters::ALL_RULES;
 
 /// The rate limit state of a request.
@@ -38,21 +38,21 @@ pub(crate) struct RateLimitState<'c> {
     pub(crate) decision: Option<Decision>,
     /// The rule that rejects the request regardless of its counts, and the reason.
     rejection: Option<(&'c str, DenialReason)>,
-    /// The reservations of rules that count by the response.
+    /// The reservations for rules whose cost depends on the response's status or headers.
     holds: Vec<Hold>,
     deferred: Option<Box<DeferredCharges>>,
     /// The reservations of rules with `hits.usage`, until the response body takes them over.
     pub(crate) meter: Option<Box<Meter>>,
-    /// The cost under each other rule. Fixed costs are recorded only for a log.
+    /// The cost under each rule without `hits.usage`. Fixed costs are recorded only if they are logged.
     costs: SmallVec<[RuleCost; 2]>,
     /// The indices of the shadow rules that would have denied the request.
     shadowed: SmallVec<[usize; 2]>,
     /// The count update that must be sent to peers before the response.
     announcement: Option<Announcement>,
-    /// Whether a log or a trace needs the counted client.
+    /// Whether a log or a trace needs the client identity that the request was counted by.
     records_client: bool,
     counted_client: Option<Box<CountedClient>>,
-    /// Its concurrency slots, until the response takes them over.
+    /// The request's concurrency slots, until the response takes them over.
     pub(crate) slots: Slots,
 }
 
@@ -208,8 +208,8 @@ impl<'c> RateLimitState<'c> {
         decision
     }
 
-    /// Records the `charges` that `decision` has admitted, and reserves those whose cost depends on the response. Meters those that are
-    /// also in `stated`.
+    /// Records the `charges` that `decision` has admitted, and reserves those whose cost depends on the response. Those that
+    /// are also in `metered` are counted for usage reports.
     fn hold(
         &mut self,
         context: &RequestContext<'c>,
@@ -395,7 +395,7 @@ impl<'c> RateLimitState<'c> {
         self.announcement.take()
     }
 
-    /// Without a `response`, each reservation is charged in full.
+    /// Settles the reserved and deferred costs. Without a `response`, each reservation is charged in full.
     fn settle_holds(&mut self, context: &RequestContext<'c>, response: Option<(StatusCode, &HeaderMap)>) {
         let (shared, worker) = (context.shared(), context.connection.worker().index());
         for cost in &mut self.costs {
@@ -448,7 +448,7 @@ impl<'c> RateLimitState<'c> {
         Some(decision)
     }
 
-    /// Describes `refusal` for the SDK of an LLM API. A denial names its limit, unless the rule has its own message.
+    /// Describes `rejection` for the SDK of an LLM API. A denial names its limit, unless the rule has its own message.
     #[cold]
     pub(crate) fn llm_error(&self, shared: &ProxyShared, rejection: &Rejection) -> LlmError {
         let mut error = LlmError::new(rejection);
@@ -509,7 +509,7 @@ impl<'c> RateLimitState<'c> {
         }))
     }
 
-    /// Returns the client as counted by the rule that denied the request, or has the least remaining.
+    /// Returns the client identity under the rule that denied the request, or else under the rule that is closest to its limit.
     pub(crate) fn counted_client(&self) -> Option<CountedClient> {
         self.counted_client.as_deref().cloned()
     }
@@ -550,7 +550,7 @@ fn begin_response(meter: &mut Meter, response: &ClientResponse) {
     meter.settle(ending);
 }
 
-/// Computes the value of [`RateLimitState::counted_client`].
+/// Returns the client identity under the rule that denied the request, or else under the rule that is closest to its limit.
 #[cold]
 fn counted_client(
     context: &RequestContext<'_>,

@@ -9,7 +9,7 @@ use weir_auth::Caller;
 use crate::exchange::llm::buffered_body::BufferedBody;
 use crate::route::{Forwarding, RouteState};
 
-/// The destination of a request.
+/// The route, upstream and path to which an admitted request is forwarded.
 pub(crate) struct ForwardTarget<'c> {
     pub(crate) route: &'c RouteState,
     pub(crate) forwarding: &'c Forwarding,

@@ -1,7 +1,7 @@
 //! HTTP Basic authentication against htpasswd hashes, which are slow by design.
 //!
-//! Workers never hash. One blocking thread per process does, so wrong passwords cost at most one core. Clients take turns at it,
-//! and a verified password is remembered, so a flood delays only first logins.
+//! Workers never hash. One blocking thread per process does, so wrong passwords cost at most one core. Clients queue fairly for
+//! it, and verified passwords are cached, so a flood delays only first logins.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, RandomState};
@@ -21,16 +21,17 @@ use weir_config::BasicAuth;
 
 use crate::local_reply::Rejection;
 
-/// The longest wait for a turn at the hashing thread.
+/// The longest wait for the hashing thread.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The most remembered passwords, of 32 bytes each. Only correct ones count, so guessing cannot evict any.
+/// The maximum number of cached passwords, of 32 bytes each. Only correct ones are cached, so guessing cannot evict any.
 const VERIFIED_MAX: usize = 16_384;
 
 /// Clients are spread over this many queues, and only the head of each waits for the thread.
 const QUEUE_COUNT: usize = 64;
 
-/// Outlives reloads. Its entries cover the hash, so a changed password takes effect at once.
+/// The process-wide password verifier, which outlives reloads. Cache entries include the password hash, so a changed password
+/// takes effect immediately.
 static VERIFIER: LazyLock<Verifier> = LazyLock::new(|| Verifier {
     key: hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).expect("the system has randomness"),
     verified: Mutex::default(),
@@ -41,7 +42,7 @@ static VERIFIER: LazyLock<Verifier> = LazyLock::new(|| Verifier {
 
 struct Verifier {
     key: hmac::Key,
-    /// Keyed digests of a hash and its password.
+    /// The cache of verified passwords, as HMACs of the htpasswd hash and the password.
     verified: Mutex<HashSet<Vec<u8>>>,
     queue_hasher: RandomState,
     client_queues: [Queue<()>; QUEUE_COUNT],
@@ -72,8 +73,8 @@ pub(crate) async fn check(config: &BasicAuth, headers: &HeaderMap, client: IpAdd
     })
 }
 
-/// A wrong password that takes as long to verify as `password`: hashing time depends on the length. It never equals a
-/// remembered one, which would return at once.
+/// Returns a wrong password that takes as long to verify as `password`, since hashing time depends on the length. It never
+/// equals a cached one, which would return immediately.
 fn decoy_password(password: &[u8]) -> Vec<u8> {
     vec![0; password.len().max(1)]
 }
@@ -117,7 +118,7 @@ impl Verifier {
             return Ok(true);
         };
         let user = user.clone();
-        // The thread holds the turn, so that a client cannot start another hash by disconnecting.
+        // The thread holds the locks, so that a client cannot start another hash by disconnecting.
         let hashing = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             let is_valid = user.verify(&password);
@@ -129,7 +130,7 @@ impl Verifier {
         hashing.await.map_err(|_| busy())
     }
 
-    /// An IPv6 client usually has a whole /64.
+    /// Returns the queue for `client`. IPv6 addresses are grouped by /64, because a client usually has a whole one.
     fn client_queue(&self, client: IpAddr) -> &Queue<()> {
         let network = match client.to_canonical() {
             IpAddr::V4(address) => u128::from(address.to_bits()),

@@ -21,7 +21,8 @@ pub(crate) struct Authenticated<'r, 'c> {
     pub(crate) model: Option<&'r str>,
 }
 
-/// Authenticates a request. Returns `None` if its token needs a key that is being fetched, and [`identify`] has to wait.
+/// Authenticates a request without waiting. Returns `None` if its token needs a key that is being fetched; the caller then uses
+/// [`identify`].
 #[inline]
 pub(crate) fn try_identify<'c>(
     routed: &RoutedRequest<'_, 'c>,

@@ -30,7 +30,8 @@ use crate::upstream::{ForwardParams, SendOptions, PinnedConnection, HashInput, A
 /// How long the unused response body is read so that the connection can be reused. It usually arrives with the headers.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// Asks the service of `config`, whose upstream is at `index`. Returns the request head as rate limits must see it.
+/// Sends a subrequest to the authentication service of `config`, whose upstream is at `index`. Returns the request head as rate
+/// limits must see it.
 ///
 /// # Errors
 /// The service denies the request, fails or times out.
@@ -106,7 +107,7 @@ fn sign_in_url(template: &str, routed: &RoutedRequest<'_, '_>) -> Option<HeaderV
     url.replace("{host}", routed.host).try_into().ok()
 }
 
-/// The path and query with dot segments resolved, so that the service judges the path that the upstream serves.
+/// Returns the path and query with dot segments resolved, so that the service checks the path that the upstream serves.
 fn original_uri(routed: &RoutedRequest<'_, '_>) -> String {
     let uri = routed.request.uri();
     let path = with_leading_slash(RawPath::new(uri.path()).as_str());
@@ -152,7 +153,7 @@ async fn send(
     Ok(head)
 }
 
-/// The client's headers, with the original request described as both ingress-nginx and Traefik do it.
+/// Returns the client's headers, plus those with which ingress-nginx and Traefik describe the original request.
 fn subrequest_headers(authed: &Authenticated<'_, '_>, config: &ExternalAuth) -> Option<HeaderMap> {
     let routed = &authed.routed;
     let (context, request) = (routed.context, routed.request);

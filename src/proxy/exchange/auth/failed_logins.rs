@@ -24,7 +24,7 @@ use crate::state::shared::ProxyShared;
 
 /// A request whose credentials are being checked. If it is dropped because the client disconnected, it counts as failed.
 pub(crate) struct LoginAttempt<'c> {
-    /// Its plan names the client in logs and in the admin API.
+    /// The destination whose charge plan identifies the client in logs and in the admin API.
     destination: &'c Destination,
     /// The charges of enforced rules, their decision and their reservation.
     charges: Charges,
@@ -45,7 +45,8 @@ pub(crate) fn is_limited(routed: &RoutedRequest<'_, '_>) -> bool {
     authenticates && route.destinations().any(|to| to.charge_plan.counts_failed_logins())
 }
 
-/// The status by which a denial of the external authentication service is counted. A redirect to a sign-in page is a 401.
+/// Returns the status under which a denial by the external authentication service is counted. A redirect to a sign-in page
+/// counts as 401.
 pub(crate) fn denial_status(reply: &LocalReply) -> StatusCode {
     match reply {
         LocalReply::Route(_) => StatusCode::UNAUTHORIZED,
@@ -145,8 +146,8 @@ impl<'c> LoginAttempt<'c> {
     }
 }
 
-/// The charges for a failure, and the first destination that has any. The upstream is chosen only after authentication, so
-/// the rules of all of the route's upstreams apply.
+/// Returns the charges for a failed login, and the first destination that has any. The upstream is chosen only after
+/// authentication, so the rules of all of the route's upstreams apply.
 fn charges<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<(&'c Destination, Charges)> {
     let (shared, request) = (routed.context.shared(), routed.request);
     let rules = shared.limiter().rules();

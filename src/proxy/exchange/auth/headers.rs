@@ -5,12 +5,12 @@ use weir_config::ExternalAuth;
 
 use crate::protocol::headers::sanitize::drop_with_aliases;
 
-/// What the authentication service contributes to a request and its response.
+/// The headers that the authentication service adds to a request and its response.
 #[derive(Default)]
 pub(crate) struct AuthHeaders {
-    /// The `copy_headers` that it returned.
+    /// The `copy_headers` that the service returned.
     pub(super) copied: HeaderMap,
-    /// Its `Set-Cookie` values, which refresh or clear the client's session.
+    /// The service's `Set-Cookie` values, which refresh or clear the client's session.
     pub(super) cookies: Vec<HeaderValue>,
 }
 

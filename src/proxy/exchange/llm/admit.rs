@@ -1,4 +1,5 @@
-//! The step of routes with `llm`: reads an authenticated request, admits it with its model, and asks for its usage.
+//! The step for routes with `llm`: reads an authenticated request, admits it by its model, and asks the provider to report
+//! token usage.
 
 use std::fmt::Display;
 use std::rc::Rc;
@@ -24,7 +25,7 @@ use crate::rate_limit::usage::{LlmRequest, LlmRequestError, BodyEdit};
 use crate::route::{Destination, LlmRoute};
 use crate::upstream::UpstreamError;
 
-/// Above the limits of OpenAI (50 MB) and Anthropic (32 MB).
+/// The maximum size of a request body, which is above the limits of OpenAI (50 MB) and Anthropic (32 MB).
 const BODY_BYTES_MAX: u64 = 64 << 20;
 
 /// Admits a request whose unread body is `inbound`.

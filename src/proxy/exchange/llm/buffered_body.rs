@@ -14,12 +14,12 @@ use crate::connection::Connection;
 use crate::connection::worker::Worker;
 use crate::protocol::body::{BodyError, BodySource, ClientBody, InboundBody};
 
-/// A streamed body can buffer this much too, so it needs no allowance.
+/// The body size that is buffered without checking the memory budget, because a streamed body can buffer this much too.
 const ALWAYS_ALLOWED_BYTES: usize = 128 << 10;
-/// The largest frame for the upstream. Its timeouts measure progress in frames.
+/// The maximum size of a frame that is passed to the upstream, whose timeouts measure progress in frames.
 const FRAME_BYTES_MAX: usize = 256 << 10;
 
-/// A whole body. It counts toward the node's waiting bodies until it has been forwarded.
+/// A fully buffered request body. It counts toward the node's memory for waiting bodies until it has been forwarded.
 pub(crate) struct BufferedBody {
     parts: RefCell<VecDeque<Bytes>>,
     worker: Rc<Worker>,
@@ -27,7 +27,8 @@ pub(crate) struct BufferedBody {
 }
 
 impl BufferedBody {
-    /// Copies `inbound` into one buffer. Returns it and its accounting, or `None` if the memory budget has no room.
+    /// Reads `inbound` into one buffer. Returns the value that accounts for its memory, and the bytes; `None` if the memory
+    /// budget is exhausted.
     ///
     /// # Errors
     /// The body is incomplete, too slow, or longer than `bytes_max`.

@@ -22,27 +22,27 @@ use crate::protocol::http1::Violation;
 use crate::state::generation::WorkerConfig;
 use crate::state::shared::ProxyShared;
 
-/// A request whose headers have been received.
+/// The state of a request that is known once its headers have been received.
 pub(crate) struct RequestContext<'c> {
     pub(crate) connection: &'c Rc<Connection>,
-    /// The plan that applies for the whole request.
+    /// The worker's configuration, which stays the same for the whole request.
     pub(crate) plan: &'c WorkerConfig,
-    /// The index of its listener in the plan.
+    /// The index of the request's listener in the plan.
     pub(crate) listener: usize,
     pub(crate) request_id: HeaderValue,
     pub(crate) started: Instant,
     pub(crate) version: Version,
     pub(crate) is_head: bool,
-    /// Whether it has a body that must be consumed before the connection can read the next request.
+    /// Whether the request has a body that must be consumed before the connection can read the next request.
     pub(crate) has_body: bool,
     pub(crate) audience: ReplyFormat,
-    /// Whether it is the subrequest of another proxy, which does the forwarding.
+    /// Whether this is a forward auth subrequest from another proxy, which forwards the original request itself.
     pub(crate) is_forward_auth: bool,
-    /// The reason why such a subrequest is invalid, until [`Self::check`] returns it.
+    /// The reason why a forward auth subrequest is invalid, until [`Self::check`] returns it.
     forward_auth_error: Cell<Option<Box<Rejection>>>,
     /// The client address, if the socket alone does not determine it. Computed on first use.
     client: OnceCell<IpAddr>,
-    /// Set by [`Self::check`].
+    /// The requested host, set by [`Self::check`].
     host: OnceCell<HeaderValue>,
 }
 

@@ -10,11 +10,11 @@ use crate::local_reply::Rejection;
 use crate::protocol::headers::{expect, hop_by_hop};
 use crate::protocol::http1::{Violation, authority_is_valid, target};
 
-/// Checks `request`, and answers what host it asks for: the authority of its target if that has one, else
-/// the Host field (RFC 9112 §3.2, §3.2.2). `None` only for HTTP/1.0, which may name none.
+/// Validates `request`, and returns its host: the authority of its target if present, otherwise the `Host` header (RFC 9112
+/// §3.2, §3.2.2). Returns `None` only for HTTP/1.0, where the host is optional.
 ///
 /// # Errors
-/// What the client is to be told.
+/// The rejection to send to the client.
 pub(crate) fn check<B: Body>(
     request: &Request<B>,
     config: &ProxyConfig,
@@ -25,7 +25,7 @@ pub(crate) fn check<B: Body>(
     if has_too_many_headers(request.headers(), config.headers_max) {
         return Err(Rejection::TooManyHeaders);
     }
-    // Over HTTP/1 the scanner has measured the whole line.
+    // For HTTP/1, the parser has already checked the length of the whole request line.
     let target = request
         .uri()
         .path_and_query()
@@ -58,9 +58,9 @@ pub(crate) fn check<B: Body>(
     Ok(host)
 }
 
-/// Whether an HTTP/2 request is malformed in a way that the parser lets pass, so that its stream is to be
-/// reset rather than answered (RFC 9113 §8.1.1): a field value with whitespace around it (§8.2.1), a Host other than
-/// the authority (§8.3.1), or lengths that are no number or several (RFC 9110 §8.6).
+/// Returns whether an HTTP/2 request is malformed in a way that h2 accepts, so that its stream must be reset (RFC 9113 §8.1.1):
+/// whitespace around a header value (§8.2.1), a `Host` that differs from the authority (§8.3.1), or a `Content-Length` that is
+/// not a single number (RFC 9110 §8.6).
 pub(crate) fn is_malformed<B>(request: &Request<B>) -> bool {
     if request.version() != Version::HTTP_2 {
         return false;
@@ -84,14 +84,14 @@ pub(crate) fn is_malformed<B>(request: &Request<B>) -> bool {
     differs || !has_length || request.headers().values().any(is_padded)
 }
 
-/// Whether there are more fields than `max`. Browsers have one for each cookie over HTTP/2, which are one over HTTP/1 (RFC 9113
-/// §8.2.3), and count as such.
+/// Returns whether there are more than `max` headers. All `Cookie` headers count as one, because browsers send one per cookie
+/// over HTTP/2 (RFC 9113 §8.2.3).
 fn has_too_many_headers(headers: &HeaderMap, max: usize) -> bool {
     let more_cookies = || headers.get_all(header::COOKIE).iter().skip(1).count();
     headers.len() > max && headers.len() - more_cookies() > max
 }
 
-/// How large a peer takes a list of fields for (RFC 9113 §6.5.2). The target is not in it: it has a bound of its own.
+/// Returns the header list size as defined by RFC 9113 §6.5.2. It excludes the request target, which has its own limit.
 fn header_list_size(headers: &HeaderMap) -> usize {
     const OVERHEAD: usize = 32;
     let sizes = headers
@@ -100,7 +100,7 @@ fn header_list_size(headers: &HeaderMap) -> usize {
     sizes.sum()
 }
 
-/// Over HTTP/1 the scanner has looked at the target.
+/// Validates the target of an HTTP/2 request. For HTTP/1, the parser has already done so.
 fn check_target<B>(request: &Request<B>) -> Result<(), Rejection> {
     if request.version() != Version::HTTP_2 {
         return Ok(());
@@ -109,7 +109,7 @@ fn check_target<B>(request: &Request<B>) -> Result<(), Rejection> {
     target::check_relative(request.method().as_str().as_bytes(), target.as_bytes()).map_err(Rejection::Protocol)
 }
 
-/// Nothing else than `100-continue` is known, and HTTP/1.0 does not have the field (RFC 9110 §10.1.1).
+/// Rejects any `Expect` value other than `100-continue`. The header is ignored in HTTP/1.0 (RFC 9110 §10.1.1).
 fn check_expectation<B>(request: &Request<B>) -> Result<(), Rejection> {
     if request.version() > Version::HTTP_10 && expect::has_unsupported(request.headers()) {
         return Err(Rejection::ExpectationFailed);

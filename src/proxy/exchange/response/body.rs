@@ -19,23 +19,23 @@ use crate::telemetry::access_log::AccessEntry;
 use crate::telemetry::metrics::UpstreamFailure;
 use crate::upstream::{UpstreamResponse, UpstreamBody, TransportError, Lease, BodyTimeoutError, BodyTimer};
 
-/// The body of a response as it goes to the client. The request is in flight until it is dropped.
+/// The body of a response to a client. The request counts as in flight until this is dropped.
 pub(crate) struct ResponseBody {
-    /// Fields of the head that are not in its map; none over HTTP/2.
+    /// Preformatted header lines that are not in the response's header map; empty for HTTP/2.
     pub(crate) lines: HeaderLines,
     source: ResponseSource,
     in_flight: RequestGuard,
     log_entry: Option<Box<AccessEntry>>,
     /// Reads the token usage, under a rule with `hits.usage`.
     pub(crate) meter: Option<Box<Meter>>,
-    /// A part was handed on, and waits for the client until the next is asked for.
+    /// Whether the last frame is waiting for the client, which is assumed until the next frame is polled.
     is_waiting: bool,
-    /// The body broke off. That is said when what went before it is on its way: h2 drops what it has not written, the
-    /// head included, and a client that gets nothing at all may take it for a connection that was closed before.
+    /// An error that is delayed by one poll, so that earlier frames are written first. h2 drops unwritten frames, including the
+    /// headers, and a client that receives nothing may assume that the connection was closed before its request.
     pending_error: Option<ResponseError>,
 }
 
-/// Why the body of a response broke off.
+/// The reason why a response body ended early.
 #[derive(Debug, Error)]
 pub(crate) enum ResponseError {
     #[error("{0}")]
@@ -47,21 +47,21 @@ pub(crate) enum ResponseError {
 type FramePoll = Poll<Option<Result<Frame<Bytes>, ResponseError>>>;
 
 pub(crate) enum ResponseSource {
-    /// Weir's own words; `None` once they are sent.
+    /// A body that Weir generated; `None` once it is sent.
     Local(Option<Bytes>),
     /// The upstream's body, and the connection that it comes from.
     Upstream(UpstreamBody, Option<Lease>, BodyTimer),
 }
 
 impl ResponseBody {
-    /// Weir's own words; may be empty.
+    /// Creates the body of a local reply. `local` may be empty.
     pub(crate) fn local(text: Bytes, in_flight: RequestGuard) -> Self {
         let source = ResponseSource::Local(Some(text).filter(|text| !text.is_empty()));
         Self::new(source, in_flight)
     }
 
-    /// The body of an upstream's response. `lease` goes back to its pool when the body has ended, and is
-    /// closed if it is dropped before, or if the upstream takes longer than it may.
+    /// Creates a body that streams an upstream's response. The connection in `lease` returns to its pool when the body ends,
+    /// and is closed if the body is dropped early or the upstream times out.
     pub(crate) fn upstream(content: UpstreamBody, lease: Lease, in_flight: RequestGuard) -> Self {
         let watch = lease.body_timer();
         let mut source = ResponseSource::Upstream(content, Some(lease), watch);
@@ -81,7 +81,7 @@ impl ResponseBody {
         }
     }
 
-    /// Has `log_entry` count what is sent, and end with this body.
+    /// Attaches the access log `log_entry`, which counts the bytes sent and is completed when the body ends.
     pub(crate) fn set_log_entry(&mut self, mut entry: Box<AccessEntry>) {
         if self.source.is_end_stream() {
             entry.complete();
@@ -104,7 +104,7 @@ impl ResponseBody {
         }
     }
 
-    /// Has the access log know what is `polled`.
+    /// Records the `polled` frame in the access log entry.
     fn log_frame(&mut self, polled: &FramePoll) {
         let Some(entry) = &mut self.log_entry else {
             return;
@@ -121,7 +121,7 @@ impl ResponseBody {
         }
     }
 
-    /// Passes what was `polled` to the meter, and replaces it by what the client receives.
+    /// Passes the `polled` frame to the meter, and replaces it with the filtered frame for the client.
     #[inline(never)]
     fn meter_frame(&mut self, polled: &mut FramePoll, cx: &Context<'_>) {
         let (Some(meter), Poll::Ready(frame)) = (&mut self.meter, &*polled) else {
@@ -157,7 +157,7 @@ impl ResponseBody {
         drain.close();
     }
 
-    /// Has the connection know whether a part of this waits for the client.
+    /// Reports to the connection whether a frame of this body is waiting for the client.
     fn set_waiting(&mut self, is_waiting: bool) {
         if self.is_waiting != is_waiting {
             self.is_waiting = is_waiting;
@@ -267,7 +267,7 @@ impl ResponseSource {
             Poll::Ready(Some(Ok(mut frame))) => {
                 watch.record_progress();
                 if let Some(trailers) = frame.trailers_mut() {
-                    // Nothing follows them, and nobody may ask.
+                    // Trailers end the body, which may not be polled again.
                     lease.take().into_iter().for_each(Lease::release);
                     drop_forbidden_trailers(trailers);
                     if trailers.is_empty() {
@@ -290,10 +290,10 @@ impl ResponseSource {
     }
 }
 
-/// Most that is read of an answer which nobody wants: less than a new connection costs.
+/// The maximum number of bytes that are read from an unused response. Reading them costs less than a new connection.
 const DISCARD_BYTES_MAX: usize = 64 * 1024;
 
-/// Reads an answer that nobody wants to its end, so that its connection can be used again; a long one ends with it.
+/// Reads and discards an unused response, so that its connection can be reused. A long response closes the connection instead.
 pub(crate) async fn discard(UpstreamResponse { response, lease }: UpstreamResponse) {
     let watch = lease.body_timer();
     let mut source = ResponseSource::Upstream(response.into_body(), Some(lease), watch);
@@ -301,8 +301,8 @@ pub(crate) async fn discard(UpstreamResponse { response, lease }: UpstreamRespon
     source.discard().await;
 }
 
-/// Closes the connection of a response that broke off or stood still, and counts that, unless it is the client's
-/// doing: it cannot have a server left out.
+/// Closes the upstream connection of a response that failed or timed out, and counts the failure. A failure that the client
+/// caused does not count against the endpoint's health, so that clients cannot get it ejected.
 fn record_failure(lease: &mut Option<Lease>, failure: UpstreamFailure) {
     let Some(lease) = lease.take() else {
         return;

@@ -25,7 +25,7 @@ use crate::protocol::http1::buffer::spare::take_lines;
 use crate::upstream::UpstreamResponse;
 
 impl ClientResponse {
-    /// Makes a response of `reply`, which is in flight until its body has gone.
+    /// Builds the client's response from `reply`. The request counts as in flight until the body is dropped.
     pub(crate) fn new(reply: Result<ForwardedResponse, LocalReply>, report: &RequestReport<'_>, in_flight: RequestGuard) -> Self {
         let context = report.context();
         match reply {
@@ -55,8 +55,8 @@ impl ClientResponse {
         }
     }
 
-    /// Has the response say what its route, the limits and the connection add to it. `is_last` ends the connection over
-    /// HTTP/1.
+    /// Adds the response headers of the route, the rate limits and the connection. With `is_last`, an HTTP/1 connection closes
+    /// after the response.
     pub(crate) fn finish(&mut self, context: &RequestContext<'_>, report: &RequestReport<'_>, is_last: bool) {
         let mut lines = std::mem::take(&mut self.response.body_mut().lines);
         let headers = self.response.headers_mut();
@@ -105,7 +105,7 @@ impl ClientResponse {
         }
     }
 
-    /// Says what only HTTP/1 has: how names are spelt, and whether the connection ends.
+    /// Applies the settings that only HTTP/1 has: the case of header names, and `Connection: close`.
     fn finish_http1(&mut self, context: &RequestContext<'_>, report: &RequestReport<'_>, is_last: bool) {
         let response = &mut self.response;
         if context.shared().config().proxy.header_case == HeaderCase::Title {
@@ -120,7 +120,7 @@ impl ClientResponse {
     }
 }
 
-/// Turns an upstream's response into the client's.
+/// Converts an upstream's response to the client's response.
 fn from_upstream(upstream: ForwardedResponse, context: &RequestContext<'_>, mut in_flight: RequestGuard) -> Response<ResponseBody> {
     let ForwardedResponse {
         reply: UpstreamResponse { mut response, lease },
@@ -139,7 +139,7 @@ fn from_upstream(upstream: ForwardedResponse, context: &RequestContext<'_>, mut 
     if let Some(protocols) = required.flatten() {
         hop_by_hop::set_upgrade(response.headers_mut(), protocols);
     }
-    // RFC 9110 §8.6: what never has content has no length either.
+    // RFC 9110 §8.6: a 204 must not have `Content-Length`.
     if response.status() == StatusCode::NO_CONTENT {
         response.headers_mut().remove(header::CONTENT_LENGTH);
     }
@@ -180,7 +180,7 @@ fn from_upstream(upstream: ForwardedResponse, context: &RequestContext<'_>, mut 
     response
 }
 
-/// What an upstream may say several times (RFC 9112 §6.3) is an error to clients of HTTP/2.
+/// Reduces a repeated `Content-Length` to one value. An upstream may repeat it (RFC 9112 §6.3), but HTTP/2 clients reject that.
 fn dedup_content_length(headers: &mut HeaderMap) {
     let mut lengths = headers.get_all(header::CONTENT_LENGTH).iter();
     let Some(first) = lengths.next() else { return };

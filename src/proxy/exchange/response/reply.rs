@@ -10,9 +10,9 @@ use crate::local_reply::Rejection;
 use crate::route::DirectResponse;
 use crate::upstream::UpstreamResponse;
 
-/// What Weir answers itself.
+/// A response that Weir generates instead of forwarding the request.
 pub(crate) enum LocalReply {
-    /// A redirect, a fixed response or what a browser asks about a route. Boxed, since most requests get none.
+    /// A redirect, a fixed response or a CORS preflight response. Boxed, because most requests get none.
     Route(Box<DirectResponse>),
     Rejection(Rejection),
 }
@@ -23,25 +23,25 @@ impl From<Rejection> for LocalReply {
     }
 }
 
-/// A request with its response.
+/// The response for the client, with its origin.
 pub(crate) struct ClientResponse {
     pub(crate) response: Response<ResponseBody>,
     pub(crate) origin: ResponseOrigin,
-    /// When there was something to answer.
+    /// The time at which the upstream's response arrived or the local reply was created.
     pub(crate) ready_at: Instant,
 }
 
-/// Whose words a response are.
+/// The component that produced a response.
 pub(crate) enum ResponseOrigin {
     Upstream(UpstreamTimes),
     /// A redirect or a fixed response.
     Route,
-    /// gRPC tells it by a 200.
+    /// Weir rejected the request. For gRPC, the HTTP status is then 200.
     Rejection(Rejection),
 }
 
 impl ClientResponse {
-    /// What the response says in HTTP, also where it is told in another way.
+    /// Returns the logical HTTP status, even if a gRPC error is sent with status 200.
     pub(crate) fn status(&self) -> StatusCode {
         match &self.origin {
             ResponseOrigin::Rejection(rejection) => rejection.status(),
@@ -54,15 +54,15 @@ impl ClientResponse {
     }
 }
 
-/// What came back from an upstream.
+/// An upstream's response to a forwarded request.
 pub(crate) struct ForwardedResponse {
     pub(crate) reply: UpstreamResponse,
-    /// The protocols that the client wants a tunnel for, where the upstream has agreed to one.
+    /// The protocols in the client's `Upgrade` header, if the upstream agreed to switch.
     pub(crate) upgrade: Option<HeaderValue>,
     pub(crate) times: UpstreamTimes,
 }
 
-/// When an upstream was asked, and when it answered.
+/// The times at which the upstream request was sent and its response headers arrived.
 #[derive(Clone, Copy)]
 pub(crate) struct UpstreamTimes {
     pub(crate) sent_at: Instant,

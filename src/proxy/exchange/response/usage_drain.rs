@@ -1,6 +1,7 @@
-//! The rest of a metered response whose client has disconnected.
+//! Reads the rest of a metered LLM response after its client has disconnected.
 //!
-//! The usage follows the last text. A client could leave with the whole answer, and be charged an estimate without its reasoning.
+//! Token usage is reported after the last text. A client could otherwise disconnect with the whole answer, and be charged an
+//! estimate that excludes reasoning tokens.
 
 use std::future::poll_fn;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use crate::telemetry::access_log::AccessEntry;
 
 /// The wait for the usage once the model has finished. Providers send it within milliseconds, but a proxy may first count tokens.
 const FINISHED_WAIT: Duration = Duration::from_secs(5);
-/// The wait if it is unknown whether the last text has passed. It is short, because it delays the cancellation of a silent model.
+/// The wait for the usage if the model may not have finished. It is short, because it delays the cancellation of a model that
+/// sends nothing.
 const UNFINISHED_WAIT: Duration = Duration::from_secs(1);
 
 /// An unfinished response. Dropping it cancels the upstream request, and settles and logs the cost.
@@ -26,7 +28,7 @@ pub(crate) struct UsageDrain {
 }
 
 impl UsageDrain {
-    /// Reads on in the background if the client may have the whole answer.
+    /// Continues reading in the background if the client may have received the whole answer.
     pub(crate) fn close(mut self) {
         if self.source.is_end_stream() {
             self.meter.settle(ExchangeEnd::Complete);

@@ -5,12 +5,12 @@ use http::HeaderMap;
 use hyper::body::Frame;
 use tokio::sync::oneshot;
 
-/// Frames kept of one body. Each costs memory beyond its bytes, so a body in more frames counts as too large.
+/// The maximum number of buffered frames per body. Each frame has a memory overhead, so a body with more counts as too large.
 const FRAMES_MAX: usize = 1024;
 /// Smaller frames are copied, because each one would keep a whole read buffer allocated.
 const SHARED_BYTES_MIN: usize = 4 << 10;
 
-/// Appends `data` to the `kept` frames of a body. Returns false if there are too many.
+/// Appends `data` to the buffered `frames` of a body. Returns false if there are too many.
 pub(crate) fn push_frame(frames: &mut Vec<Bytes>, data: &Bytes) -> bool {
     if frames.len() >= FRAMES_MAX {
         return false;
@@ -25,24 +25,24 @@ pub(crate) fn push_frame(frames: &mut Vec<Bytes>, data: &Bytes) -> bool {
     true
 }
 
-/// All that a body said.
+/// The complete data and trailers of a body.
 #[derive(Default)]
 pub(crate) struct BufferedBody {
     pub(crate) data: Vec<Bytes>,
     pub(crate) trailers: Option<HeaderMap>,
 }
 
-/// Gathers what goes by. Dropped before the end, it hands nothing over.
+/// Buffers a copy of a body while it is forwarded. If it is dropped before the body ends, no copy is delivered.
 pub(crate) struct BodyCopier {
     buffered: BufferedBody,
-    /// Bytes that there is room for.
+    /// The number of bytes that may still be buffered.
     remaining: usize,
-    /// `None` once all was handed over, or there was too much.
+    /// `None` once the copy has been delivered or has exceeded its limit.
     sender: Option<oneshot::Sender<BufferedBody>>,
 }
 
 impl BodyCopier {
-    /// Takes a copy of at most `bytes_max`. What this gives ends with it, or with an error where there is none.
+    /// Creates a copier for at most `bytes_max` bytes. The receiver yields the complete copy, or an error if there is none.
     pub(crate) fn new(bytes_max: usize) -> (Self, oneshot::Receiver<BufferedBody>) {
         let (sender, copy) = oneshot::channel();
         let copier = Self {
@@ -53,7 +53,7 @@ impl BodyCopier {
         (copier, copy)
     }
 
-    /// `frame` goes by.
+    /// Adds `frame` to the copy, or abandons the copy if it becomes too large.
     pub(crate) fn push(&mut self, frame: &Frame<Bytes>) {
         if let Some(trailers) = frame.trailers_ref() {
             self.buffered.trailers = Some(trailers.clone());
@@ -70,10 +70,10 @@ impl BodyCopier {
         }
     }
 
-    /// Nothing more comes.
+    /// Delivers the copy at the end of the body.
     pub(crate) fn finish(&mut self) {
         if let Some(sender) = self.sender.take() {
-            // Who has gone away wants none.
+            // The receiver may have been dropped.
             let _ = sender.send(std::mem::take(&mut self.buffered));
         }
     }

@@ -55,9 +55,9 @@ fn is_short_and_sent_without_continue(request: &Request<InboundBody>) -> bool {
     is_short && !(request.version() == Version::HTTP_11 && has_expect_continue(request.headers()))
 }
 
-/// Discards the rest of an HTTP/2 request body on the worker's thread, for up to `timeout`, or less once its connection
-/// `is_closing`. Dropping the body would reset the stream after the response (RFC 9113 §8.1). Clients that are still sending
-/// may treat that as a failure, and some, such as Java's `HttpClient`, then hang.
+/// Discards the rest of an HTTP/2 request body on the worker's thread, for up to `timeout`, or less once `is_closing` is set.
+/// Dropping the body would reset the stream after the response (RFC 9113 §8.1). Clients that are still sending may treat that
+/// as a failure, and some, such as Java's `HttpClient`, then hang.
 pub(crate) fn discard_stream(mut body: InboundBody, timeout: Duration, is_closing: Rc<Cell<bool>>) {
     // If the runtime has shut down, its connections are already closed.
     if body.is_end_stream() || tokio::runtime::Handle::try_current().is_err() {

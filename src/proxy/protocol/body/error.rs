@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-/// Why the body of a request broke off.
+/// An error that occurs while a request body is read.
 #[derive(Debug, Error)]
 pub(crate) enum BodyError {
     #[error(transparent)]

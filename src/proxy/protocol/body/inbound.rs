@@ -14,26 +14,26 @@ use hyper::body::{Body, Frame, SizeHint};
 use super::error::BodyError;
 use crate::protocol::http2::{RecvBody, Responder};
 
-/// What a client sends after the head of its request. A clone reads the same bytes, so only one of them may be read.
+/// The request body that a client sends. Clones share the same bytes, so only one of them may be read.
 #[derive(Clone)]
 pub(crate) enum InboundBody {
-    /// Over HTTP/1.
+    /// The body of an HTTP/1 request.
     Http1(Http1Body),
-    /// Over HTTP/2.
+    /// The body of an HTTP/2 request.
     Http2(Http2Body),
 }
 
-/// A connection of HTTP/1, as the body of its request reads it.
+/// An HTTP/1 connection from which the body of its current request is read.
 pub(crate) trait BodySource {
-    /// The next part; a client that waits for it is told to go on.
+    /// Polls for the next frame. Sends `100 Continue` if the client is waiting for it.
     fn poll_frame(&self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>>;
-    /// How much is left: exactly nothing only at the end.
+    /// Returns the remaining size, which is exactly zero only at the end of the body.
     fn size_hint(&self) -> SizeHint;
-    /// Nobody reads what is left.
+    /// Signals that the rest of the body will not be read.
     fn abandon(&self);
 }
 
-/// The body of a request over HTTP/1. It lets go of its connection as it ends: what follows there is of the next request.
+/// The body of an HTTP/1 request. It releases its connection when it ends, because later bytes belong to the next request.
 #[derive(Clone, Default)]
 pub(crate) struct Http1Body(Option<Rc<dyn BodySource>>);
 
@@ -58,13 +58,13 @@ impl Drop for Http1Body {
     }
 }
 
-/// The body of a request over HTTP/2.
+/// The body of an HTTP/2 request.
 #[derive(Clone)]
 pub(crate) struct Http2Body {
     /// `None` if the stream ended with the headers.
     frames: Option<RecvBody>,
     responder: Arc<Responder>,
-    /// The client waits for 100 Continue.
+    /// Whether the client is waiting for `100 Continue`.
     expects_continue: bool,
 }
 
@@ -92,12 +92,12 @@ impl Http2Body {
 }
 
 impl InboundBody {
-    /// The body has a stream for itself.
+    /// Returns whether the body arrives on an HTTP/2 stream.
     pub(crate) fn is_http2(&self) -> bool {
         matches!(self, Self::Http2(_))
     }
 
-    /// By which the client can be answered before there is a response, which only HTTP/2 allows here.
+    /// Returns the handle for sending interim responses to the client. Only HTTP/2 bodies have one.
     pub(crate) fn responder(&self) -> Option<&Arc<Responder>> {
         match self {
             Self::Http1(_) => None,
@@ -124,7 +124,7 @@ impl InboundBody {
         })
     }
 
-    /// Nobody wants the body: a client that waits to be told to go on is not told so.
+    /// Marks the body as discarded, so that a waiting client is not sent `100 Continue`.
     pub(crate) fn mark_discarded(&mut self) {
         if let Self::Http2(stream) = self {
             stream.expects_continue = false;

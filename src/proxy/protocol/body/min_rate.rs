@@ -2,18 +2,18 @@
 
 use std::cell::Cell;
 
-/// How fast bytes move at the ticks at which they have to.
+/// Measures a transfer rate over the ticks in which progress is required.
 #[derive(Default)]
 pub(crate) struct RateCheck {
-    /// Ticks since the rate was last taken.
+    /// The ticks elapsed in the current measurement.
     ticks: Cell<u32>,
-    /// Bytes that had moved by then.
+    /// The total bytes transferred when the current measurement began.
     start_bytes: Cell<u64>,
 }
 
 impl RateCheck {
-    /// Whether at least so many `bytes_min` move in `ticks`; to be called at each tick at which they have to, with all
-    /// `bytes` so far.
+    /// Returns false if fewer than `bytes_min` bytes were transferred in `ticks` ticks. Call it on every tick that requires
+    /// progress, with the total `bytes` so far.
     pub(crate) fn is_met(&self, bytes: u64, ticks: u32, bytes_min: u64) -> bool {
         let elapsed = self.ticks.get();
         if elapsed < ticks {
@@ -27,7 +27,7 @@ impl RateCheck {
         is_met
     }
 
-    /// Takes the rate anew, from `bytes` so far.
+    /// Starts a new measurement at a total of `bytes`.
     pub(crate) fn restart(&self, bytes: u64) {
         self.ticks.set(0);
         self.start_bytes.set(bytes);

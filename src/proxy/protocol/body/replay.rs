@@ -1,4 +1,4 @@
-//! A request body that is kept while it goes upstream, as long as it is small, so that it can be sent again.
+//! Buffers a small request body while it is forwarded, so that it can be sent again.
 
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
@@ -12,16 +12,16 @@ use hyper::body::{Body, Frame, SizeHint};
 use super::copy::{BufferedBody, push_frame};
 use super::error::BodyError;
 
-/// One sending of a body that may be sent again. Only the last one that was begun goes on.
+/// One attempt to send a replayable body. Only the most recent attempt can be read.
 pub(crate) struct ReplayBody<B> {
     buffer: Rc<ReplayBuffer<B>>,
-    /// Which sending this is.
+    /// The number of this attempt.
     attempt: u32,
-    /// Frames of it that went out.
+    /// The number of frames that this attempt has sent.
     frames_sent: usize,
 }
 
-/// The body, and what came of it so far.
+/// The source body and the frames read from it so far, shared by all attempts.
 pub(crate) struct ReplayBuffer<B> {
     source: RefCell<B>,
     data: RefCell<Vec<Bytes>>,
@@ -29,14 +29,15 @@ pub(crate) struct ReplayBuffer<B> {
     /// Bytes in `data`.
     bytes: Cell<usize>,
     bytes_max: usize,
-    /// More came than may be kept, or nobody would send it again: this is the last sending.
+    /// Whether buffering has stopped, because the body exceeds the limit or no retry can follow. The current attempt is then
+    /// the last.
     is_too_large: Cell<bool>,
     is_ended: Cell<bool>,
     attempt: Cell<u32>,
 }
 
 impl<B> ReplayBody<B> {
-    /// Keeps at most `bytes_max` of `source`.
+    /// Wraps `source`, and buffers at most `bytes_max` bytes of it.
     pub(crate) fn new(source: B, bytes_max: usize) -> Self {
         let buffer = ReplayBuffer {
             source: RefCell::new(source),
@@ -55,7 +56,7 @@ impl<B> ReplayBody<B> {
         }
     }
 
-    /// All of a body that was `gathered`; `ended` has nothing more to say.
+    /// Creates a body from a complete `buffered` copy. `ended` is an exhausted placeholder for the source.
     pub(crate) fn from_buffered(ended: B, buffered: BufferedBody) -> Self {
         let bytes = buffered.data.iter().map(Bytes::len).sum();
         let replay = Self::new(ended, bytes);
@@ -72,7 +73,7 @@ impl<B> ReplayBody<B> {
 }
 
 impl<B> ReplayBuffer<B> {
-    /// Begins to send it again; `None` when it was too large to be kept.
+    /// Starts a new attempt from the beginning of the body. Returns `None` if the body was too large to buffer.
     pub(crate) fn replay(self: &Rc<Self>) -> Option<ReplayBody<B>> {
         if self.is_too_large.get() {
             return None;
@@ -94,7 +95,7 @@ impl<B> ReplayBuffer<B> {
             return;
         };
         let bytes = self.bytes.get().saturating_add(data.len());
-        // Once there is a response, a stream may go on for hours, and only the sending itself holds this.
+        // After the response begins, a stream may last for hours, and only the current attempt references the buffer.
         let is_wanted = Rc::strong_count(self) > 1;
         if bytes > self.bytes_max || !is_wanted || !push_frame(&mut self.data.borrow_mut(), data) {
             self.is_too_large.set(true);
@@ -186,7 +187,7 @@ mod tests {
         }
     }
 
-    /// A body of pieces that are there already.
+    /// A body whose frames are all ready.
     struct Pieces(std::vec::IntoIter<Frame<Bytes>>);
 
     impl Body for Pieces {
@@ -201,7 +202,7 @@ mod tests {
         }
     }
 
-    /// A body of these pieces, with a trailer.
+    /// Returns a body of `pieces`, followed by a trailer.
     fn body(pieces: &[&'static str]) -> Pieces {
         let mut trailers = HeaderMap::new();
         trailers.insert("x-sum", "1".parse().unwrap());

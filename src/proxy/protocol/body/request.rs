@@ -15,19 +15,19 @@ use crate::protocol::body::replay::ReplayBody;
 use crate::protocol::body::upload::{ClientBody, UploadMonitor, Uploads};
 use crate::protocol::headers::sanitize::drop_untrusted_trailers;
 
-/// The body of a request as it goes upstream.
+/// The request body that is sent to an upstream.
 #[derive(Default)]
 pub(crate) enum RequestBody {
     /// No body: the request may be sent again.
     #[default]
     Empty,
-    /// The client's body, and how far it has been passed on.
+    /// The client's body, and its forwarding progress.
     Streamed(Box<ClientBody>, Rc<BodyProgress>),
-    /// The same, kept so that it can be sent again.
+    /// Like `Streamed`, but buffered so that it can be sent again.
     Replayed(ReplayBody<ClientBody>, Rc<BodyProgress>),
 }
 
-/// How far a streamed request body has come.
+/// The forwarding progress of a streamed request body.
 #[derive(Default)]
 pub(crate) struct BodyProgress {
     frames: Cell<u64>,
@@ -38,40 +38,40 @@ pub(crate) struct BodyProgress {
 }
 
 impl BodyProgress {
-    /// Frames passed on so far.
+    /// Returns the number of frames forwarded so far.
     pub(crate) fn frames(&self) -> u64 {
         self.frames.get()
     }
 
-    /// When the last frame was passed on, or the body ended.
+    /// Returns the time at which the last frame was forwarded or the body ended.
     pub(crate) fn last_frame_at(&self) -> Option<Instant> {
         self.last_frame_at.get()
     }
 
-    /// The upstream would take more, but the client has not sent it.
+    /// Returns whether the upstream is ready for more data that the client has not sent yet.
     pub(crate) fn waits_for_client(&self) -> bool {
         self.is_waiting.get()
     }
 
-    /// The client broke its body off.
+    /// Returns whether reading the body from the client failed.
     pub(crate) fn has_failed(&self) -> bool {
         self.has_failed.get()
     }
 
-    /// The request ended before its body did, by the client's doing.
+    /// Returns whether the client caused the request to end before its body was complete.
     pub(crate) fn is_client_error(&self) -> bool {
         self.has_failed() || self.is_too_large()
     }
 
-    /// The client sent more than it may.
+    /// Returns whether the body exceeded its size limit.
     pub(crate) fn is_too_large(&self) -> bool {
         self.is_too_large.get()
     }
 
-    /// Takes note of what came of asking for a frame.
+    /// Records the result of polling the body for a frame.
     pub(crate) fn record(&self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>) {
         match polled {
-            // The request goes on, in another sending.
+            // The request continues in another attempt.
             Poll::Ready(Some(Err(BodyError::Superseded))) => return,
             Poll::Ready(Some(Err(BodyError::TooLarge))) => self.is_too_large.set(true),
             Poll::Ready(Some(Ok(_))) => self.frames.set(self.frames.get() + 1),
@@ -86,7 +86,7 @@ impl BodyProgress {
 }
 
 impl RequestBody {
-    /// The body of a client's request, which may have so many bytes; `uploads` are those of its connection.
+    /// Wraps a client's request body, limited to `bytes_max` bytes. `uploads` belongs to the request's connection.
     pub(crate) fn new(inbound: InboundBody, uploads: &Rc<Uploads>, bytes_max: u64) -> Self {
         if inbound.is_end_stream() {
             return Self::Empty;
@@ -109,7 +109,7 @@ impl RequestBody {
         }
     }
 
-    /// Has up to `bytes_max` of it kept while it goes upstream; with none, it is as it was.
+    /// Buffers up to `bytes_max` bytes for retries while the body is forwarded. Zero disables buffering.
     pub(crate) fn enable_replay(&mut self, bytes_max: usize) {
         if bytes_max == 0 || !matches!(self, Self::Streamed(..)) {
             return;
@@ -120,8 +120,8 @@ impl RequestBody {
         };
     }
 
-    /// A copy of it, once it has gone by whole; none where it has more than `bytes_max`, or breaks off. To be asked for before it is
-    /// read or kept.
+    /// Returns a future that yields a copy once the whole body has been read, or `None` if it exceeds `bytes_max` or fails.
+    /// Must be called before the body is read, and before [`Self::enable_replay`].
     pub(crate) fn tee(&mut self, bytes_max: usize) -> impl Future<Output = Option<Self>> + use<> {
         let copy = match self {
             Self::Streamed(body, _) => Some(body.tee(bytes_max)),
@@ -136,7 +136,7 @@ impl RequestBody {
         }
     }
 
-    /// How the client sends it, if it has a stream of HTTP/2 and is not kept yet.
+    /// Returns the upload rate monitor, if the body arrives over HTTP/2 and is not yet buffered for retries.
     pub(crate) fn monitor(&self) -> Option<Rc<UploadMonitor>> {
         match self {
             Self::Streamed(body, _) => body.monitor(),
@@ -144,7 +144,7 @@ impl RequestBody {
         }
     }
 
-    /// How far it has come; `None` when there is none.
+    /// Returns the forwarding progress, or `None` for an empty body.
     pub(crate) fn progress(&self) -> Option<Rc<BodyProgress>> {
         match self {
             Self::Empty => None,
@@ -188,7 +188,7 @@ impl Body for RequestBody {
     }
 }
 
-/// Trailers say nothing that Weir vouches for in the head.
+/// Removes trailers that could spoof the headers that Weir sets.
 fn drop_untrusted<E>(polled: &mut Poll<Option<Result<Frame<Bytes>, E>>>) {
     if let Poll::Ready(Some(Ok(frame))) = polled
         && let Some(trailers) = frame.trailers_mut()

@@ -18,19 +18,20 @@ use super::min_rate::RateCheck;
 use super::{InboundBody, ReplayBody};
 use crate::protocol::headers::sanitize::drop_with_aliases;
 
-/// Passes a body on, and breaks it off where it exceeds its bound. One whose length is declared is refused before it is
-/// read; this is for those that declare none, as HTTP/2 allows. No byte over the bound passes.
+/// A client's request body, which fails as soon as it exceeds its size limit. A body with an excessive declared length is
+/// rejected before it is read; this check covers those that declare none, as HTTP/2 allows. No byte over the limit is
+/// forwarded.
 ///
-/// A connection of HTTP/1 knows how its bodies move. Over HTTP/2 this tells, and leaves what its reader does
-/// not want to be discarded.
+/// An HTTP/1 connection monitors the rate of its bodies itself. For HTTP/2, this type records the progress, and discards any
+/// unread remainder when it is dropped.
 #[derive(Default)]
 pub(crate) struct ClientBody {
-    /// `None` once it has ended.
+    /// `None` once the body has ended.
     inbound: Option<InboundBody>,
-    /// Bytes that may still come.
+    /// The bytes that may still be read within the size limit.
     remaining: u64,
     stream: Option<TrackedStream>,
-    /// Who gets copies of it.
+    /// The copies being made for mirrors.
     copiers: Vec<BodyCopier>,
     /// Names to remove from its trailers, before mirrors and retries copy them.
     forbidden_trailers: Box<[HeaderName]>,
@@ -38,27 +39,26 @@ pub(crate) struct ClientBody {
     received: Option<Rc<Cell<u64>>>,
 }
 
-/// That a body has a stream of HTTP/2 for itself.
+/// The registration of an HTTP/2 body with the uploads of its connection.
 struct TrackedStream {
     uploads: Rc<Uploads>,
     monitor: Rc<UploadMonitor>,
 }
 
-/// The request bodies of one HTTP/2 connection that are under way: those of the streams that it may have, and of some that
-/// have been reset.
+/// The request bodies in progress on one HTTP/2 connection: those of its open streams, and of some that have been reset.
 pub(crate) struct Uploads {
     active: RefCell<Vec<Rc<UploadMonitor>>>,
-    /// How long what nobody wants of one is taken.
+    /// The time limit for discarding the unread rest of a body.
     discard_timeout: Duration,
-    /// The connection is to end.
+    /// Whether the connection is closing.
     is_closing: Rc<Cell<bool>>,
     emptied: Notify,
 }
 
-/// How a body over HTTP/2 moves.
+/// Tracks the transfer rate of an HTTP/2 request body.
 #[derive(Default)]
 pub(crate) struct UploadMonitor {
-    /// Its reader waits for more.
+    /// Whether the reader is waiting for data from the client.
     is_waiting: Cell<bool>,
     bytes: Cell<u64>,
     rate: RateCheck,
@@ -68,7 +68,7 @@ pub(crate) struct UploadMonitor {
 }
 
 impl Uploads {
-    /// There are none yet. What nobody wants of one is taken for as long as `discard_timeout`.
+    /// Creates an empty set. Unread bodies are discarded for up to `discard_timeout`.
     pub(crate) fn new(discard_timeout: Duration) -> Self {
         Self {
             active: RefCell::default(),
@@ -78,18 +78,17 @@ impl Uploads {
         }
     }
 
-    /// The connection is to end: what nobody wants is not taken for long.
+    /// Marks the connection as closing, which shortens the time spent discarding bodies.
     pub(crate) fn set_closing(&self) {
         self.is_closing.set(true);
     }
 
-    /// Discards what is left of a body, while its client is answered.
+    /// Discards the rest of `body` in the background while the response is sent.
     pub(crate) fn discard(&self, body: InboundBody) {
         discard_stream(body, self.discard_timeout, Rc::clone(&self.is_closing));
     }
 
-    /// Has each break off that comes slower than `bytes` in so many `ticks` in which it is waited for; to be called at
-    /// each tick.
+    /// Aborts each body that delivers fewer than `bytes` bytes in `ticks` ticks of waiting. Call it on every tick.
     pub(crate) fn check_rates(&self, ticks: u32, bytes: u64) {
         let active = self.active.borrow();
         active.iter().for_each(|monitor| monitor.check_rate(ticks, bytes));
@@ -132,12 +131,12 @@ impl UploadMonitor {
         }
     }
 
-    /// The response has begun: from now on the client may be silent, as in gRPC's streams.
+    /// Records that the response has begun. From now on the client may be idle, as in gRPC streams.
     pub(crate) fn response_began(&self) {
         self.has_response.set(true);
     }
 
-    /// Whether it broke off because it came too slowly.
+    /// Returns whether the body was aborted for arriving too slowly.
     pub(crate) fn is_too_slow(&self) -> bool {
         self.is_too_slow.get()
     }
@@ -161,7 +160,7 @@ impl UploadMonitor {
 }
 
 impl ClientBody {
-    /// The body of a request, which may have so many bytes; `uploads` are those of its connection.
+    /// Wraps a request body, limited to `bytes_max` bytes. `uploads` belongs to the request's connection.
     pub(crate) fn new(inbound: InboundBody, uploads: &Rc<Uploads>, bytes_max: u64) -> Self {
         let has_stream = inbound.is_http2() && !inbound.is_end_stream();
         let stream = has_stream.then(|| TrackedStream {
@@ -186,19 +185,19 @@ impl ClientBody {
         self.forbidden_trailers = names.into();
     }
 
-    /// Has a copy of it taken, if it has at most `bytes_max`.
+    /// Starts a copy of the body, which is delivered if it has at most `bytes_max` bytes.
     pub(crate) fn tee(&mut self, bytes_max: usize) -> oneshot::Receiver<BufferedBody> {
         let (copier, copy) = BodyCopier::new(bytes_max);
         self.copiers.push(copier);
         copy
     }
 
-    /// What was `gathered` of one, as if it came anew.
+    /// Returns a replayable body with the `buffered` contents.
     pub(crate) fn replay(buffered: BufferedBody) -> ReplayBody<Self> {
         ReplayBody::from_buffered(Self::default(), buffered)
     }
 
-    /// Shows those who take copies what goes by; nothing: the end.
+    /// Passes `frame` to all copiers. `None` marks the end of the body.
     #[cold]
     fn feed_copiers(&mut self, frame: Option<&Frame<Bytes>>) {
         let is_end = frame.is_none_or(Frame::is_trailers) || self.is_end_stream();
@@ -210,7 +209,7 @@ impl ClientBody {
         }
     }
 
-    /// How it moves, if that is told here.
+    /// Returns the upload rate monitor, which only HTTP/2 bodies have.
     pub(crate) fn monitor(&self) -> Option<Rc<UploadMonitor>> {
         self.stream.as_ref().map(|stream| Rc::clone(&stream.monitor))
     }

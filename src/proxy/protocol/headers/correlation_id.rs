@@ -6,16 +6,16 @@ use http::HeaderValue;
 use rand::RngCore;
 use weir_config::IdGenerator;
 
-/// Makes the names of one worker's requests.
+/// Generates the correlation IDs of one worker's requests.
 #[derive(Default)]
 pub(crate) struct CorrelationIds {
-    /// The UUID that all numbered names of this worker begin with.
+    /// The UUID with which all of this worker's counter-based IDs begin.
     prefix: OnceCell<String>,
     count: Cell<u64>,
 }
 
 impl CorrelationIds {
-    /// The next name, as `generator` has it.
+    /// Returns a new ID in the format that `generator` selects.
     pub(crate) fn next(&self, generator: IdGenerator, rng: &mut impl RngCore) -> HeaderValue {
         let text = match generator {
             IdGenerator::Uuid => uuid(rng),

@@ -1,4 +1,4 @@
-//! The `Date` of responses (RFC 9110 §6.6.1). Pure: the time comes in.
+//! The `Date` header of responses (RFC 9110 §6.6.1). Pure: the time is an argument.
 
 use std::cell::RefCell;
 
@@ -7,8 +7,7 @@ use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimePrinter;
 use weir_core::UnixMillis;
 
-/// Writes each second once. It goes by what the clock says, not by what it said before: a clock that was ahead and is put
-/// right counts at once.
+/// Caches the `Date` value, so that it is formatted once per second. A clock that is set back takes effect immediately.
 pub(crate) struct DateCache(RefCell<(u64, HeaderValue)>);
 
 impl Default for DateCache {
@@ -18,7 +17,7 @@ impl Default for DateCache {
 }
 
 impl DateCache {
-    /// What a response of `now` says.
+    /// Returns the `Date` value for `now`.
     pub(crate) fn at(&self, now: UnixMillis) -> HeaderValue {
         let second = now.0 / 1000;
         let mut last = self.0.borrow_mut();

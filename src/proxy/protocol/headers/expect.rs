@@ -6,17 +6,17 @@ use super::hop_by_hop::has_header;
 
 const CONTINUE: &[u8] = b"100-continue";
 
-/// Whether a client waits to be told to go on with its body: it sends nothing of it before.
+/// Returns whether the client waits for `100 Continue` before it sends its body.
 pub(crate) fn has_expect_continue(headers: &HeaderMap) -> bool {
     expectations(headers).any(is_continue)
 }
 
-/// Whether a client expects what nobody knows.
+/// Returns whether `Expect` has a value other than `100-continue`.
 pub(crate) fn has_unsupported(headers: &HeaderMap) -> bool {
     expectations(headers).any(|member| !is_continue(member))
 }
 
-/// The members of the list, without empty ones (RFC 9110 §5.6.1).
+/// Returns the nonempty members of the `Expect` list (RFC 9110 §5.6.1).
 fn expectations(headers: &HeaderMap) -> impl Iterator<Item = &[u8]> {
     let lines = has_header(headers, &header::EXPECT).then(|| headers.get_all(header::EXPECT));
     let members = lines

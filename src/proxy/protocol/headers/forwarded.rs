@@ -25,23 +25,23 @@ const X_REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 const HTTP: HeaderValue = HeaderValue::from_static("http");
 const HTTPS: HeaderValue = HeaderValue::from_static("https");
 
-/// What a connection knows about its client, made once and used for each of its requests.
+/// The remote end of a client connection. It is computed once and used for all requests on that connection.
 pub(crate) struct ClientPeer {
-    /// The address of the other end: the socket's, or what a PROXY header says.
+    /// The remote address, from the socket or a PROXY protocol header.
     pub(crate) address: IpAddr,
-    /// Whether it is a proxy whose forwarding headers are believed.
+    /// Whether the peer is a proxy whose forwarding headers are trusted.
     pub(crate) is_trusted: bool,
     /// `address` as a header value.
     pub(crate) address_text: HeaderValue,
     /// `http` or `https`.
     scheme: UrlScheme,
     pub(crate) certificate: ClientCertificate,
-    /// The header by which proxies name clients.
+    /// The header in which trusted proxies report the client's address.
     pub(crate) client_ip_header: ClientIpHeader,
 }
 
 impl ClientPeer {
-    /// A client at `address` without TLS, as `config` sees it.
+    /// Creates a plaintext peer at `address`, with the trust settings of `config`.
     pub(crate) fn new(address: IpAddr, config: &ProxyConfig) -> Self {
         let address = address.to_canonical();
         Self {
@@ -62,7 +62,7 @@ impl ClientPeer {
         }
     }
 
-    /// The same client, none of whose headers are believed: a balancer that passes bytes on writes none.
+    /// Marks the peer as untrusted. A layer 4 load balancer sets no headers, so they all come from the client.
     pub(crate) fn into_untrusted(self) -> Self {
         Self {
             is_trusted: false,
@@ -70,7 +70,7 @@ impl ClientPeer {
         }
     }
 
-    /// The same client over TLS.
+    /// Marks the peer as connected over TLS, with its client `certificate`.
     pub(crate) fn with_tls(self, certificate: ClientCertificate) -> Self {
         Self {
             scheme: UrlScheme::Https,
@@ -84,7 +84,7 @@ fn address_value(address: IpAddr) -> HeaderValue {
     HeaderValue::try_from(address.to_string()).expect("an address is visible ASCII")
 }
 
-/// The scheme that the client at `peer` used: what a trusted proxy says of it, else that of the connection.
+/// Returns the scheme that the client used: the one that a trusted `peer` reports, or else that of the connection.
 pub(crate) fn client_scheme(headers: &HeaderMap, peer: &ClientPeer) -> UrlScheme {
     let reported = || match peer.client_ip_header {
         ClientIpHeader::XForwardedFor => first_proto(headers),
@@ -94,7 +94,7 @@ pub(crate) fn client_scheme(headers: &HeaderMap, peer: &ClientPeer) -> UrlScheme
     reported.and_then(parse_scheme).unwrap_or(peer.scheme)
 }
 
-/// The scheme that `proto` stands for. A WebSocket begins as a request of HTTP, and its schemes say over which (RFC 6455 §3).
+/// Parses a forwarded `proto`. `ws` and `wss` map to the scheme of the HTTP request that opens the WebSocket (RFC 6455 §3).
 fn parse_scheme(proto: &[u8]) -> Option<UrlScheme> {
     let is = |known: [&str; 2]| {
         known
@@ -105,20 +105,21 @@ fn parse_scheme(proto: &[u8]) -> Option<UrlScheme> {
     https.or(is(["http", "ws"]).then_some(UrlScheme::Http))
 }
 
-/// Of a list, which proxies make that append, the first is the client's, and the one that upstreams go by.
+/// Returns the first `X-Forwarded-Proto` value. If proxies append to the list, that is the client's scheme and the one that
+/// upstreams use.
 fn first_proto(headers: &HeaderMap) -> Option<&[u8]> {
     let list = headers.get(X_FORWARDED_PROTO)?.as_bytes();
     list.split(|&b| b == b',').next().map(<[u8]>::trim_ascii)
 }
 
-/// The `proto` of the nearest element of `Forwarded`.
+/// Returns the `proto` of the last `Forwarded` element, which the nearest proxy added.
 fn nearest_proto(headers: &HeaderMap) -> Option<&[u8]> {
     let line = headers.get_all(header::FORWARDED).iter().next_back()?;
     forwarded::parse_hops(line.as_bytes()).next().flatten()?.proto
 }
 
-/// Tells the upstream of the client at `peer`, which asked for `host`, and speaks for the one at `client`. Returns where more can
-/// be told.
+/// Sets the forwarding headers of a request for `host` that `peer` sent on behalf of `client`. Returns a writer for further
+/// headers.
 pub(crate) fn set_forwarding_headers<'f>(
     (headers, lines): (&'f mut HeaderMap, Option<&'f mut HeaderLines>),
     (peer, client): (&ClientPeer, IpAddr),
@@ -130,7 +131,7 @@ pub(crate) fn set_forwarding_headers<'f>(
     }
     let mut fields = HeaderWriter::new(headers, lines);
     fields.set(&X_REAL_IP, &peer.format_address(client));
-    // Upstreams know these two words, and take any other for an insecure connection.
+    // Upstreams recognize only these two values, and treat any other as an insecure connection.
     let scheme = match client_scheme(fields.map(), peer) {
         UrlScheme::Http => HTTP,
         UrlScheme::Https => HTTPS,
@@ -138,7 +139,7 @@ pub(crate) fn set_forwarding_headers<'f>(
     fields.set(&X_FORWARDED_PROTO, &scheme);
     match peer.client_ip_header {
         ClientIpHeader::XForwardedFor => {
-            // Proxies that keep the one header may pass on what clients say in the other.
+            // Proxies that maintain only `X-Forwarded-For` may pass on a `Forwarded` that the client forged.
             fields.remove(&header::FORWARDED);
             append_forwarded_for(&mut fields, peer);
         }
@@ -165,7 +166,7 @@ fn append_forwarded_for(fields: &mut HeaderWriter<'_>, peer: &ClientPeer) {
     insert(fields.map_mut(), X_FORWARDED_FOR, list, &peer.address_text);
 }
 
-/// Extends `Forwarded`, and says the same in the fields that more upstreams read.
+/// Appends an element to `Forwarded`, and repeats its addresses in `X-Forwarded-For`, which more upstreams read.
 fn append_forwarded(headers: &mut HeaderMap, peer: &ClientPeer, host: Option<&HeaderValue>) {
     headers.remove(X_FORWARDED_HOST);
     let (mut elements, mut addresses) = (Vec::new(), Vec::new());
@@ -191,7 +192,8 @@ fn append_forwarded(headers: &mut HeaderMap, peer: &ClientPeer, host: Option<&He
     insert(headers, header::FORWARDED, elements, &fallback);
 }
 
-/// A trusted proxy may have had a certificate of its own client to tell of; this one is that of the nearest hop.
+/// Appends the certificate of the nearest hop to `X-Forwarded-Client-Cert`, after any that a trusted proxy reported for its own
+/// client.
 fn append_certificate(headers: &mut HeaderMap, certificate: &HeaderValue) {
     let mut value = join_lines(headers, &X_FORWARDED_CLIENT_CERT);
     if !value.is_empty() {
@@ -201,13 +203,13 @@ fn append_certificate(headers: &mut HeaderMap, certificate: &HeaderValue) {
     insert(headers, X_FORWARDED_CLIENT_CERT, value, certificate);
 }
 
-/// All lines of a field as one (RFC 9110 §5.3).
+/// Joins all lines of a header with commas (RFC 9110 §5.3).
 fn join_lines(headers: &HeaderMap, name: &HeaderName) -> Vec<u8> {
     let lines: Vec<_> = headers.get_all(name).iter().map(HeaderValue::as_bytes).collect();
     lines.join(&b", "[..])
 }
 
-/// Lines that were valid are, joined, too.
+/// Sets `name` to `address_text`. Valid lines stay valid when joined, so `fallback` is only a safeguard.
 fn insert(headers: &mut HeaderMap, name: HeaderName, value: Vec<u8>, fallback: &HeaderValue) {
     let value = HeaderValue::from_maybe_shared(Bytes::from(value));
     headers.insert(name, value.unwrap_or_else(|_| fallback.clone()));

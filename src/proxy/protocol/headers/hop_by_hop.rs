@@ -12,7 +12,7 @@ use weir_core::decide::headers::HeaderSink as _;
 use super::forwarded::{ClientPeer, set_forwarding_headers};
 use super::writer::{HeaderLines, is_hop_by_hop};
 
-/// Names one request through all hops and logs.
+/// Identifies one request across all hops and logs.
 pub(crate) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 /// The `X-Request-Id` of an upstream's response, if it differs from Weir's.
 pub(crate) const X_WEIR_UPSTREAM_REQUEST_ID: HeaderName =
@@ -21,9 +21,9 @@ pub(crate) const X_WEIR_UPSTREAM_REQUEST_ID: HeaderName =
 pub(crate) const X_WEIR_PROXY_LATENCY: HeaderName = HeaderName::from_static("x-weir-proxy-latency");
 /// Whole milliseconds from sending a request upstream to the head of its response.
 pub(crate) const X_WEIR_UPSTREAM_LATENCY: HeaderName = HeaderName::from_static("x-weir-upstream-latency");
-/// The node that answered, with `debug_headers`.
+/// The node that handled the request. Sent only with `debug_headers`.
 pub(crate) const X_WEIR_NODE: HeaderName = HeaderName::from_static("x-weir-node");
-/// First millisecond of the window that a limited request counted in, with `debug_headers`.
+/// The start, in Unix milliseconds, of the window in which the request was counted. Sent only with `debug_headers`.
 pub(crate) const X_WEIR_WINDOW: HeaderName = HeaderName::from_static("x-weir-window");
 
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
@@ -32,13 +32,13 @@ const VIA_HTTP11: HeaderValue = HeaderValue::from_static("1.1 weir");
 const VIA_HTTP10: HeaderValue = HeaderValue::from_static("1.0 weir");
 const VIA_HTTP2: HeaderValue = HeaderValue::from_static("2 weir");
 
-/// Longest request id taken over from a client; longer ones would only bloat logs.
+/// The longest request ID accepted from a client. Longer ones would only bloat logs.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 
-/// Removes the fields whose names `is_discarded` picks. To look at the few names that there are costs less than to look up
-/// each that there might be.
+/// Removes the headers whose names match `is_discarded`. Scanning the few names present costs less than looking up every
+/// candidate.
 pub(crate) fn remove_all(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool) {
-    // As a rule there is none.
+    // Usually none matches.
     let mut unwanted = headers.keys().filter(|name| is_unwanted(name.as_str())).cloned();
     let Some(one) = unwanted.next() else { return };
     let others: Vec<_> = unwanted.collect();
@@ -48,7 +48,7 @@ pub(crate) fn remove_all(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> 
     }
 }
 
-/// Whether there is a field called `name`. In a request few names have to be compared, which costs less than to look one up.
+/// Returns whether `headers` contains `name`. For a small map, a linear scan costs less than a hash lookup.
 #[inline]
 pub(crate) fn has_header(headers: &HeaderMap, name: &HeaderName) -> bool {
     const LINEAR_SCAN_MAX: usize = 8;
@@ -59,10 +59,9 @@ pub(crate) fn has_header(headers: &HeaderMap, name: &HeaderName) -> bool {
     }
 }
 
-/// Removes the fields that concern one connection only: those RFC 9110 §7.6.1 lists, and those that
-/// `Connection` nominates.
+/// Removes the hop-by-hop headers: those in RFC 9110 §7.6.1, and those that `Connection` lists.
 pub(crate) fn remove_hop_by_hop(headers: &mut HeaderMap) {
-    // As a rule there is none.
+    // Usually there are none.
     if !headers.keys().any(|name| is_hop_by_hop(name.as_ref())) {
         return;
     }
@@ -72,8 +71,8 @@ pub(crate) fn remove_hop_by_hop(headers: &mut HeaderMap) {
     remove_all(headers, |name| is_hop_by_hop(name.as_bytes()));
 }
 
-/// Turns the header fields of the client at `peer`, which speaks for the one at `client`, into those that go upstream.
-/// `host` is what the client asked for, and stays the Host that the upstream sees.
+/// Converts the headers that `peer` sent on behalf of `client` into those for the upstream. `host` is the requested host, and
+/// remains the upstream's `Host`.
 pub(crate) fn prepare_request(
     (headers, lines): (&mut HeaderMap, Option<&mut HeaderLines>),
     version: Version,
@@ -84,11 +83,11 @@ pub(crate) fn prepare_request(
     let trailers = accepts_trailers(headers);
     remove_hop_by_hop(headers);
     if trailers {
-        // RFC 9110 §10.1.4: whoever sends TE nominates it, so that the next hop drops or renews it.
+        // RFC 9110 §10.1.4: a sender of TE must list it in `Connection`, so that the next hop drops or renews it.
         headers.insert(header::TE, HeaderValue::from_static("trailers"));
         headers.insert(header::CONNECTION, HeaderValue::from_static("te"));
     }
-    // The server side of this connection has answered `100-continue` itself, before it reads the body.
+    // The downstream connection handles `100-continue` itself, before it reads the body.
     if has_header(headers, &header::EXPECT) {
         headers.remove(header::EXPECT);
     }
@@ -102,7 +101,7 @@ pub(crate) fn prepare_request(
     fields.set(&X_REQUEST_ID, request_id);
 }
 
-/// HTTP/2 may have a line for each cookie, of which an HTTP/1 server reads the first (RFC 9113 §8.2.3).
+/// Joins all `Cookie` lines. HTTP/2 may send one per cookie, but an HTTP/1 server reads only the first (RFC 9113 §8.2.3).
 fn join_cookies(headers: &mut HeaderMap) {
     let joined = {
         let lines = headers.get_all(header::COOKIE).iter().map(HeaderValue::as_bytes);
@@ -117,7 +116,7 @@ fn join_cookies(headers: &mut HeaderMap) {
     }
 }
 
-/// The client's request id, if it may be taken over: from a trusted proxy, short and visible ASCII.
+/// Returns the incoming `X-Request-Id` if it comes from a trusted proxy, is short, and has only visible ASCII.
 pub(crate) fn client_request_id(headers: &HeaderMap, peer: &ClientPeer) -> Option<HeaderValue> {
     if !peer.is_trusted {
         return None;
@@ -128,30 +127,31 @@ pub(crate) fn client_request_id(headers: &HeaderMap, peer: &ClientPeer) -> Optio
     is_valid.then(|| value.clone())
 }
 
-/// Whether the connection that `headers` came over ends with their message.
+/// Returns whether `Connection` lists `close`, so that the connection ends after this message.
 pub(crate) fn has_connection_close(headers: &HeaderMap) -> bool {
     has_header(headers, &header::CONNECTION)
         && tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"close"))
 }
 
-/// How long a body is by its head. Of a length that is said several times (RFC 9112 §6.3), all are the same.
+/// Returns the declared `Content-Length`. If it is repeated, all values are equal (RFC 9112 §6.3).
 pub(crate) fn content_length(headers: &HeaderMap) -> Option<u64> {
     let first = headers.get(header::CONTENT_LENGTH)?.as_bytes();
     let member = first.split(|&b| b == b',').next()?.trim_ascii();
     std::str::from_utf8(member).ok()?.parse().ok()
 }
 
-/// Whether a client of HTTP/1.0 wants its connection to go on (RFC 9112 §9.3).
+/// Returns whether `Connection` lists `keep-alive`, with which an HTTP/1.0 client asks for a persistent connection (RFC 9112
+/// §9.3).
 pub(crate) fn requests_keep_alive(headers: &HeaderMap) -> bool {
     tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"keep-alive"))
 }
 
-/// Whether an OPTIONS request may go no further: this is the last that it is for (RFC 9110 §7.6.2).
+/// Returns whether `Max-Forwards` is zero, so that an OPTIONS request must not be forwarded (RFC 9110 §7.6.2).
 pub(crate) fn is_at_last_hop(headers: &HeaderMap) -> bool {
     max_forwards(headers) == Some(0)
 }
 
-/// Takes this hop off those that an OPTIONS request may still make.
+/// Decrements the `Max-Forwards` of an OPTIONS request.
 pub(crate) fn decrement_max_forwards(headers: &mut HeaderMap) {
     if let Some(left) = max_forwards(headers) {
         headers.insert(header::MAX_FORWARDS, HeaderValue::from(left.saturating_sub(1)));
@@ -162,8 +162,7 @@ fn max_forwards(headers: &HeaderMap) -> Option<u64> {
     headers.get(header::MAX_FORWARDS)?.to_str().ok()?.parse().ok()
 }
 
-/// How long the server that sent `headers` keeps a connection without a request, if it says so: `Keep-Alive: timeout=5`
-/// (RFC 2068 §19.7.1.1), in seconds.
+/// Returns the idle timeout that a server advertises in seconds, as in `Keep-Alive: timeout=5` (RFC 2068 §19.7.1.1).
 pub(crate) fn keep_alive_timeout(headers: &HeaderMap) -> Option<Duration> {
     if !has_header(headers, &KEEP_ALIVE) {
         return None;
@@ -185,8 +184,8 @@ pub(crate) fn via(version: Version) -> HeaderValue {
     }
 }
 
-/// The protocols that a request wants its connection to become a tunnel for, as its Upgrade field lists them (RFC 9110
-/// §7.8). `None` without any, and where one of them is HTTP again: `h2c` and `TLS` would carry requests past the limits.
+/// Returns the protocols in a request's `Upgrade` header (RFC 9110 §7.8). Returns `None` if there are none or one of them
+/// carries HTTP: `h2c` and `TLS` would let requests bypass the limits.
 pub(crate) fn requested_upgrade<B>(request: &Request<B>) -> Option<HeaderValue> {
     let headers = request.headers();
     if !has_header(headers, &header::UPGRADE) {
@@ -201,7 +200,7 @@ pub(crate) fn requested_upgrade<B>(request: &Request<B>) -> Option<HeaderValue> 
     (is_upgrade && is_single && is_opaque && !is_misused).then(|| protocols.clone())
 }
 
-/// Whether `upgrade` is what a handshake of RFC 6455 §4.1 has.
+/// Returns whether `upgrade` is the value of a WebSocket handshake (RFC 6455 §4.1).
 pub(crate) fn is_websocket(upgrade: &HeaderValue) -> bool {
     upgrade.as_bytes().eq_ignore_ascii_case(b"websocket")
 }
@@ -214,14 +213,14 @@ fn carries_http(protocol: &[u8]) -> bool {
         .any(|known| name.eq_ignore_ascii_case(known))
 }
 
-/// The protocols that a client is asked to switch to by a 426 (RFC 9110 §15.5.22), which `headers` lose; `None` where
-/// [`requested_upgrade`] would not let it.
+/// Removes and returns the `Upgrade` header of a 426 response (RFC 9110 §15.5.22). Returns `None` if [`requested_upgrade`]
+/// would not allow its protocols.
 pub(crate) fn take_required_upgrade(headers: &mut HeaderMap) -> Option<HeaderValue> {
     let is_opaque = !tokens(headers, &header::UPGRADE).any(carries_http);
     headers.remove(header::UPGRADE).filter(|_| is_opaque)
 }
 
-/// Puts back the fields of an upgrade that hop-by-hop removal took.
+/// Restores the `Connection` and `Upgrade` headers of an upgrade after hop-by-hop headers were removed.
 pub(crate) fn set_upgrade(headers: &mut HeaderMap, protocols: HeaderValue) {
     headers.insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
     headers.insert(header::UPGRADE, protocols);
@@ -241,13 +240,13 @@ pub(crate) fn transfer_coding_is_known(headers: &HeaderMap) -> bool {
     }
 }
 
-/// The fields that `Connection` nominates, without those that are meant for all recipients or that hops
-/// before this one vouch with: a client must not be able to strip them.
+/// Returns the header names that `Connection` lists, except for end-to-end headers and those that earlier proxies set: a client
+/// must not be able to strip them.
 fn connection_options(headers: &HeaderMap) -> SmallVec<[HeaderName; 4]> {
     if !has_header(headers, &header::CONNECTION) {
         return SmallVec::new();
     }
-    // What most of them say is the name of a field that goes anyway.
+    // The most common option names a header that is removed anyway.
     let is_keep_alive = |token: &[u8]| token.eq_ignore_ascii_case(b"keep-alive");
     let is_protected = |name: &HeaderName| {
         matches!(
@@ -270,7 +269,7 @@ fn connection_options(headers: &HeaderMap) -> SmallVec<[HeaderName; 4]> {
         .collect()
 }
 
-/// Whether a client takes trailers (RFC 9110 §10.1.4).
+/// Returns whether the client accepts trailers (RFC 9110 §10.1.4).
 pub(crate) fn accepts_trailers(headers: &HeaderMap) -> bool {
     has_header(headers, &header::TE)
         && tokens(headers, &header::TE).any(|token| token.eq_ignore_ascii_case(b"trailers"))

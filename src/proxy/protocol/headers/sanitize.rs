@@ -4,7 +4,7 @@ use http::HeaderMap;
 
 use super::hop_by_hop::remove_all;
 
-/// What Weir itself says of a request, or what frames it, and servers believe.
+/// The headers that upstreams trust, because Weir sets them or they frame the request.
 const PROTECTED: [&str; 22] = [
     "connection",
     "content-length",
@@ -34,17 +34,18 @@ const PROTECTED: [&str; 22] = [
 /// (CVE-2016-5385, "httpoxy").
 const PROXY: &str = "proxy";
 
-/// What all names begin with in which proxies say what they saw, such as `X-Forwarded-Ssl`. Strangers' are removed.
+/// The prefix of the headers in which proxies describe the client, such as `X-Forwarded-Ssl`. They are removed if the peer is
+/// untrusted.
 const FORWARDED_PREFIX: &str = "x-forwarded-";
 
-/// Removes `Proxy`, and the twins of the fields that Weir vouches for: names that CGI, WSGI and their like
-/// make the same variable of, such as `X_Forwarded_For`.
+/// Removes `Proxy` and the aliases of protected headers: names such as `X_Forwarded_For`, which CGI, WSGI and similar
+/// interfaces map to the same variable.
 pub(crate) fn drop_untrusted(headers: &mut HeaderMap) {
     remove_all(headers, |name| name == PROXY || is_alias(name));
 }
 
-/// Removes from a trailer section what must not come in one: RFC 9110 §6.5.1 names fields that frame, route
-/// or authenticate a message, and a server that merges trailers would believe what Weir vouches for.
+/// Removes the request trailers that frame, route or authenticate a message (RFC 9110 §6.5.1). Also removes protected headers,
+/// which a server that merges trailers would trust.
 pub(crate) fn drop_untrusted_trailers(trailers: &mut HeaderMap) {
     remove_all(trailers, |name| {
         let is_forwarding = name.starts_with(FORWARDED_PREFIX);
@@ -52,13 +53,13 @@ pub(crate) fn drop_untrusted_trailers(trailers: &mut HeaderMap) {
     });
 }
 
-/// Removes from the trailer section of a response what RFC 9110 §6.5.1 keeps out of it. Over HTTP/2, clients take a response
-/// with a `Content-Length` or `Connection` at its end for a broken one (RFC 9113 §8.1.1, §8.2.2).
+/// Removes the response trailers that RFC 9110 §6.5.1 forbids. HTTP/2 clients treat a response with a `Content-Length` or
+/// `Connection` trailer as malformed (RFC 9113 §8.1.1, §8.2.2).
 pub(crate) fn drop_forbidden_trailers(trailers: &mut HeaderMap) {
     remove_all(trailers, |name| FORBIDDEN_TRAILERS.contains(&name));
 }
 
-/// What frames, routes, authenticates or controls a message, or says how to read its content.
+/// The headers that frame, route, authenticate or control a message, or describe how to read its content.
 const FORBIDDEN_TRAILERS: [&str; 31] = [
     "age",
     "authorization",
@@ -101,11 +102,11 @@ pub(crate) fn drop_with_aliases(headers: &mut HeaderMap, name: &str) {
     });
 }
 
-/// Whether servers may make the same variable of `name` as of a vouched one, since it differs only by underscores, or
-/// points, where that has hyphens. Names are lower case here.
+/// Returns whether servers may map the lowercase `name` to the same variable as a protected header, because it only has
+/// underscores or dots in place of hyphens.
 fn is_alias(name: &str) -> bool {
     let is_symbol = |b: u8| b != b'-' && !b.is_ascii_alphanumeric();
-    // These begin the vouched names that contain a hyphen.
+    // Every protected name with a hyphen starts with one of these letters.
     if !name.starts_with(['c', 't', 'x']) || !name.bytes().any(is_symbol) {
         return false;
     }

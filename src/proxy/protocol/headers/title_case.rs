@@ -1,15 +1,15 @@
-//! Names of header fields in capitals, as nginx and Kong write them over HTTP/1. Pure.
+//! Writes header names in title case, as nginx and Kong do over HTTP/1. Pure.
 //!
-//! They mean the same in any case (RFC 9110 §5.1), yet some clients and scripts look for one spelling.
+//! Names are case-insensitive (RFC 9110 §5.1), but some clients and scripts expect one spelling.
 
 use std::sync::Arc;
 
-/// Names, and words in names, with other capitals than those at the beginning of words.
+/// Header names, and words in them, whose capitalization is not plain title case.
 const IRREGULAR_NAMES: [&str; 4] = ["ETag", "Kong-Request-ID", "WWW-Authenticate", "X-XSS-Protection"];
 const IRREGULAR_WORDS: [&str; 2] = ["RateLimit", "WebSocket"];
 
-/// Among the extensions of a response: its names are written in capitals, and those that its route gives values to as the
-/// configuration spells them.
+/// A response extension that enables title-case header names. It holds the configured spellings of the headers that the route
+/// sets, which take precedence.
 #[derive(Clone, Default)]
 pub(crate) struct TitleCase(Option<Arc<[String]>>);
 
@@ -18,7 +18,7 @@ impl TitleCase {
         Self((!spellings.is_empty()).then(|| spellings.into()))
     }
 
-    /// Spells the names in `text`, all of whose lines but the first are fields.
+    /// Capitalizes the header names in `text`, which is a start line followed by header lines.
     pub(crate) fn apply(&self, text: &mut [u8]) {
         let spellings = self.0.as_deref().unwrap_or_default();
         let mut next = 0;
@@ -41,7 +41,7 @@ impl TitleCase {
     }
 }
 
-/// Spells `text` as the one of `known` that it is, if there is one.
+/// Replaces `text` with its case-insensitive match in `known`. Returns whether there is one.
 fn respell(text: &mut [u8], known: &[impl AsRef<[u8]>]) -> bool {
     let found = known
         .iter()

@@ -9,18 +9,19 @@ use weir_core::number::header_value;
 
 use crate::protocol::http1::write_field;
 
-/// Room for what Weir adds to most messages.
+/// The capacity to reserve for the headers that Weir adds to most messages.
 pub(crate) const ADDED_HEADER_BYTES: usize = 384;
 
-/// Fields as HTTP/1 writes them, with names in lower case. They follow those of the message's map.
+/// Headers serialized for HTTP/1, with lowercase names. They are written after those in the message's header map.
 pub(crate) type HeaderLines = Vec<u8>;
 
-/// Sets fields of a message. Each name is set once, and none that its lines had before.
+/// Sets the headers of a message, in its map or as serialized lines. A name may be set only once, and must not already be in
+/// the lines.
 pub(crate) struct HeaderWriter<'f> {
     map: &'f mut HeaderMap,
-    /// `None`: all goes into the map.
+    /// The serialized lines. If `None`, all headers go into the map.
     lines: Option<&'f mut HeaderLines>,
-    /// A bit for the length of each name in the map: as a rule it tells that there is nothing to replace.
+    /// One bit for the length of each name in the map. It usually shows without a lookup that there is nothing to replace.
     length_mask: u64,
     never_index_unique: bool,
 }
@@ -39,29 +40,29 @@ impl<'f> HeaderWriter<'f> {
         }
     }
 
-    /// Keeps values that no other message has out of the table of HTTP/2's compression (RFC 7541 §6.2.3). There they would push
-    /// out what does come again, and each would be compared with all before it.
+    /// Keeps values that are unique to this message out of the HPACK table (RFC 7541 §6.2.3). They would evict values that do
+    /// repeat, and each would be compared with all earlier ones.
     pub(crate) fn never_index_unique(&mut self) {
         self.never_index_unique = true;
     }
 
-    /// Those that are no lines.
+    /// Returns the header map, which excludes the serialized lines.
     pub(crate) fn map(&self) -> &HeaderMap {
         self.map
     }
 
-    /// The same, to be changed in any way.
+    /// Returns the header map for arbitrary changes.
     pub(crate) fn map_mut(&mut self) -> &mut HeaderMap {
         self.length_mask = u64::MAX;
         self.map
     }
 
-    /// Whether the map has a field called `name`.
+    /// Returns whether the map contains `name`.
     pub(crate) fn has(&self, name: &HeaderName) -> bool {
         self.length_mask & length_bit(name) != 0 && self.map.contains_key(name)
     }
 
-    /// The first field of the map that is called `name`.
+    /// Returns the first value of `name` in the map.
     #[inline]
     pub(crate) fn get(&self, name: &HeaderName) -> Option<&HeaderValue> {
         (self.length_mask & length_bit(name) != 0).then(|| self.map.get(name))?
@@ -77,7 +78,7 @@ impl<'f> HeaderWriter<'f> {
         std::str::from_utf8(value.trim_ascii()).ok()?.parse().ok()
     }
 
-    /// Takes those called `name` out of the map.
+    /// Removes all values of `name` from the map.
     #[inline]
     pub(crate) fn remove(&mut self, name: &HeaderName) {
         if self.length_mask & length_bit(name) != 0 {
@@ -85,7 +86,7 @@ impl<'f> HeaderWriter<'f> {
         }
     }
 
-    /// Adds a field behind those of its name.
+    /// Adds a value for `name` after any existing ones.
     pub(crate) fn append(&mut self, name: &HeaderName, value: &HeaderValue) {
         match &mut self.lines {
             Some(lines) => write_field(name, value.as_bytes(), lines),
@@ -93,7 +94,7 @@ impl<'f> HeaderWriter<'f> {
         }
     }
 
-    /// Sets a value that no other message has.
+    /// Sets a value that is unique to this message, such as a request ID.
     pub(crate) fn set_unique(&mut self, name: &HeaderName, value: &HeaderValue) {
         if self.lines.is_some() {
             return self.write(name, value.as_bytes());
@@ -142,8 +143,8 @@ fn length_bit(name: &HeaderName) -> u64 {
     1 << (name.as_str().len() % 64)
 }
 
-/// Whether Weir may read, replace or remove a field of an upstream's response that is called `name`, whatever its route says. All
-/// others can pass as lines.
+/// Returns whether Weir may read, replace or remove the response header `name` on any route. All other headers can be forwarded
+/// as serialized lines.
 pub(crate) fn is_inspected(name: &[u8]) -> bool {
     const PREFIXES: [&[u8]; 3] = [b"x-weir-", b"x-ratelimit-", b"ratelimit"];
     is_hop_by_hop(name)
@@ -154,7 +155,7 @@ pub(crate) fn is_inspected(name: &[u8]) -> bool {
         || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// Whether a field concerns one connection only, without being nominated (RFC 9110 §7.6.1).
+/// Returns whether `name` is hop-by-hop even if `Connection` does not list it (RFC 9110 §7.6.1).
 pub(crate) fn is_hop_by_hop(name: &[u8]) -> bool {
     matches!(
         name,
@@ -168,7 +169,7 @@ pub(crate) fn is_hop_by_hop(name: &[u8]) -> bool {
     )
 }
 
-/// Whether one of `lines` is a `Date`.
+/// Returns whether `lines` contains a `Date` header.
 pub(crate) fn has_date(lines: &[u8]) -> bool {
     let is_date = |start: usize| lines.get(start..).is_some_and(|line| line.starts_with(b"date:"));
     is_date(0) || memchr::memchr_iter(b'\n', lines).any(|end| is_date(end + 1))

@@ -13,12 +13,12 @@ use super::violation::Violation;
 pub(crate) enum BodyReader {
     #[default]
     Done,
-    /// This many bytes are left; never zero.
+    /// The number of bytes that remain, which is never zero.
     Length(u64),
     /// Boxed, because responses are moved often.
     Chunked(Box<ChunkedBody>),
     UntilClose,
-    /// Nothing after a violation is read.
+    /// The body is invalid, and nothing more is read.
     Failed(Violation),
 }
 
@@ -149,9 +149,9 @@ impl ChunkedBody {
     }
 }
 
-/// Takes the trailer section off `unread`; `None` when it has not come to its end.
+/// Removes the trailer section from `unread` and parses it. Returns `None` if it is incomplete.
 pub(super) fn take_trailers(unread: &mut BytesMut) -> Result<Option<HeaderMap>, Violation> {
-    // A sender may take a write for each byte: no field is made before all are there.
+    // A sender may write one byte at a time, so nothing is parsed until the section is complete.
     if !unread.starts_with(b"\r\n") && memchr::memmem::find(unread, b"\n\r\n").is_none() {
         return Ok(None);
     }

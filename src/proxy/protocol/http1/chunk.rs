@@ -1,24 +1,23 @@
-//! Chunked bodies (RFC 9112 §7.1), byte by byte as they arrive. Pure.
+//! Validates chunked bodies (RFC 9112 §7.1) incrementally. Pure.
 
 use super::fields::IS_TOKEN;
 use super::limits::Limits;
 use super::violation::Violation;
 
-/// Most bytes of chunk extensions in one body. Nobody is known to use any; RFC 9112 §7.1.1 asks for a
-/// bound.
+/// The maximum bytes of chunk extensions in one body. No known sender uses them, but RFC 9112 §7.1.1 asks for a limit.
 const EXTENSION_BYTES_MAX: usize = 4096;
-/// Most digits of a chunk's size: all of them are a `u64` then.
+/// The maximum hex digits in a chunk size, so that it always fits a `u64`.
 const SIZE_DIGITS_MAX: u8 = 16;
 
 /// Checks the framing of one chunked body.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ChunkScanner {
-    /// A size may have whitespace after it.
+    /// Whether whitespace may follow a chunk size.
     allows_padding: bool,
     state: State,
     size: u64,
     digits: u8,
-    /// Bytes of all chunks begun so far.
+    /// The sum of the chunk sizes read so far.
     total_bytes: u64,
     extension_bytes: usize,
     trailer_bytes: usize,
@@ -61,7 +60,7 @@ enum State {
 }
 
 impl ChunkScanner {
-    /// For the body of a response. Some servers write all sizes in the same width, padded with spaces.
+    /// Creates a scanner for a response body. Some servers pad chunk sizes with spaces to a fixed width.
     pub(super) fn for_response() -> Self {
         Self {
             allows_padding: true,
@@ -69,7 +68,7 @@ impl ChunkScanner {
         }
     }
 
-    /// The body has ended.
+    /// Returns whether the body has ended.
     pub(super) fn is_done(&self) -> bool {
         self.state == State::Done
     }
@@ -84,8 +83,8 @@ impl ChunkScanner {
         }
     }
 
-    /// Goes on with `bytes`. Returns how many of them belong to the body and are as they should be: all,
-    /// unless the body ends among them or breaks a rule.
+    /// Scans the next `bytes`. Returns how many of them are a valid part of the body: all, unless the body ends or a violation
+    /// occurs within them.
     pub(super) fn scan(&mut self, bytes: &[u8], limits: &Limits) -> (usize, Result<(), Violation>) {
         let mut at = 0;
         loop {
@@ -172,7 +171,7 @@ impl ChunkScanner {
         }
     }
 
-    /// `*( BWS ";" BWS name [ BWS "=" BWS ( token / quoted-string ) ] )`
+    /// Validates one byte of the chunk extensions: `*( BWS ";" BWS name [ BWS "=" BWS ( token / quoted-string ) ] )`.
     fn extension_byte(&mut self, state: State, byte: u8) -> Result<State, Violation> {
         use State::{
             AfterName, AfterQuoted, BeforeSemicolon, ExtensionName, ExtensionStart, Quoted, QuotedPair,
@@ -200,7 +199,7 @@ impl ChunkScanner {
             (Quoted, b'"') => Ok(AfterQuoted),
             (Quoted, b'\\') => Ok(QuotedPair),
             (Quoted | QuotedPair, b'\t' | b' '..=b'~' | 0x80..) => Ok(Quoted),
-            // As if it were a bad size: whitespace after a size that no extension follows.
+            // Whitespace after a size with no extension is reported as an invalid size.
             (BeforeSemicolon, _) => Err(Violation::Chunk),
             _ => Err(Violation::ChunkExtension),
         }

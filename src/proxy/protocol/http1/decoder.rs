@@ -6,27 +6,27 @@ use hyper::body::Frame;
 use super::Violation;
 use super::body::take_trailers;
 
-/// How the body of a message is delimited (RFC 9112 §6.3), and how much of it is left.
+/// A body decoder, whose state is the framing of the body (RFC 9112 §6.3) and the position in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decoder {
-    /// Nothing is left.
+    /// The body has ended.
     Over,
-    /// So many bytes are.
+    /// This many bytes of a fixed-length body remain.
     Length(u64),
-    /// Before a chunk.
+    /// Expects the size line of a chunk.
     Size,
-    /// In a chunk.
+    /// This many bytes of the current chunk remain.
     Chunk(u64),
-    /// Behind the data of a chunk.
+    /// Expects the line end after the data of a chunk.
     ChunkEnd,
-    /// Behind the last chunk.
+    /// Expects the trailer section after the last chunk.
     Trailers,
-    /// Until the connection ends.
+    /// The body continues until the connection closes.
     Rest,
 }
 
 impl Decoder {
-    /// Before a body of so many `bytes`.
+    /// Creates the decoder for a body of `bytes` bytes.
     pub(crate) fn with_length(bytes: u64) -> Self {
         if bytes == 0 {
             Self::Over
@@ -35,10 +35,10 @@ impl Decoder {
         }
     }
 
-    /// The next part of the body in `unread`; `None` where that has none.
+    /// Takes the next frame from `unread`. Returns `None` if the body has ended or more input is needed.
     ///
     /// # Errors
-    /// A trailer is larger than a map takes it.
+    /// A trailer is too large for a `HeaderMap`.
     pub fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
         let next = self.next_frame(unread);
         self.take_end(unread);
@@ -86,7 +86,7 @@ impl Decoder {
         }
     }
 
-    /// Goes on behind the last data, should nothing but the end come: who hands that on can then end with it.
+    /// Consumes the end of the body if it directly follows the data, so that the caller can forward both together.
     fn take_end(&mut self, unread: &mut BytesMut) {
         const END: &[u8] = b"\r\n0\r\n\r\n";
         if *self == Self::ChunkEnd && unread.starts_with(END) {
@@ -96,7 +96,7 @@ impl Decoder {
     }
 }
 
-/// What follows the line of a chunk's size, which may have an extension.
+/// Returns the state that follows a chunk size line, which may have an extension.
 fn parse_size_line(line: &[u8]) -> Decoder {
     let digits = line.iter().map_while(|&b| char::from(b).to_digit(16));
     match digits.fold(0, |size, digit| size << 4 | u64::from(digit)) {
@@ -113,7 +113,7 @@ mod tests {
 
     const CHUNKED: &[u8] = b"3\r\nabc\r\n0B;x=\"y\"\r\ndefghijklmn\r\n1 \r\no\r\n0\r\n";
 
-    /// What is read of `text`, which comes in pieces of so many bytes: the data, the trailers, and what is left behind it.
+    /// Decodes `text` in pieces of `piece_bytes`. Returns the data, the number of trailers and the bytes after the body.
     fn read(text: &[u8], piece_bytes: usize) -> (String, usize, Vec<u8>) {
         let (mut decoder, mut unread) = (Decoder::Size, BytesMut::new());
         let (mut data, mut trailers) = (Vec::new(), 0);

@@ -9,25 +9,25 @@ use hyper::body::Frame;
 use super::buffer::write::WriteBuffer;
 use super::parsed_head::write_field;
 
-/// How a body is delimited (RFC 9112 §6), and how much of it is left.
+/// A body encoder, whose state is the framing of the body (RFC 9112 §6) and the position in it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Encoder {
-    /// So many bytes are to come.
+    /// This many bytes of a fixed-length body remain.
     Length(u64),
-    /// With the trailers that may follow.
+    /// A chunked body, with the names of the announced trailers.
     Chunked(Vec<HeaderName>),
-    /// By the end of the connection.
+    /// The body ends when the connection closes.
     UntilClose,
-    /// All of it is written.
+    /// The whole body has been written.
     Done,
 }
 
-/// A body is shorter than its head says.
+/// The error for a body that is shorter than its `Content-Length`.
 #[derive(Debug)]
 pub(crate) struct BodyTooShort;
 
 impl Encoder {
-    /// Chunks, and those trailers that `headers` announce.
+    /// Creates a chunked encoder that forwards the trailers announced in `headers`.
     pub(crate) fn chunked(headers: &HeaderMap) -> Self {
         let lines = headers.get_all(header::TRAILER).iter();
         let names = lines.flat_map(|line| line.as_bytes().split(|&b| b == b','));
@@ -39,7 +39,7 @@ impl Encoder {
         matches!(self, Self::Done)
     }
 
-    /// Puts the next frame into `unsent`, which has room; nothing: the end.
+    /// Appends `frame` to `output`, which must have capacity. `None` ends the body.
     pub(crate) fn encode(
         &mut self,
         frame: Option<Frame<Bytes>>,
@@ -48,7 +48,7 @@ impl Encoder {
     ) -> Result<(), BodyTooShort> {
         match (&mut *self, frame.map(Frame::into_data)) {
             (Self::Length(left), Some(Ok(mut data))) => {
-                // No byte over what the head says, which would be taken for another message.
+                // Bytes beyond the declared length would be read as another message.
                 data.truncate(usize::try_from(*left).unwrap_or(usize::MAX));
                 *left -= data.len() as u64;
                 output.put(data, b"");
@@ -62,7 +62,7 @@ impl Encoder {
             (Self::UntilClose, _) => *self = Self::Done,
             (Self::Chunked(_), Some(Ok(data))) if data.is_empty() => {}
             (Self::Chunked(_), Some(Ok(data))) => {
-                // To write to memory never fails.
+                // Writing to memory never fails.
                 let _ = write!(output.buffer_mut(), "{:X}\r\n", data.len());
                 if is_last {
                     output.put(data, b"\r\n0\r\n\r\n");
@@ -88,7 +88,8 @@ impl Encoder {
     }
 }
 
-/// Whether a field may stand behind the body: none that says how the message is to be read or taken (RFC 9110 §6.5.1).
+/// Returns whether `name` may be a trailer. Headers that control how a message is framed or processed may not (RFC 9110
+/// §6.5.1).
 fn is_allowed_trailer(name: &HeaderName) -> bool {
     !matches!(
         *name,

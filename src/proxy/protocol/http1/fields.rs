@@ -1,19 +1,19 @@
-//! Field lines, and the framing that they give a body. Pure.
+//! Validates header lines, and derives the framing of the body from them. Pure.
 
 use super::violation::Violation;
 
 /// How the body of a message is delimited (RFC 9112 §6.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Framing {
-    /// There is none, or none was announced.
+    /// There is no body, or no header declares one.
     None,
-    /// By its length in bytes.
+    /// The body has a `Content-Length` of this many bytes.
     Length(u64),
-    /// By chunks.
+    /// The body uses the chunked transfer coding.
     Chunked,
 }
 
-/// Bytes of a token (RFC 9110 §5.6.2).
+/// Whether each byte value is allowed in a token (RFC 9110 §5.6.2).
 pub(super) const IS_TOKEN: [bool; 256] = {
     let mut table = [false; 256];
     let mut byte = 0;
@@ -42,27 +42,27 @@ pub(super) const IS_TOKEN: [bool; 256] = {
     table
 };
 
-/// Most digits of a Content-Length: all of them are a `u64` then.
+/// The maximum digits in a `Content-Length`, so that it always fits a `u64`.
 const LENGTH_DIGITS_MAX: usize = 18;
 
-/// What the field lines of a head say of its body, line by line.
+/// Validates the header lines of a message one at a time, and collects those that determine its framing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FieldScanner {
     is_response: bool,
     count: usize,
     length: Option<u64>,
     has_coding: bool,
-    /// `chunked_count` was seen; how often does not matter beyond twice.
+    /// The number of `chunked_count` codings seen. Only zero, one and more than one are distinguished.
     chunked_count: u8,
     ends_chunked: bool,
     has_other_coding: bool,
     has_upgrade: bool,
-    /// The last line delimits the body.
+    /// Whether the last line was `Content-Length` or `Transfer-Encoding`.
     last_is_framing: bool,
 }
 
 impl FieldScanner {
-    /// Those of a response.
+    /// Creates a scanner for the headers of a response.
     pub(crate) fn for_response() -> Self {
         Self {
             is_response: true,
@@ -96,8 +96,8 @@ impl FieldScanner {
         Ok(Some(name.len()))
     }
 
-    /// A line that goes on with the field before it (RFC 9112 §5.2), as some servers write policies. None has a reason to
-    /// write so how long its body is.
+    /// Validates a line that continues the previous header (RFC 9112 §5.2), as some servers send for policies. Framing headers
+    /// must not be folded.
     fn check_folded(&self, line: &[u8]) -> Result<(), Violation> {
         if self.last_is_framing {
             return Err(Violation::Folded);
@@ -108,12 +108,12 @@ impl FieldScanner {
         Ok(())
     }
 
-    /// Whether there is an Upgrade field.
+    /// Returns whether there is an `Upgrade` header.
     pub(crate) fn has_upgrade(&self) -> bool {
         self.has_upgrade
     }
 
-    /// How the body is delimited. `is_old`: the message is of HTTP/1.0.
+    /// Returns the framing of the body, or an error if the headers are ambiguous or unsupported.
     pub(crate) fn framing(&self, is_http10: bool) -> Result<Framing, Violation> {
         match (self.has_coding, self.length) {
             (true, Some(_)) => Err(Violation::LengthAndCoding),
@@ -126,8 +126,8 @@ impl FieldScanner {
         }
     }
 
-    /// A server may say the same length several times, by a line each or a list (RFC 9112 §6.3). A request that does so may be
-    /// read in another way by the next server.
+    /// Records a `Content-Length`. A response may repeat the same length, in several lines or a list (RFC 9112 §6.3). A request
+    /// may not, because the next server could read it differently.
     fn length(&mut self, value: &[u8]) -> Result<(), Violation> {
         if !self.is_response {
             let length = parse_length(value)?;
@@ -165,8 +165,8 @@ fn parse_length(value: &[u8]) -> Result<u64, Violation> {
     Ok(value.iter().fold(0, digit))
 }
 
-/// The name and the trimmed value of a field line. Between the name and the colon, a response may have whitespace, which a
-/// proxy removes (RFC 9112 §5.1).
+/// Splits a header line into its name and trimmed value. A response may have whitespace before the colon, which a proxy removes
+/// (RFC 9112 §5.1).
 fn split_field(line: &[u8], is_response: bool) -> Result<(&[u8], &[u8]), Violation> {
     let end = line
         .iter()
@@ -191,8 +191,8 @@ fn split_field(line: &[u8], is_response: bool) -> Result<(&[u8], &[u8]), Violati
     Ok((name, value.trim_ascii()))
 }
 
-/// Whether there are control characters other than the tab (RFC 9110 §5.5). Most values are too short for the vectors that a
-/// compiler would choose, so they are looked at eight bytes at a time, of which the last may overlap.
+/// Returns whether `value` has a control character other than the tab (RFC 9110 §5.5). Most values are too short for the
+/// compiler's auto-vectorization, so this tests blocks of eight bytes, of which the last may overlap.
 fn has_control(value: &[u8]) -> bool {
     let is_control = |&b: &u8| ((b < b' ') & (b != b'\t')) | (b == 0x7f);
     let any_control = |bytes: &[u8; 8]| bytes.iter().fold(false, |found, b| found | is_control(b));

@@ -9,12 +9,12 @@ use super::parsed_head::{FieldSpan, ParsedHead};
 use super::target;
 use super::violation::Violation;
 
-/// Empty lines that may stand before a request (RFC 9112 §2.2 asks for one at least).
+/// The maximum empty lines before a request. RFC 9112 §2.2 asks for at least one to be tolerated.
 const EMPTY_LINES_MAX: u8 = 2;
-/// Fields that most heads do not exceed.
+/// The initial capacity for header positions, which most messages do not exceed.
 const TYPICAL_FIELDS: usize = 32;
 
-/// Which message a head begins.
+/// The kind of message that a scanner expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MessageKind {
     Request,
@@ -23,15 +23,15 @@ enum MessageKind {
     Unknown,
 }
 
-/// A head that has ended.
+/// A summary of a complete, valid message head: its start line and headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ScannedHead {
-    /// Its bytes, the empty line included.
+    /// The length of the head in bytes, including the final empty line.
     pub(super) bytes: usize,
     pub(super) start_line: StartLine,
-    /// How its body is delimited, as far as the fields say.
+    /// The framing of the body, as far as the headers determine it.
     pub(super) framing: Framing,
-    /// It has an Upgrade field.
+    /// Whether there is an `Upgrade` header.
     pub(super) has_upgrade: bool,
 }
 
@@ -53,15 +53,15 @@ pub(crate) struct HeadScanner {
     kind: MessageKind,
     encodes_targets: bool,
     progress: ScanProgress,
-    /// The fields of the current head, or of the last one until the next begins.
+    /// The positions of the headers in the current head, or in the last one until the next begins.
     spans: Vec<FieldSpan>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ScanProgress {
-    /// Where the first line begins that has not been checked.
+    /// The offset of the first line that has not been validated.
     line_start: usize,
-    /// Up to where a line end was looked for.
+    /// The offset up to which the input has been searched for a line end.
     searched_to: usize,
     empty_lines: u8,
     start: Option<StartLine>,
@@ -114,13 +114,13 @@ impl HeadScanner {
         PLACES.set(std::mem::take(&mut self.spans));
     }
 
-    /// The fields of the head that [`Self::scan`] has just returned.
+    /// Returns the header positions of the head that [`Self::scan`] has just returned.
     pub(super) fn into_spans(self) -> Vec<FieldSpan> {
         self.spans
     }
 
-    /// Goes on with `bytes`, which begin where the head begins and never get fewer. `None` while the head has not ended. After
-    /// a head or an error, the scanner starts over.
+    /// Continues scanning `bytes`, which start at the beginning of the head and may only grow between calls. Returns `None`
+    /// while the head is incomplete. The scanner resets after a complete head or an error.
     pub(super) fn scan(&mut self, bytes: &[u8], limits: &Limits) -> Result<Option<ScannedHead>, Violation> {
         let scanned = self.scan_lines(bytes, limits);
         if !matches!(scanned, Ok(None)) {
@@ -139,7 +139,7 @@ impl HeadScanner {
             }
             let line = match line.strip_suffix(b"\r") {
                 Some(line) => line,
-                // RFC 9112 §2.2 lets a recipient take a lone LF, and CGI programs and devices send it.
+                // RFC 9112 §2.2 lets a recipient accept a bare LF, which CGI programs and embedded devices send.
                 None if self.kind != MessageKind::Request => line,
                 None => return Err(Violation::LineEnd),
             };
@@ -185,16 +185,16 @@ impl HeadScanner {
         Ok(())
     }
 
-    /// What can be said of a line whose end has not come.
+    /// Validates an incomplete line as far as possible.
     fn check_partial_line(&self, bytes: &[u8], limits: &Limits) -> Result<(), Violation> {
         let part = bytes.get(self.progress.line_start..).unwrap_or_default();
         if self.kind == MessageKind::Request && self.progress.start.is_none() {
-            // Something else than HTTP is told at once; it may never send a line end.
+            // Reject other protocols immediately, because they may never send a line end.
             let new = bytes.get(self.progress.searched_to..).unwrap_or_default();
             if new.iter().any(|&b| !(b' '..=b'~').contains(&b) && b != b'\r') {
                 return Err(Violation::RequestLine);
             }
-            // The last of these may be the CR of its end.
+            // The last byte may be the CR of the line end.
             if part.len() > limits.request_line_bytes_max + 1 {
                 return Err(Violation::TargetTooLong);
             }
@@ -277,7 +277,7 @@ fn split_at_space(line: &[u8]) -> Option<(&[u8], &[u8])> {
     Some((line.get(..at)?, line.get(at + 1..)?))
 }
 
-/// Whether a version that Weir speaks is HTTP/1.0.
+/// Returns whether `version` is HTTP/1.0 rather than HTTP/1.1, or `None` if it is neither.
 fn parse_is_http10(version: &[u8]) -> Option<bool> {
     match version {
         b"HTTP/1.1" => Some(false),

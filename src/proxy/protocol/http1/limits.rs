@@ -1,14 +1,14 @@
 //! The size limits of an HTTP/1 message.
 
-/// What a message may have at most.
+/// The size limits of an HTTP/1 message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Bytes of a request line, without its end.
+    /// The maximum bytes in a request line, excluding the line end.
     pub request_line_bytes_max: usize,
-    /// Bytes of a head; a trailer section may have as many.
+    /// The maximum bytes in the start line and headers. It also applies to a trailer section.
     pub head_bytes_max: usize,
-    /// Fields of a head; a trailer section may have as many.
+    /// The maximum number of headers. It also applies to trailers.
     pub fields_max: usize,
-    /// Bytes of a request's body that has no Content-Length.
+    /// The maximum bytes in a request body that has no `Content-Length`.
     pub body_bytes_max: u64,
 }

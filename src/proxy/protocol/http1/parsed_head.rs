@@ -21,7 +21,7 @@ pub struct FieldSpan {
     start: usize,
     name_end: usize,
     end: usize,
-    /// It goes on over several lines.
+    /// Whether the field continues over several lines.
     is_folded: bool,
 }
 
@@ -41,14 +41,14 @@ impl FieldSpan {
     }
 }
 
-/// Where a field goes.
+/// The destination of a parsed header: the serialized lines, the header map, or neither.
 pub(crate) enum FieldTarget {
     Line,
     Map,
     Discard,
 }
 
-/// A valid head that was taken from its connection. Only a scanner can make one.
+/// A validated start line and headers, removed from the read buffer. Only a scanner can create one.
 pub struct ParsedHead<'p> {
     text: Bytes,
     head: ScannedHead,
@@ -70,13 +70,13 @@ impl<'p> ParsedHead<'p> {
         Some(Self::new(head, unread, spans))
     }
 
-    /// `head` and `spans` are the result of scanning `unread`.
+    /// Removes the head from `unread`. `head` and `spans` must be the result of scanning it.
     pub(super) fn new(head: ScannedHead, unread: &mut BytesMut, spans: &'p [FieldSpan]) -> Self {
         let text = unread.split_to(head.bytes).freeze();
         Self { text, head, spans }
     }
 
-    /// How long it is.
+    /// Returns the length of the head in bytes.
     pub(crate) fn size(&self) -> usize {
         self.text.len()
     }
@@ -100,12 +100,13 @@ impl<'p> ParsedHead<'p> {
         StatusCode::from_u16(self.head.start_line.status).map_err(|_| Violation::StatusLine)
     }
 
-    /// A `part` of it that outlives it.
+    /// Returns `part`, a slice of this head, as owned `Bytes` without copying.
     pub(super) fn slice_ref(&self, part: &[u8]) -> Bytes {
         self.text.slice_ref(part)
     }
 
-    /// How its body is delimited, if a field says so. Of a length that is said several times (RFC 9112 §6.3), all are the same.
+    /// Returns the body decoder, if a header declares the framing. If `Content-Length` is repeated, all values are equal (RFC
+    /// 9112 §6.3).
     pub fn decoder(&self) -> Option<Decoder> {
         match self.head.framing {
             Framing::None => None,
@@ -133,18 +134,18 @@ impl<'p> ParsedHead<'p> {
         }
     }
 
-    /// Puts all its fields into `map`, with room for `more`.
+    /// Appends all headers to `map`, and reserves space for `additional` more.
     ///
     /// # Errors
-    /// They are more, or larger, than a map takes.
+    /// The headers are too many or too large for a `HeaderMap`.
     pub fn fill(&self, map: &mut HeaderMap, additional: usize) -> Result<(), Violation> {
         map.try_reserve(self.spans.len() + additional)
             .map_err(|_| Violation::TooManyFields)?;
         self.spans.iter().try_for_each(|span| self.append(span, map))
     }
 
-    /// Sends each field the way that `partition` says by its name in lower case and its value. Returns false, with some of them sent,
-    /// where one is folded or `partition` says nothing.
+    /// Distributes the headers to `map` and `lines`, as `classify` decides from each lowercase name and value. Stops and
+    /// returns false at a header that is folded or for which `classify` returns `None`.
     pub(crate) fn partition(
         &self,
         map: &mut HeaderMap,
@@ -168,7 +169,7 @@ impl<'p> ParsedHead<'p> {
         Ok(true)
     }
 
-    /// Puts one field into `map`; its lines become one (RFC 9112 §5.2).
+    /// Appends one header to `map`, joining folded lines (RFC 9112 §5.2).
     #[expect(unsafe_code, reason = "the scanner has validated each byte")]
     fn append(&self, span: &FieldSpan, map: &mut HeaderMap) -> Result<(), Violation> {
         let name = names::parse(self.name(span)).ok_or(Violation::FieldName)?;
@@ -177,7 +178,7 @@ impl<'p> ParsedHead<'p> {
             let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
             HeaderValue::from_bytes(&lines.join(&b' ')).map_err(|_| Violation::FieldValue)?
         } else {
-            // SAFETY: the scanner made `place` from this text, and rejects values with control characters other than the tab.
+            // SAFETY: the scanner made `span` from this text, and rejects values with control characters other than the tab.
             unsafe { HeaderValue::from_maybe_shared_unchecked(self.slice_ref(self.value(span))) }
         };
         map.try_append(name, value)
@@ -196,12 +197,12 @@ impl<'p> ParsedHead<'p> {
     }
 }
 
-/// Whether responses of `status` end with their head, whatever that says (RFC 9112 §6.3).
+/// Returns whether responses with `status` have no body, regardless of their headers (RFC 9112 §6.3).
 pub(crate) fn has_no_content(status: StatusCode) -> bool {
     status.is_informational() || matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED)
 }
 
-/// Writes one field.
+/// Appends one serialized header line to `text`.
 #[inline]
 pub(crate) fn write_field(name: &HeaderName, value: &[u8], text: &mut Vec<u8>) {
     text.extend_from_slice(name.as_str().as_bytes());

@@ -10,9 +10,9 @@ use super::limits::Limits;
 use super::target;
 use super::violation::Violation;
 
-/// Fields that a request gets on its way upstream, so that its map need not grow.
+/// Spare capacity for the headers that Weir adds to a request, so that its map need not grow.
 const ADDED_FIELDS: usize = 6;
-/// Bytes of a request line behind its target: ` HTTP/1.1`.
+/// The length of ` HTTP/1.1`, which follows the target in a request line.
 const VERSION_BYTES: usize = 9;
 
 /// Limits on the description of a rejected request; more is no help in a log.

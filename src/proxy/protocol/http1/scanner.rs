@@ -6,35 +6,35 @@ use super::head::{ScannedHead, HeadScanner};
 use super::limits::Limits;
 use super::violation::Violation;
 
-/// What became of bytes that were scanned.
+/// The result of one scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScanResult {
-    /// So many of them, from the first, may pass. Scan the others again when there are more.
+    /// The number of leading bytes that may be forwarded. Scan the rest again when more input arrives.
     pub pass: usize,
-    /// Why no more.
+    /// The reason why the scan stopped.
     pub stop: StopReason,
 }
 
 /// Why a scan ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopReason {
-    /// What is left, if anything, is part of a head.
+    /// More input is needed. Any remaining bytes are an incomplete head.
     More,
-    /// A request to switch protocols: whether what is left is HTTP depends on the answer.
+    /// The request asks to switch protocols. The response determines whether the remaining bytes are HTTP.
     Upgrade,
-    /// What is left begins a head that breaks a rule.
+    /// The remaining bytes begin with an invalid request.
     Refused(Violation),
-    /// The next byte breaks a rule in a body.
+    /// The next byte is invalid, in a request body or a response.
     Broken(Violation),
 }
 
-/// Follows what a client sends. Split the bytes as you like: what passes is the same.
+/// Validates the requests that a client sends. The accepted bytes do not depend on how the input is split.
 #[derive(Clone, Debug)]
 pub struct RequestScanner {
     limits: Limits,
     state: RequestState,
     heads: u32,
-    /// The request in progress asks to switch protocols.
+    /// Whether the current request asks to switch protocols.
     is_upgrade: bool,
 }
 
@@ -49,7 +49,7 @@ enum RequestState {
 }
 
 impl RequestScanner {
-    /// Before the first byte.
+    /// Creates a scanner for a new connection.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         Self {
@@ -60,10 +60,9 @@ impl RequestScanner {
         }
     }
 
-    /// Goes on with `bytes`: those that the last step did not let pass, and new ones.
+    /// Scans `bytes`: those that the previous scan did not accept, followed by new ones.
     ///
-    /// A request whose body breaks a rule right after its head is refused as a whole: then no part of it
-    /// goes further.
+    /// If an invalid body arrives together with its head, the whole request is rejected and no part of it is accepted.
     pub fn scan(&mut self, bytes: &[u8]) -> ScanResult {
         let mut pass = 0;
         let mut head_at = None;
@@ -115,26 +114,26 @@ impl RequestScanner {
         }
     }
 
-    /// The switch of protocols was declined: what follows is HTTP.
+    /// Resumes scanning HTTP after a protocol upgrade was declined.
     pub fn decline_upgrade(&mut self) {
         if self.state == RequestState::Upgrade {
             self.state = RequestState::Head(HeadScanner::for_requests());
         }
     }
 
-    /// The most that a request may have.
+    /// Returns the size limits of a request.
     #[must_use]
     pub fn limits(&self) -> &Limits {
         &self.limits
     }
 
-    /// How many heads have passed.
+    /// Returns the number of request heads accepted so far.
     #[must_use]
     pub fn heads(&self) -> u32 {
         self.heads
     }
 
-    /// A body has begun, and not ended.
+    /// Returns whether the scanner is in the middle of a request body.
     #[must_use]
     pub fn is_in_body(&self) -> bool {
         matches!(self.state, RequestState::Length(_) | RequestState::Chunked(_))
@@ -166,12 +165,12 @@ impl RequestScanner {
     }
 }
 
-/// Follows what an upstream sends in answer to requests that it is told of.
+/// Validates the responses of an upstream. Each request must be announced with [`Self::ask`].
 #[derive(Clone, Debug)]
 pub struct ResponseScanner {
     limits: Limits,
     state: ResponseState,
-    /// The response answers a HEAD.
+    /// Whether the current response answers a HEAD request.
     is_head: bool,
 }
 
@@ -181,15 +180,15 @@ enum ResponseState {
     Head(HeadScanner),
     Length(u64),
     Chunked(ChunkScanner),
-    /// A body until the connection ends.
+    /// In a body that ends when the connection closes.
     UntilClose,
-    /// Another protocol until the connection ends.
+    /// The connection has switched to another protocol.
     Switched,
     Failed(Violation),
 }
 
 impl ResponseScanner {
-    /// Before the first request. Of `limits`, heads' are used.
+    /// Creates a scanner for a new connection. Only the head limits in `limits` apply.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         let limits = Limits {
@@ -203,7 +202,7 @@ impl ResponseScanner {
         }
     }
 
-    /// The next response answers a request that is now sent: a HEAD, or another.
+    /// Records that a request is being sent, so that a response is expected. `is_head` is set for a HEAD request.
     pub fn ask(&mut self, is_head: bool) {
         if self.state == ResponseState::Idle {
             self.is_head = is_head;
@@ -211,19 +210,19 @@ impl ResponseScanner {
         }
     }
 
-    /// No response is awaited: the last one has arrived whole, or none was asked for.
+    /// Returns whether no response is expected: the last one is complete, or no request was sent.
     #[must_use]
     pub fn is_unasked(&self) -> bool {
         self.state == ResponseState::Idle
     }
 
-    /// What is sent now is not HTTP any more.
+    /// Returns whether the connection has switched from HTTP to another protocol.
     #[must_use]
     pub fn has_switched(&self) -> bool {
         self.state == ResponseState::Switched
     }
 
-    /// Goes on with `bytes`: those that the last step did not let pass, and new ones.
+    /// Scans `bytes`: those that the previous scan did not accept, followed by new ones.
     pub fn scan(&mut self, bytes: &[u8]) -> ScanResult {
         let mut pass = 0;
         loop {
@@ -269,7 +268,7 @@ impl ResponseScanner {
         }
     }
 
-    /// RFC 9112 §6.3, the cases in their order.
+    /// Selects the framing of the body, by the rules of RFC 9112 §6.3 in their order.
     fn begin_body(&mut self, head: ScannedHead) {
         self.state = match (head.start_line.status, head.framing) {
             (101, _) => ResponseState::Switched,
@@ -291,7 +290,7 @@ fn need_more(pass: usize) -> ScanResult {
     }
 }
 
-/// Takes up to `available` bytes of those `left`, and answers how many.
+/// Subtracts up to `available` bytes from `left`, and returns the amount subtracted.
 fn consume(left: &mut u64, available: usize) -> usize {
     let taken = usize::try_from(*left).unwrap_or(usize::MAX).min(available);
     *left -= taken as u64;

@@ -7,11 +7,11 @@ use http::uri::PathAndQuery;
 
 use super::violation::Violation;
 
-/// Longest host name of the DNS in text (RFC 1035 §2.3.4).
+/// The maximum length of a DNS host name (RFC 1035 §2.3.4).
 const HOST_BYTES_MAX: usize = 255;
 
-/// Checks the target of a request other than CONNECT: that of [`check_relative`], or the absolute form of `http` or
-/// `https`.
+/// Validates the target of a request other than CONNECT. Accepts the forms of [`check_relative`], and absolute `http` and
+/// `https` URLs.
 pub(crate) fn check(method: &[u8], target: &[u8]) -> Result<(), Violation> {
     match target.first() {
         Some(b'/' | b'*') => check_relative(method, target),
@@ -19,7 +19,7 @@ pub(crate) fn check(method: &[u8], target: &[u8]) -> Result<(), Violation> {
     }
 }
 
-/// Checks a target in origin form, or `*`, which is for OPTIONS: what HTTP/2 has in `:path` (RFC 9113 §8.3.1).
+/// Validates a target in origin form, or `*` for OPTIONS. These are the forms of HTTP/2's `:path` (RFC 9113 §8.3.1).
 pub(crate) fn check_relative(method: &[u8], target: &[u8]) -> Result<(), Violation> {
     match target {
         [b'/', ..] => check_path(target),
@@ -28,9 +28,8 @@ pub(crate) fn check_relative(method: &[u8], target: &[u8]) -> Result<(), Violati
     }
 }
 
-/// `target` with those characters percent-encoded that browsers encode in the same place, and that other clients send as they
-/// were typed (WHATWG URL, "percent-encode sets"). `None` when it has none. What is encoded has one spelling for routes,
-/// limits and upstreams.
+/// Percent-encodes the characters of `target` that browsers encode but other clients send literally (WHATWG URL,
+/// "percent-encode sets"), so that routes, limits and upstreams see one spelling. Returns `None` if there are none.
 pub(crate) fn encoded(target: &[u8]) -> Option<Vec<u8>> {
     let end = memchr::memchr(b'?', target).unwrap_or(target.len());
     let (path, query) = target.split_at(end);
@@ -51,7 +50,7 @@ pub(crate) fn encoded(target: &[u8]) -> Option<Vec<u8>> {
     Some(encoded)
 }
 
-/// Does that to the path and query of `uri`, as far as it stays short enough to be one.
+/// Applies [`encoded`] to the path and query of `uri`, unless the result is too long for a URI.
 pub(crate) fn encode(uri: &mut Uri) {
     let encoded = uri
         .path_and_query()
@@ -66,9 +65,9 @@ pub(crate) fn encode(uri: &mut Uri) {
     }
 }
 
-/// Whether `authority` is a host and an optional port (RFC 9110 §7.2), without userinfo. Of what RFC 3986
-/// §3.2.2 allows in a name, percent-encodings and sub-delimiters are refused: no name in the DNS has them,
-/// and servers differ on what they mean.
+/// Returns whether `authority` is a host and an optional port (RFC 9110 §7.2), without userinfo. Although RFC 3986 §3.2.2
+/// allows percent-encodings and sub-delimiters in a name, they are rejected: no DNS name has them, and servers interpret them
+/// differently.
 pub(crate) fn authority_is_valid(authority: &[u8]) -> bool {
     if let Some(rest) = authority.strip_prefix(b"[") {
         let Some(end) = rest.iter().position(|&b| b == b']') else {
@@ -91,7 +90,7 @@ fn all_in_class(bytes: &[u8], class: u8) -> bool {
     bytes.iter().all(|&b| CHAR_CLASSES[usize::from(b)] & class != 0)
 }
 
-/// Nothing, or a colon and a number up to 65,535; RFC 3986 §3.2.3 allows it to be empty.
+/// Returns whether `port` is empty, or a colon and a number up to 65,535. RFC 3986 §3.2.3 allows the number to be omitted.
 fn port_is_valid(port: &[u8]) -> bool {
     let Some(digits) = port.strip_prefix(b":") else {
         return port.is_empty();
@@ -120,7 +119,7 @@ fn check_absolute(target: &[u8]) -> Result<(), Violation> {
     check_path(path)
 }
 
-/// Path and query: the characters of RFC 3986 §3.3 and §3.4, and those that browsers send unencoded.
+/// Validates a path and query. Allows the characters of RFC 3986 §3.3 and §3.4, and those that browsers send unencoded.
 fn check_path(target: &[u8]) -> Result<(), Violation> {
     let end = target.iter().position(|&b| b == b'?').unwrap_or(target.len());
     let (path, query) = target.split_at(end);
@@ -134,8 +133,8 @@ fn check_path(target: &[u8]) -> Result<(), Violation> {
 const IN_PATH: u8 = 1;
 const IN_QUERY: u8 = 2;
 
-/// Beyond RFC 3986, browsers send `[ ] | ^` in paths, and `{ } \` and the backquote in queries as well. A
-/// fragment never belongs into a target.
+/// The parts of a target in which each byte value is allowed. Beyond RFC 3986, browsers send `[ ] | ^` in paths, and also `{ }
+/// \` and the backquote in queries. A fragment is never allowed.
 const CHAR_CLASSES: [u8; 256] = {
     let mut table = [0; 256];
     let mut byte = 0;
@@ -158,8 +157,7 @@ const CHAR_CLASSES: [u8; 256] = {
     table
 };
 
-/// Whether percent-encoded bytes of `path` are a UTF-8 sequence longer than its character needs (RFC 3629 §3): what one
-/// server takes for that character is another to the next.
+/// Returns whether `path` has a percent-encoded overlong UTF-8 sequence (RFC 3629 §3), which servers decode differently.
 fn has_overlong(path: &[u8]) -> bool {
     let encoded = |at: usize| {
         let hex = path.get(at..at + 3)?.strip_prefix(b"%")?;

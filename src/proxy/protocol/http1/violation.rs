@@ -10,10 +10,10 @@ macro_rules! violations {
         pub enum Violation { $($(#[$about])* #[error($message)] $variant,)* }
 
         impl Violation {
-            /// All of them, in the order of their discriminants.
+            /// All variants, in the order of their discriminants.
             pub const ALL: [Self; [$($message),*].len()] = [$(Self::$variant),*];
 
-            /// The message for the sender.
+            /// Returns the error message for the sender.
             #[must_use]
             pub fn message(self) -> &'static str {
                 match self { $(Self::$variant => $message,)* }
@@ -27,61 +27,61 @@ violations! {
     pub enum Violation {
         /// A line that does not end in CR LF (RFC 9112 §2.2).
         LineEnd => "line does not end with CRLF",
-        /// Not `method SP target SP version` (RFC 9112 §3).
+        /// A request line that is not `method SP target SP version` (RFC 9112 §3).
         RequestLine => "invalid request line",
-        /// Not `version SP status [SP reason]` (RFC 9112 §4).
+        /// A status line that is not `version SP status [SP reason]` (RFC 9112 §4).
         StatusLine => "invalid status line",
         /// A version other than 1.0 and 1.1 (RFC 9110 §15.6.6).
         Version => "unsupported HTTP version",
-        /// CONNECT, which a gateway has no use for (RFC 9110 §9.3.6).
+        /// The CONNECT method, which a gateway does not support (RFC 9110 §9.3.6).
         Connect => "method not allowed",
-        /// A target in none of the forms of RFC 9112 §3.2, or with characters that it may not have.
+        /// A target that has none of the forms of RFC 9112 §3.2, or has forbidden characters.
         Target => "invalid request target",
-        /// The authority of an absolute target is no host with an optional port (RFC 9112 §3.2.2).
+        /// The authority of an absolute target is not a host with an optional port (RFC 9112 §3.2.2).
         Authority => "invalid Host header",
         /// The request line is longer than allowed (RFC 9112 §3).
         TargetTooLong => "request target too long",
-        /// A field name that is no token (RFC 9110 §5.1).
+        /// A field name that is not a token (RFC 9110 §5.1).
         FieldName => "invalid header name",
         /// Whitespace between a field name and its colon (RFC 9112 §5.1).
         SpaceBeforeColon => "whitespace between header name and colon",
         /// A field value with control characters (RFC 9110 §5.5).
         FieldValue => "control character in header value",
-        /// A line that continues a field, or stands before the first (RFC 9112 §5.2, §2.2).
+        /// A line that starts with whitespace, as a continuation or before the first field (RFC 9112 §5.2, §2.2).
         Folded => "obsolete line folding in header",
         /// More fields than allowed (RFC 6585 §5).
         TooManyFields => "too many request headers",
-        /// A larger head than allowed (RFC 6585 §5).
+        /// The start line and headers exceed the size limit (RFC 6585 §5).
         HeadTooLarge => "request headers too large",
-        /// Content-Length beside Transfer-Encoding (RFC 9112 §6.1).
+        /// Both Content-Length and Transfer-Encoding are present (RFC 9112 §6.1).
         LengthAndCoding => "both Content-Length and Transfer-Encoding are present",
-        /// A Content-Length that is no number (RFC 9110 §8.6).
+        /// A Content-Length that is not a number (RFC 9110 §8.6).
         Length => "invalid Content-Length",
         /// More than one Content-Length (RFC 9112 §6.3).
         SeveralLengths => "multiple Content-Length values",
-        /// A transfer coding that Weir does not pass on (RFC 9112 §6.1).
+        /// A transfer coding that Weir does not forward (RFC 9112 §6.1).
         Coding => "unsupported Transfer-Encoding: only chunked is supported",
-        /// `chunked` is not the last coding, or not the only `chunked` (RFC 9112 §6.1, §6.3).
+        /// `chunked` is not the last coding, or appears more than once (RFC 9112 §6.1, §6.3).
         CodingOrder => "invalid Transfer-Encoding: chunked must appear once, as the final coding",
         /// Transfer-Encoding in HTTP/1.0 (RFC 9112 §6.1).
         CodingInOldVersion => "Transfer-Encoding is not allowed in HTTP/1.0",
         /// A chunk that is not `size [extensions] CR LF data CR LF` (RFC 9112 §7.1).
         Chunk => "invalid chunk in body",
-        /// An extension that is not `; name [= value]`, or too many bytes of them (RFC 9112 §7.1.1).
+        /// A chunk extension is not `; name [= value]`, or the extensions are too long (RFC 9112 §7.1.1).
         ChunkExtension => "invalid chunk extension",
-        /// A trailer section that is no list of fields, or is too long (RFC 9112 §7.1.2).
+        /// A trailer section that is malformed or too long (RFC 9112 §7.1.2).
         Trailer => "invalid trailer section",
-        /// More body than allowed (RFC 9110 §15.5.14).
+        /// The body exceeds the size limit (RFC 9110 §15.5.14).
         BodyTooLarge => "request body too large",
-        /// The body came to a halt, or comes slower than allowed (RFC 9110 §15.5.9).
+        /// The body has stalled, or arrives below the minimum rate (RFC 9110 §15.5.9).
         BodyTooSlow => "request sent too slowly",
-        /// Bytes of an upstream that belong to no response (RFC 9112 §9.3.1).
+        /// An upstream sent bytes that belong to no response (RFC 9112 §9.3.1).
         Unexpected => "unexpected data outside of a response",
     }
 }
 
 impl Violation {
-    /// What a client hears that sent it.
+    /// Returns the response status for a client that commits this violation.
     #[must_use]
     pub fn status(self) -> StatusCode {
         match self {

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::recv_body::RecvBodies;
 use crate::transport::write_through::write_through;
 
-/// Four frames of the default size, or about 6,500 frames of one byte.
+/// The read budget of one poll: four frames of the default size, or about 6,500 frames of one byte.
 const POLL_BYTES_MAX: usize = 64 << 10;
 
 /// A transport that yields after [`POLL_BYTES_MAX`], until [`RecvBodies::end_poll`] is called.

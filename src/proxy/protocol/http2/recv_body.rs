@@ -20,19 +20,19 @@ const COMPACTION_INTERVAL_BYTES: usize = 16 << 10;
 #[derive(Default)]
 pub(crate) struct RecvBodies {
     streams: RefCell<Vec<Weak<RefCell<RecvState>>>>,
-    /// Sum of all queues.
+    /// The total bytes queued for all streams.
     queued_bytes: Cell<usize>,
-    /// Sum of the queues that have no reader yet.
+    /// The total bytes queued for streams that have no reader yet.
     waiting_bytes: Cell<usize>,
-    /// Such queues have filled the connection window.
+    /// Whether queued data has filled the connection window.
     is_blocked: Cell<bool>,
-    /// Bytes read in this turn of the connection's task.
+    /// The bytes read in the current poll of the connection's task.
     poll_bytes: Cell<usize>,
-    /// Bytes read in earlier turns since the last compaction.
+    /// The bytes read in earlier polls since the last compaction.
     uncompacted_bytes: Cell<usize>,
 }
 
-/// One body. Flow control credit returns to the peer only when the reader takes the data.
+/// The body being received on one stream. Flow control credit returns to the peer only when the reader takes the data.
 #[derive(Clone)]
 pub(crate) struct RecvBody {
     state: Rc<RefCell<RecvState>>,
@@ -49,14 +49,14 @@ struct RecvState {
     tail: BytesMut,
     queued_bytes: usize,
     phase: ReadPhase,
-    /// Its reader only discards it.
+    /// Whether the body is only read to be discarded.
     is_discarded: bool,
 }
 
 enum ReadPhase {
-    /// Nobody has read the body yet. With a waker, its request is not admitted and can be evicted.
+    /// The body has no reader yet. If there is a waker, the request is not yet admitted and can be evicted.
     Waiting(Option<Waker>),
-    /// Its request is to be rejected, to free the connection window.
+    /// The request must be rejected to free the connection window.
     Evicted,
     Reading,
 }
@@ -85,7 +85,8 @@ impl RecvBodies {
         }
     }
 
-    /// Ends a turn of the connection's task, and compacts the streams if enough was read. Returns the bytes read in the turn.
+    /// Ends one poll of the connection's task, and compacts the streams if enough was read. Returns the bytes read in that
+    /// poll.
     pub(crate) fn end_poll(&self) -> usize {
         let read = self.poll_bytes.take();
         let uncompacted = self.uncompacted_bytes.take() + read;
@@ -100,7 +101,7 @@ impl RecvBodies {
         read
     }
 
-    /// Bytes that waited for their readers at the last compaction and still do.
+    /// Returns the bytes that were queued at the last compaction and are still unread.
     pub(crate) fn queued_bytes(&self) -> usize {
         self.queued_bytes.get()
     }
@@ -168,7 +169,7 @@ impl RecvBody {
         Poll::Pending
     }
 
-    /// Ends the period of [`Self::poll_evicted`].
+    /// Prevents the eviction of this body once [`Self::poll_evicted`] is no longer polled.
     pub(crate) fn disable_eviction(&self) {
         if let phase @ (ReadPhase::Waiting(_) | ReadPhase::Evicted) = &mut self.state.borrow_mut().phase {
             *phase = ReadPhase::Waiting(None);

@@ -12,16 +12,17 @@ use http::{HeaderMap, Response, StatusCode};
 
 use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
 
-/// Most interim responses to one request. h2 keeps them for a client that takes nothing, and a server sends one or two.
+/// The maximum interim responses to one request. h2 buffers them for a client that does not read, and servers send only one or
+/// two.
 const INTERIM_MAX: u8 = 16;
 
-/// The half of a stream that goes to the client, until the response begins.
+/// The sending half of a client's stream, until the final response begins.
 pub(crate) struct Responder(Mutex<ResponderState>);
 
 struct ResponderState {
-    /// `None` once the response has begun, or the stream was reset. h2 keeps a stream for as long as anybody has this.
+    /// `None` once the response has begun or the stream was reset. h2 retains a stream for as long as this handle exists.
     stream: Option<SendResponse<Bytes>>,
-    /// Interim responses so far.
+    /// The number of interim responses sent so far.
     interim_count: u8,
 }
 
@@ -52,8 +53,8 @@ impl Responder {
         }
     }
 
-    /// Passes on what an upstream says before its response, such as 103 (Early Hints): RFC 9110 §15.2. A 100 and a 101 are
-    /// between the two of us.
+    /// Forwards an upstream's interim response, such as 103 Early Hints (RFC 9110 §15.2). 100 and 101 apply to one hop only,
+    /// and are skipped.
     pub(crate) fn forward_interim(&self, status: StatusCode, headers: &HeaderMap) {
         if !matches!(status, StatusCode::CONTINUE | StatusCode::SWITCHING_PROTOCOLS) {
             let mut headers = headers.clone();
@@ -63,10 +64,10 @@ impl Responder {
         }
     }
 
-    /// Begins the response, which is all of it if it `is_whole`.
+    /// Sends the final response headers. `end_of_stream` is set if there is no body.
     ///
     /// # Errors
-    /// It cannot be sent, and the stream is reset.
+    /// The headers cannot be sent, and the stream is reset.
     pub(crate) fn respond(&self, head: Response<()>, end_of_stream: bool) -> Result<SendStream<Bytes>, h2::Error> {
         let Some(mut stream) = self.lock().stream.take() else {
             return Err(Reason::STREAM_CLOSED.into());
@@ -75,14 +76,14 @@ impl Responder {
         sent.inspect_err(|_| stream.send_reset(Reason::INTERNAL_ERROR))
     }
 
-    /// Ends the stream in place of a response.
+    /// Resets the stream instead of sending a response.
     pub(crate) fn reset(&self, reason: Reason) {
         if let Some(mut stream) = self.lock().stream.take() {
             stream.send_reset(reason);
         }
     }
 
-    /// Ready when the client gives up on its request.
+    /// Returns `Ready` once the client cancels its request.
     pub(crate) fn poll_reset(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut state = self.lock();
         let stream = state.stream.as_mut();

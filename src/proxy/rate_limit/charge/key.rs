@@ -11,12 +11,12 @@ use weir_core::{
 
 use super::RequestAttrs;
 
-/// The key of one rule for the requests of one route.
+/// Computes the key of one rule for the requests of one route.
 pub(super) struct KeyExtractor {
     count_by: CountBy,
     missing: MissingPolicy,
     prefixes: IpPrefixes,
-    /// Where it is the same for every request.
+    /// The precomputed key, if it is the same for every request.
     fixed: Option<KeyHash>,
     /// The keys that stand for the names of the route and its upstream, if the rule counts by them.
     route: Option<Box<str>>,
@@ -27,7 +27,7 @@ pub(super) struct KeyExtractor {
 
 /// Chooses the group that a consumer counts as.
 struct GroupChooser {
-    /// The sorted names of all groups. A consumer refers to them by place.
+    /// The sorted names of all groups. A consumer refers to them by index.
     names: Arc<[String]>,
     /// The groups in the rule's `for`, which take precedence.
     preferred: Box<[usize]>,
@@ -96,7 +96,7 @@ impl KeyExtractor {
         self.route == other.route && self.upstream == other.upstream
     }
 
-    /// The key that the request of `subject` counts under.
+    /// Returns the key under which the request is counted.
     #[inline]
     pub(super) fn hash(&self, subject: &RequestAttrs<'_>, hasher: &IdentityHasher) -> Result<KeyHash, OnMissingKey> {
         match self.fixed {
@@ -110,7 +110,7 @@ impl KeyExtractor {
         hasher.hash(&self.prefixes.identity(subject.client))
     }
 
-    /// Shows `read` who the request is counted as. Nothing is copied for that.
+    /// Calls `read` with the identity that the request is counted by, without copying it.
     #[inline]
     pub(super) fn with_identity<R>(
         &self,
@@ -160,12 +160,12 @@ impl KeyExtractor {
     }
 }
 
-/// Why a request has nothing to be counted by.
+/// The reason why a request has no usable value for a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum KeyError {
     Missing,
-    /// Several values that differ. Which one an upstream goes by is anybody's guess, so none may give a client a count of
-    /// its own.
+    /// The request has several different values. An upstream could use any of them, so none may give the client a separate
+    /// counter.
     Ambiguous,
 }
 
@@ -178,7 +178,7 @@ fn find<'s>(
     let caller = || subject.caller.as_ref().ok_or(KeyError::Missing);
     Ok(match part {
         CountBy::Ip => key.prefixes.identity(subject.client),
-        // However the client writes it, and whatever HTTP it speaks.
+        // The normalized host is independent of the client's spelling and HTTP version.
         CountBy::Header(name) if *name == HOST => Identity::Header(subject.host.as_bytes()),
         CountBy::Header(name) => {
             let lines = subject.headers.get_all(name).iter();
@@ -202,12 +202,12 @@ fn find<'s>(
             Identity::Credential(credential.bytes(), &caller.consumer.name)
         }
         CountBy::Claim(name) => Identity::Claim(caller()?.claim(name).ok_or(KeyError::Missing)?),
-        // No combination has these, and no request a descriptor.
+        // None of these occurs in a combination, and proxied requests have no descriptor.
         CountBy::All | CountBy::Combination(_) | CountBy::Descriptor => Identity::All,
     })
 }
 
-/// The one value there is, be it repeated.
+/// Returns the only distinct value, which may be repeated.
 #[inline]
 fn unique_value<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Result<T, KeyError> {
     let first = values.next().ok_or(KeyError::Missing)?;

@@ -38,7 +38,7 @@ impl ChargePlan {
             RuleMatch::Denied => RuleMatch::Applies,
             found => found,
         };
-        // Nothing is rejected.
+        // The selection cannot fail, because denials are mapped to charges.
         let _ = select(
             counted(global),
             &self.entries,

@@ -19,21 +19,21 @@ use crate::rate_limit::charge::login;
 use crate::rate_limit::charge::selector::RuleSelectors;
 use crate::rate_limit::charge::subject::RequestAttrs;
 
-/// The charges of one request; four rules are decided without an allocation.
+/// The charges of one request. Up to four need no allocation.
 pub(crate) type Charges = SmallVec<[Charge; 4]>;
 
-/// A rule with its place, and whom it concerns.
+/// A rule with its index and its selectors.
 type IndexedRule = (usize, RuleDefinition, Option<Arc<RuleSelectors>>);
 
-/// The rules in force in the order of the configuration, and whom they concern.
+/// The active rules in configuration order, with their selectors, indexed by route and upstream.
 pub(crate) struct RuleIndex<'c> {
     rules: Vec<IndexedRule>,
-    /// Where those stand that are for some routes or for one upstream, by its name, and those for all.
+    /// The positions in `rules` of the rules for each route name, for each upstream name, and for all requests.
     by_route: HashMap<String, Vec<usize>>,
     by_upstream: HashMap<String, Vec<usize>>,
     unscoped: Vec<usize>,
     global: Option<Arc<RuleSelectors>>,
-    /// The headers that `global` reads.
+    /// The headers that the global `exempt` and `deny` lists read.
     global_headers: Vec<HeaderName>,
     /// Without any authentication, consumer headers pass through, for example from a gateway in front.
     sets_consumer_headers: bool,
@@ -123,11 +123,11 @@ impl<'c> RuleIndex<'c> {
         names.into()
     }
 
-    /// The rules that apply to requests of `route` for `upstream`, in their order. It takes no look at those for others: there may
-    /// be thousands, and as many routes.
+    /// Returns the rules that apply to requests of `route` for `upstream`, in order. It does not visit other rules, because
+    /// there may be thousands, and as many routes.
     ///
-    /// One that counts by upstream has nothing to count where a route answers by itself, and one that counts by descriptor is
-    /// the rate limit service's.
+    /// Rules that count by upstream are omitted if the route responds directly. Rules that count by descriptor belong to the
+    /// rate limit service.
     fn applicable(&self, route: &str, upstream: Option<&str>) -> Vec<&IndexedRule> {
         let of_route = self.by_route.get(route);
         let of_upstream = upstream.and_then(|name| self.by_upstream.get(self.names.upstream_group(name)));
@@ -147,7 +147,7 @@ impl<'c> RuleIndex<'c> {
         rules.filter(counts).collect()
     }
 
-    /// Orders `rules` for the requests of a route and an upstream.
+    /// Compiles `rules` for a route and an upstream, placing mutually exclusive rules next to each other.
     fn plan(
         &self,
         rules: &[&IndexedRule],
@@ -186,13 +186,13 @@ impl<'c> RuleIndex<'c> {
 pub(crate) struct ChargePlan {
     pub(super) entries: Vec<PlannedRule>,
     pub(super) global: Option<Arc<RuleSelectors>>,
-    /// No rule has a way of its own to count or to deny.
+    /// Whether no rule is a shadow rule or has a variable cost.
     is_simple: bool,
-    /// Fields of responses that speak to Weir alone.
+    /// The response headers that report a cost to Weir and are hidden from clients.
     cost_headers: Box<[HeaderName]>,
     /// The headers that rules read and that authentication determines.
     identity_headers: Box<[HeaderName]>,
-    /// Some rule records the name and the tier of every client.
+    /// Whether any rule records the name and the tier of every client.
     tracks_clients: bool,
     reads_model: bool,
     /// On a quota route, the rules to report.
@@ -202,15 +202,15 @@ pub(crate) struct ChargePlan {
 pub(super) struct PlannedRule {
     pub(super) rule_index: usize,
     hits: Hits,
-    /// `hits` is the cost of this route.
+    /// Whether `hits` is a cost specific to this route.
     has_route_cost: bool,
     pub(super) key: KeyExtractor,
     selectors: Option<Arc<RuleSelectors>>,
-    /// It refuses nobody.
+    /// Whether the rule is in shadow mode, and never rejects a request.
     is_shadow: bool,
-    /// It counts requests that fail authentication.
+    /// Whether the rule counts requests that fail authentication.
     pub(super) counts_failed_logins: bool,
-    /// Equal for the rules that exclude one another.
+    /// An ID shared by rules that exclude one another.
     exclusion_set: usize,
 }
 
@@ -240,8 +240,8 @@ impl PlannedRule {
 }
 
 impl ChargePlan {
-    /// The charges that the rules of `book` make to requests of `route` for `upstream`, in their order, but that those which
-    /// exclude one another stand together.
+    /// Creates the plan for requests of `route` to `upstream`. Rules keep their order, except that mutually exclusive ones are
+    /// adjacent.
     pub(crate) fn new(
         rule_set: &RuleIndex<'_>,
         (route, upstream): (&RouteConfig, Option<&str>),
@@ -281,7 +281,7 @@ impl ChargePlan {
         &self.identity_headers
     }
 
-    /// Whether all charges are decided at once, at their rules' hits.
+    /// Returns whether every rule is decided immediately, at its fixed cost.
     pub(crate) fn is_simple(&self) -> bool {
         self.is_simple
     }
@@ -302,31 +302,31 @@ impl ChargePlan {
         self.tracks_clients
     }
 
-    /// Returns the cost of this route under the rule at `place`, if `hits.by_route` has one.
+    /// Returns the cost of this route under the rule at `rule_index`, if `hits.by_route` has one.
     pub(crate) fn route_cost(&self, rule_index: usize) -> Option<Hits> {
         let planned = self.entries.iter().find(|planned| planned.rule_index == rule_index)?;
         planned.has_route_cost.then_some(planned.hits)
     }
 
-    /// Takes out of a response what says only to Weir what it has cost.
+    /// Removes the response headers that only report a cost to Weir.
     pub(crate) fn remove_cost_headers(&self, headers: &mut HeaderMap) {
         for name in &self.cost_headers {
             headers.remove(name);
         }
     }
 
-    /// No rule applies, and nobody is refused.
+    /// Returns whether the plan has no rules, global selectors or quota to evaluate.
     pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.global.is_none() && self.quota.is_none()
     }
 
-    /// Whether the rules apply to, spare and refuse requests for one path as those for the other.
+    /// Returns whether the rules select, exempt and deny requests for both paths in the same way.
     pub(crate) fn treats_equally(&self, one: &str, other: &str) -> bool {
         self.all_selectors().all(|selectors| selectors.treats_equally(one, other))
     }
 
-    /// Whether this plan limits a request for the first of `paths` at least as `other` limits one for the second. `has_same_key`
-    /// tells whether `by: path` counts them together.
+    /// Returns whether this plan limits a request for the first of `paths` at least as strictly as `other` limits one for the
+    /// second. `has_same_key` is set if `by: path` counts them together.
     pub(crate) fn covers(&self, other: &Self, paths: (&str, &str), has_same_key: bool) -> bool {
         let covers_rule = |(own, theirs): (&PlannedRule, &PlannedRule)| {
             own.rule_index == theirs.rule_index
@@ -370,11 +370,11 @@ impl ChargePlan {
         all_selectors.chain([&self.global]).flatten()
     }
 
-    /// The charges for the request of `subject`; none where it is spared. Rules that would refuse it, but only shadow,
-    /// come to `shadowed`.
+    /// Returns the charges of a request, which are empty if it is exempt. Shadow rules that would reject it are added to
+    /// `shadowed`.
     ///
     /// # Errors
-    /// Why it is refused, and by the rule at which place; `None` for what holds everywhere.
+    /// The reason for the rejection, and the index of the rule, or `None` for the global denylist.
     pub(crate) fn charges(
         &self,
         subject: &RequestAttrs<'_>,
@@ -396,14 +396,14 @@ impl ChargePlan {
         Ok(charges)
     }
 
-    /// Returns whether any denylist selects the request, even that of a rule which another one excludes. `global` is the
-    /// result of the lists for all rules.
+    /// Returns whether any denylist selects the request, even that of a rule which another one excludes. `global` is the result
+    /// of the lists that apply to all rules.
     pub(super) fn is_denylisted(&self, global: RuleMatch, subject: &RequestAttrs<'_>) -> bool {
         let denies = |planned: &PlannedRule| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;
         global == RuleMatch::Denied || self.entries.iter().any(denies)
     }
 
-    /// Tells `note` who the request is counted as by each of its `charges`, for the table that names keys to operators.
+    /// Calls `visit` with the identity behind each of `charges`, for the table that shows key names to operators.
     #[cold]
     pub(crate) fn for_each_identity(
         &self,
@@ -414,7 +414,7 @@ impl ChargePlan {
         for charge in charges {
             let planned = self.entries.iter().find(|planned| planned.rule_index == charge.rule);
             if let Some(planned) = planned {
-                // What it lacks, it has lacked before.
+                // A missing key was already handled when the charges were computed.
                 let _ = planned
                     .key
                     .with_identity(subject, |identity| visit(charge, identity));

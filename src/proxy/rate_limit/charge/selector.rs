@@ -12,9 +12,9 @@ use weir_core::{Selector, is_model_match};
 
 use super::RequestAttrs;
 
-/// Whom a rule concerns.
+/// The selectors that determine which requests a rule includes, exempts or denies.
 pub(super) struct RuleSelectors {
-    /// Each of them names whom it concerns; none: everybody.
+    /// The `for` lists, all of which a request must match. If there are none, all requests are included.
     include: Box<[SelectorSet]>,
     exempt: SelectorSet,
     deny: SelectorSet,
@@ -35,26 +35,27 @@ impl RuleSelectors {
         })
     }
 
-    /// Evaluates the lists of a rule with `gate` for the request of `subject`.
+    /// Evaluates the selectors of a rule for a request. A rule without selectors always applies.
     #[inline]
     pub(super) fn matches(selectors: Option<&Self>, subject: &RequestAttrs<'_>) -> RuleMatch {
         selectors.map_or(RuleMatch::Applies, |selectors| selectors.evaluate(subject))
     }
 
-    /// Whether each of its lists names both of two paths, or neither.
+    /// Returns whether each list contains either both paths or neither.
     pub(super) fn treats_equally(&self, one: &str, other: &str) -> bool {
         let mut lists = self.include.iter().chain([&self.exempt, &self.deny]);
         lists.all(|set| set.has_path(one) == set.has_path(other))
     }
 
-    /// Whether it selects and denies `path` if it does `other`, and exempts `path` only if it does `other`.
+    /// Returns whether `path` is treated at least as strictly as `other`: included and denied whenever `other` is, and exempt
+    /// only if `other` is.
     pub(super) fn covers(&self, (path, other): (&str, &str)) -> bool {
         let mut restricting = self.include.iter().chain([&self.deny]);
         restricting.all(|set| set.has_path(path) || !set.has_path(other))
             && (self.exempt.has_path(other) || !self.exempt.has_path(path))
     }
 
-    /// Whether one of its lists has `directory` or a path in it.
+    /// Returns whether any list contains `directory` or a path in it.
     pub(super) fn has_path_in(&self, directory: &str) -> bool {
         let mut paths = self
             .include
@@ -74,12 +75,12 @@ impl RuleSelectors {
     }
 }
 
-/// Some who are named. Each look is a search, however many there are.
+/// A list of selectors, grouped by kind so that even long lists can be searched quickly.
 struct SelectorSet {
     networks: Networks,
     callers: ConsumerSet,
     headers: Box<[(HeaderName, String)]>,
-    /// In rising order.
+    /// The paths, sorted for binary search.
     paths: Box<[String]>,
     extended: Box<[RuleSelector]>,
 }
@@ -135,7 +136,7 @@ impl SelectorSet {
             .is_ok()
     }
 
-    /// The value may be a secret, so it is compared in constant time.
+    /// Returns whether a header selector matches. The value may be a secret, so it is compared in constant time.
     fn has_header(&self, subject: &RequestAttrs<'_>) -> bool {
         self.headers.iter().any(|(name, value)| {
             let mut lines = subject.headers.get_all(name).iter();

@@ -7,29 +7,29 @@ use weir_auth::Caller;
 
 use crate::transport::tls::ClientCertificate;
 
-/// The identities that a request can be counted under.
+/// The attributes of a request that rate limit selectors and keys read.
 pub(crate) struct RequestAttrs<'r> {
     /// The client's address.
     pub(crate) client: IpAddr,
-    /// Whom it is from, where the route asks.
+    /// The authenticated caller, if the route uses authentication.
     pub(crate) caller: Option<Caller<'r>>,
-    /// The verified certificate of its connection.
+    /// The verified client certificate of the connection.
     pub(crate) certificate: &'r ClientCertificate,
     /// The model of an LLM request, in lowercase.
     pub(crate) model: Option<&'r str>,
     pub(crate) method: &'r Method,
     /// The request's header fields, as the client sent them.
     pub(crate) headers: &'r HeaderMap,
-    /// The host that the request is for, as routes match it.
+    /// The requested host, in the form that routes match.
     pub(crate) host: &'r str,
     /// The path that selectors match.
     pub(crate) path: &'r str,
-    /// The path as it is counted.
+    /// The form of the path that is used as a rate limit key.
     pub(crate) counted_path: &'r str,
-    /// As it was sent, without the question mark; may be empty.
+    /// The raw query, without the question mark. May be empty.
     pub(crate) query: &'r str,
-    /// The name of the route that takes the request.
+    /// The name of the matched route.
     pub(crate) route: &'r str,
-    /// The name of the upstream that it goes to, if it goes to one.
+    /// The name of the selected upstream, if the request is forwarded.
     pub(crate) upstream: Option<&'r str>,
 }

@@ -1,4 +1,4 @@
-//! Follows one request under rules with `hits.usage`, and replaces its holds by its cost.
+//! Tracks one request under rules with `hits.usage`, and replaces its provisional hits (holds) with its actual cost.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -48,7 +48,7 @@ pub(crate) struct Meter {
     charged: Option<Box<(LlmTokens, Option<Estimate>)>>,
 }
 
-/// The charge under the rule at `rule_index`.
+/// The charge of a request under one rule.
 struct RuleCharge {
     rule_index: usize,
     /// The hold, and after settlement the cost.
@@ -109,7 +109,7 @@ impl Meter {
         body.count_bytes(&self.request_bytes);
     }
 
-    /// Notes the head of the upstream's response. Each of its headers is in `headers` or in `lines`.
+    /// Records the status and encoding of the upstream's response. Each of its headers is in `headers` or in `lines`.
     pub(crate) fn record_response(&mut self, status: StatusCode, headers: &HeaderMap, lines: &[u8]) {
         let in_map = headers
             .get_all(CONTENT_ENCODING)
@@ -218,7 +218,7 @@ impl Meter {
 mod tests {
     use super::*;
 
-    /// The remainder is for the allocator's rounding.
+    /// The rest of the kibibyte allows for the allocator's rounding.
     #[test]
     fn a_meter_with_two_rules_takes_less_than_a_kibibyte() {
         let bytes = size_of::<Meter>() + 2 * size_of::<RuleCharge>();

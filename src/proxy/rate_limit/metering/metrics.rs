@@ -110,7 +110,7 @@ impl CostCounts {
         Self(ShardedMap::new(workers))
     }
 
-    /// Removes the counters of other rules than `rules`.
+    /// Removes the counters of rules that are not in `rules`.
     pub(super) fn retain(&self, rules: &Rules) {
         let names: HashSet<_> = rules.iter().map(|(_, rule)| &rule.name).collect();
         self.0.retain(|name| names.contains(name));

@@ -17,7 +17,7 @@ use weir_node::{Decider, Sharded};
 pub(crate) use meter::{ExchangeEnd, Meter};
 pub(crate) use metrics::{CostCounts, Estimate, RuleCostCounts};
 
-/// The rules with reported costs, in the order of their places. A stream keeps only this part of its configuration generation.
+/// The rules with reported costs, sorted by rule index. A stream keeps only this part of its configuration generation.
 pub(crate) struct Metering {
     decider: Decider,
     rules: Vec<(usize, MeteredRule)>,
@@ -53,18 +53,18 @@ impl Metering {
         Self { decider, rules }
     }
 
-    /// Returns whether the rule at `place` has `hits.usage`.
+    /// Returns whether the rule at `rule_index` has `hits.usage`.
     pub(crate) fn reads_usage(&self, rule_index: usize) -> bool {
         self.rule(rule_index).is_some_and(|rule| rule.usage.is_some())
     }
 
-    /// Returns whether the hits of the rule at `place` are millionths of a dollar.
+    /// Returns whether the hits of the rule at `rule_index` are millionths of a dollar.
     pub(crate) fn counts_money(&self, rule_index: usize) -> bool {
         let usage = self.rule(rule_index).and_then(|rule| rule.usage.as_deref());
         usage.is_some_and(TokenCost::is_money)
     }
 
-    /// Returns the counters of `worker` for the rule at `place`, if its cost is reported.
+    /// Returns the counters of `worker` for the rule at `rule_index`, if its cost is reported.
     pub(crate) fn counts(&self, rule_index: usize, worker: usize) -> Option<&RuleCostCounts> {
         self.rule(rule_index)?.counts.shard(worker)
     }

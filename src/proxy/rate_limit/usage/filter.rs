@@ -4,16 +4,17 @@ use bytes::Bytes;
 
 use super::{Framing, UsageScanner};
 
-/// A usage event has about 500 bytes. A longer event than this passes.
+/// The maximum bytes of an event to buffer. A usage event has about 500 bytes, so longer events are forwarded.
 const HELD_BYTES_MAX: usize = 16 << 10;
 
-/// Holds an event back until it ends or shows a choice. Clients cannot use an incomplete event, so this adds no delay.
+/// Removes the usage event from a stream. It buffers each event until that ends or contains a choice. Clients cannot use an
+/// incomplete event, so this adds no delay.
 #[derive(Default)]
 pub struct UsageFilter {
     pending: Vec<u8>,
-    /// A part of the current event has passed.
+    /// Whether part of the current event has already been forwarded.
     is_forwarding: bool,
-    /// The last byte ended an event, and whether that was removed.
+    /// If the last byte ended an event, whether that event was removed.
     removed_last: Option<bool>,
 }
 
@@ -30,7 +31,7 @@ impl UsageFilter {
             output.extend_from_slice(&bytes[..bytes.len() - rest.len()]);
             bytes = rest;
             let is_removed = event.map(|event| event.has_only_usage() && !self.is_forwarding);
-            // The line feed of a final CRLF shares the fate of its event.
+            // The line feed of a final CRLF is removed or kept together with its event.
             self.removed_last = is_removed.or(self.removed_last.filter(|_| ends_line));
             self.is_forwarding = self.removed_last.is_none()
                 && (self.is_forwarding

@@ -6,11 +6,11 @@
 use super::observed::{UsageField, ObservedUsage, Position, ShortText};
 use super::string;
 
-/// The state between two parts of a document.
+/// An incremental JSON scanner, which keeps its state between the parts of a document.
 #[derive(Clone, Default)]
 pub(super) struct JsonScanner {
     state: State,
-    /// The open containers that have a meaning, outermost first. The longest path is `message.usage.iterations[]`.
+    /// The open containers that are relevant to usage, outermost first. The longest path is `message.usage.iterations[]`.
     scopes: [Scope; 5],
     depth: u8,
     /// The number of other containers that are open inside the innermost scope.
@@ -23,12 +23,12 @@ pub(super) struct JsonScanner {
     pub(super) document: Document,
 }
 
-/// The contents of the current document.
+/// A summary of the contents of the current JSON document.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Document {
     has_usage: bool,
     has_text: bool,
-    /// It has a choice, even an empty one, or an error.
+    /// Whether the document has a choice, even an empty one, or an error.
     pub(super) has_output: bool,
     is_last_event: bool,
 }

@@ -42,7 +42,7 @@ enum Framing {
     #[default]
     Unknown,
     Json,
-    /// So many bytes of the line match [`DATA`].
+    /// At the start of a line, of which this many bytes match [`DATA`].
     FieldName(u8),
     Data,
     OtherLine,

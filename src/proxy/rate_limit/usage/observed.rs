@@ -4,9 +4,9 @@ use std::fmt;
 
 use weir_core::{TokenCost, LlmTokens};
 
-/// The usual ratio for English text and code.
+/// The typical number of bytes per token in English text and code.
 const BYTES_PER_TOKEN: u64 = 4;
-/// More than the turns of any server-side tool loop. Further iterations are added to the last one.
+/// The maximum iterations tracked, which exceeds any server-side tool loop. Further iterations are added to the last one.
 const ITERATIONS_MAX: usize = 256;
 
 /// The values found in a response. Streams report cumulative counts, so a later value replaces an earlier one, unless it is zero.
@@ -20,7 +20,7 @@ pub struct ObservedUsage {
     pub model: ShortText,
     /// The size of the generated text, as encoded.
     pub text_bytes: u64,
-    /// Whether the counts precede some of the output.
+    /// Whether more output followed the counts, so that they are not final.
     pub is_provisional: bool,
     /// Whether the body, or one of its events, is an error.
     pub has_error: bool,
@@ -33,7 +33,7 @@ pub struct ObservedUsage {
 /// One run of a model within a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Iteration {
-    /// Empty for the model of the response.
+    /// The model of this run. Empty if it is the model of the response.
     pub model: ShortText,
     /// The counts of the first four [`UsageField`]s.
     pub counts: [u32; 4],
@@ -194,7 +194,7 @@ impl ObservedUsage {
             cache_write: cache_write.max(summed(UsageField::CacheWrite)),
             output: output.max(summed(UsageField::Output)),
         };
-        // No request uses nothing, so zeros are the placeholders of a server that does not count.
+        // Every request uses some tokens, so all zeros are placeholders from a server that does not count.
         Some(tokens).filter(|tokens| *tokens != LlmTokens::default())
     }
 }

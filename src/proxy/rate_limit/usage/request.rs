@@ -20,7 +20,7 @@ pub struct LlmRequest {
     pub model: Option<String>,
     /// The member that lets other models answer, if there is one.
     pub fallbacks: Option<&'static str>,
-    /// The change that makes a chat stream report its usage, unless this is no stream or already asks for it.
+    /// The change that makes a chat stream report its usage. `None` if the request is not streamed or already asks for usage.
     pub usage_edit: Option<BodyEdit>,
 }
 
@@ -36,19 +36,20 @@ pub struct BodyEdit {
 /// Why a request cannot be metered. The messages are for its client.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum LlmRequestError {
-    /// The offset is that of the first unexpected byte.
+    /// The body is not valid JSON. Holds the offset of the first unexpected byte.
     #[error("the request body must be one uncompressed JSON object (syntax error at byte {0})")]
     Syntax(usize),
-    /// Parsers differ in the duplicate that they keep, and some ignore case and separators.
+    /// A member is duplicated or spelled differently. Parsers differ in the duplicate that they keep, and some ignore case and
+    /// separators.
     #[error("`{0}` must appear at most once, with exactly this spelling")]
     Ambiguous(&'static str),
-    /// Some servers convert `1` or `"yes"` to `true`.
+    /// A member has the wrong type. Some servers would convert `1` or `"yes"` to `true`.
     #[error("`{0}` must be {1}")]
     Type(&'static str, &'static str),
-    /// The response would arrive before the usage is known.
+    /// The request runs in the background, so the response would arrive before the usage is known.
     #[error("`{0}: true` is not supported, because the gateway cannot meter the result; use `stream: true`")]
     Deferred(&'static str),
-    /// Such a request creates a batch or another job.
+    /// The request has neither a model nor a prompt, as when it creates a batch or another job.
     #[error("`model` is required, because the gateway cannot meter or route the request without it")]
     NoModel,
 }
@@ -130,7 +131,7 @@ const KEYS: [&str; 11] = [
     "prompt",
 ];
 
-/// The places of the values of [`KEYS`] in one object.
+/// The byte ranges of the values of [`KEYS`] in one JSON object.
 struct Object<'j> {
     json: &'j [u8],
     /// The offset after the opening brace.

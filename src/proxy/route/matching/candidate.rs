@@ -5,32 +5,32 @@ use std::cmp::Reverse;
 use http::{HeaderMap, Method};
 use weir_config::{HeaderMatch, PathMatch, QueryMatch, RouteMatch, UrlScheme};
 
-/// What routes look at of a request.
+/// The attributes of a request that routes match on.
 pub(crate) struct MatchInput<'r> {
-    /// The place of the listener that it came by.
+    /// The index of the listener that received the request.
     pub(crate) listener: usize,
-    /// As in the Host field: may have a port. Empty when the request names none.
+    /// The `Host` value, which may include a port. Empty if the request has none.
     pub(crate) host: &'r str,
-    /// In normal form.
+    /// The normalized path.
     pub(crate) path: &'r str,
     pub(crate) method: &'r Method,
-    /// As the client sent them.
+    /// The headers as the client sent them.
     pub(crate) headers: &'r HeaderMap,
-    /// Without the question mark; may be empty.
+    /// The query without the question mark. May be empty.
     pub(crate) query: &'r str,
-    /// What the client used.
+    /// The scheme that the client used.
     pub(crate) scheme: UrlScheme,
 }
 
-/// One match of a route.
+/// One set of match conditions, with the route that it selects.
 pub(crate) struct MatchCandidate {
-    /// The route's place in the configuration.
+    /// The index of the route in the configuration.
     pub(crate) route: usize,
     pub(crate) conditions: RouteMatch,
 }
 
 impl MatchCandidate {
-    /// Sorts before what has less precedence, the path being equal.
+    /// Returns a sort key that puts higher precedence first, among matches with the same path.
     pub(crate) fn rank(&self) -> (bool, Reverse<usize>, Reverse<usize>, bool) {
         let RouteMatch {
             methods,
@@ -43,8 +43,8 @@ impl MatchCandidate {
         (methods.is_empty(), headers, query, scheme.is_none())
     }
 
-    /// Whether a request that was found by its exact path or prefix, or by nothing for a regular expression,
-    /// meets the other conditions. The cheap ones first.
+    /// Returns whether `request` meets the conditions, testing the cheap ones first. Exact and prefix paths were already
+    /// matched by the trie, so only a regex path is tested.
     pub(crate) fn matches(&self, request: &MatchInput<'_>) -> bool {
         let RouteMatch {
             path,
@@ -62,7 +62,7 @@ impl MatchCandidate {
     }
 }
 
-/// Whether a request meets the header and query conditions of `one`.
+/// Returns whether a request meets the header and query parts of `conditions`.
 #[inline]
 pub(crate) fn meets_conditions(conditions: &RouteMatch, headers: &HeaderMap, query: &str) -> bool {
     conditions.headers.iter().all(|header| matches_header(header, headers))
@@ -74,7 +74,8 @@ fn matches_header(condition: &HeaderMatch, headers: &HeaderMap) -> bool {
     lines.any(|line| condition.value.accepts(line.as_bytes()))
 }
 
-/// Parameters are decoded as forms are (`+` is a space), which copies only what has something to decode.
+/// Tests the first query parameter with the condition's name. Parameters are form-decoded (`+` is a space), and copied only if
+/// they need decoding.
 fn matches_query(condition: &QueryMatch, query: &str) -> bool {
     let mut parameters = form_urlencoded::parse(query.as_bytes());
     let first = parameters.find(|(name, _)| *name == condition.name);

@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
-/// The name in `host`, which may have a port, a dot at its end and any case.
+/// Returns `host` in lowercase, without a port or a trailing dot.
 pub(crate) fn normalize_host(host: &str) -> Cow<'_, str> {
     let host = without_port(host);
     let host = host.strip_suffix('.').unwrap_or(host);
-    // Without an early exit, so that it is done in vectors.
+    // There is no early exit, so that the loop is vectorized.
     let has_uppercase = host
         .bytes()
         .fold(false, |has, byte| has | byte.is_ascii_uppercase());
@@ -17,7 +17,7 @@ pub(crate) fn normalize_host(host: &str) -> Cow<'_, str> {
     }
 }
 
-/// `host` of `host`, `host:port`, `[v6]` and `[v6]:port`.
+/// Removes the port, if any, from `host:port` or `[v6]:port`.
 pub(crate) fn without_port(host: &str) -> &str {
     match memchr::memrchr2(b':', b']', host.as_bytes()) {
         Some(at) if host.as_bytes().get(at) == Some(&b':') => host.get(..at).unwrap_or(host),

@@ -1,4 +1,4 @@
-//! The matches of one host, by path: a trie of segments, and the regular expressions beside it.
+//! Indexes the route matches of one host by path: a trie of segments, and a list of regular expressions.
 
 use std::collections::BTreeMap;
 use std::str::Split;
@@ -8,28 +8,27 @@ use weir_config::PathMatch;
 
 use super::candidate::{MatchCandidate, MatchInput};
 
-/// Where to look for a path. Holds places in a list of candidates, which it is given with every call. A copy shares what is
-/// not changed of either.
+/// A path index. It stores indexes into a candidate list that is passed to every call. Clones share unchanged nodes.
 #[derive(Clone, Default)]
 pub(crate) struct PathTrie {
     root: TrieNode,
     patterns: Vec<usize>,
 }
 
-/// The matches of one path, each list in the order of precedence. A search tree by name needs no hash, which strangers could
-/// make collide.
+/// The matches for one path, each list in order of precedence. Children are in a B-tree, so that clients cannot cause hash
+/// collisions.
 #[derive(Clone, Default)]
 struct TrieNode {
     children: BTreeMap<Arc<str>, Arc<TrieNode>>,
-    /// Of its path.
+    /// The length of this node's path in bytes.
     path_len: usize,
     exact: Vec<usize>,
     prefix: Vec<usize>,
-    /// Those that end within the next segment, by what they have of it, the longest first.
+    /// The prefix matches that end within the next segment, keyed by their part of that segment, longest first.
     partial: Vec<(Arc<str>, Vec<usize>)>,
 }
 
-/// A request, and what it is held against.
+/// One lookup: a request and the candidates that it is tested against.
 struct Search<'s> {
     candidates: &'s [MatchCandidate],
     patterns: &'s [usize],
@@ -37,7 +36,7 @@ struct Search<'s> {
 }
 
 impl PathTrie {
-    /// Adds the one of `candidates` that is at `place`, which matches by `path`.
+    /// Adds the candidate at `index`, whose path condition is `path`.
     pub(crate) fn insert(&mut self, path: &PathMatch, index: usize, candidates: &[MatchCandidate]) {
         let indexes = match path {
             PathMatch::Regex(_) => &mut self.patterns,
@@ -52,13 +51,13 @@ impl PathTrie {
                 node.partial_mut(part)
             }
         };
-        // What ranks the same is in the order of the configuration.
+        // Candidates of equal rank stay in configuration order.
         let rank = |index: usize| (candidates.get(index).map(MatchCandidate::rank), index);
         let at = indexes.partition_point(|known| rank(*known) < rank(index));
         indexes.insert(at, index);
     }
 
-    /// The place of the first candidate, by precedence, that takes the request.
+    /// Returns the index of the matching candidate with the highest precedence.
     pub(crate) fn find(&self, candidates: &[MatchCandidate], request: &MatchInput<'_>) -> Option<usize> {
         let search = Search {
             candidates,
@@ -82,7 +81,7 @@ impl PathTrie {
         !self.patterns.is_empty() || node.is_some_and(is_divided)
     }
 
-    /// The node of a path; without one, the root.
+    /// Returns the node for `path`, creating it if needed. `None` selects the root.
     fn node_mut(&mut self, path: Option<&str>) -> &mut TrieNode {
         let mut node = &mut self.root;
         for segment in path.into_iter().flat_map(segments) {
@@ -96,8 +95,8 @@ impl PathTrie {
 }
 
 impl Search<'_> {
-    /// What takes the request of the matches on the way of its path from `node` on: where the way ends, by the exact path or
-    /// a pattern; else the longest beginning.
+    /// Returns the best match at or below `node` along the request's path: an exact path, then a regular expression, then the
+    /// longest prefix.
     fn descend(&self, node: &TrieNode, mut rest: Split<'_, char>) -> Option<usize> {
         let deeper = match rest.next() {
             None => self.first_match(&node.exact).or_else(|| self.first_match(self.patterns)),
@@ -124,7 +123,7 @@ impl Search<'_> {
 }
 
 impl TrieNode {
-    /// The matches that end with `part` of a segment below this node.
+    /// Returns the matches that end with `part` of the next segment, creating the list if needed.
     fn partial_mut(&mut self, part: &str) -> &mut Vec<usize> {
         let known = self.partial.iter().position(|(other, _)| **other == *part);
         let at = known.unwrap_or_else(|| {
@@ -135,7 +134,7 @@ impl TrieNode {
         &mut self.partial[at].1
     }
 
-    /// Those of them that `path` begins with, which leads through this node.
+    /// Returns the partial-segment matches that are prefixes of `path`, which must pass through this node.
     fn partial_matches<'n>(&'n self, path: &'n str) -> impl Iterator<Item = &'n [usize]> {
         let below = path.get(self.path_len..).and_then(|rest| rest.strip_prefix('/'));
         let partial = self.partial.iter().filter(move |(part, _)| {

@@ -1,17 +1,17 @@
-//! The order of precedence between routes, as Gateway API has it for `HTTPRoute`:
+//! Selects a route by the order of precedence that Gateway API defines for `HTTPRoute`:
 //!
 //! 1. the host: a name before a wildcard, a longer wildcard before a shorter, `NAME.*` after `*.NAME`, any host last;
-//! 2. the path: an exact one, then a regular expression, then the longest prefix. Gateway API leaves the place
-//!    of regular expressions open. After prefixes, a route for `/` would leave nothing to them;
-//! 3. a match with methods before one without, then the one with more headers, then with more parameters, then one
-//!    with a scheme;
+//! 2. the path: an exact one, then a regular expression, then the longest prefix. Gateway API leaves the rank of regular
+//!    expressions open. If they came after prefixes, a route for `/` would shadow them all;
+//! 3. a match with methods before one without, then the one with more headers, then with more parameters, then one with a
+//!    scheme;
 //! 4. the order of the configuration.
 //!
-//! What a host's routes do not take falls through to the next wildcard, and at last to the routes of any host.
-//! Matches that have a priority are a ranking of their own, which goes before all that is lower.
+//! A request that no route of its host matches falls through to the next wildcard, and finally to the routes for any host. Each
+//! priority is ranked separately, before all lower priorities.
 //!
-//! Each listener has an index of the matches that hold there, so that a request looks at no other. What routes of every
-//! listener have in one is shared by all.
+//! Each listener has an index of only the matches that apply to it. The entries of routes that apply to every listener are
+//! shared.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -23,38 +23,37 @@ use super::candidate::{MatchCandidate, MatchInput};
 use super::host::normalize_host;
 use super::path_trie::PathTrie;
 
-/// Longest name that a host can have (RFC 1035 §2.3.4), so that nobody has longer ones looked up by each of
-/// their labels.
+/// The maximum length of a host name (RFC 1035 §2.3.4). Longer names are not looked up label by label.
 const HOST_BYTES_MAX: usize = 253;
 
-/// All routes, ready to be searched.
+/// The searchable index of all routes.
 pub(crate) struct Router {
     candidates: Vec<MatchCandidate>,
-    /// Of each listener, in the order of the configuration. Those with the same routes share one.
+    /// The index of each listener, in configuration order. Listeners with the same routes share one.
     indexes: Vec<Arc<ListenerIndex>>,
 }
 
-/// Where to look for the matches of one listener: by priority, the highest first.
+/// The route matches of one listener, grouped by priority, highest first.
 #[derive(Clone, Default)]
 struct ListenerIndex(Vec<(u16, HostIndex)>);
 
-/// Where to look for the matches of one priority. A copy shares the tables until one of them changes.
+/// The route matches of one priority, indexed by host. Clones share each path trie until it changes.
 #[derive(Clone, Default)]
 struct HostIndex {
     exact: HashMap<Arc<str>, Arc<PathTrie>>,
     by_suffix: HashMap<Arc<str>, Arc<PathTrie>>,
-    /// By the name exactly one label above.
+    /// The wildcards for exactly one label, keyed by the parent domain.
     by_parent: HashMap<Arc<str>, Arc<PathTrie>>,
     by_prefix: HashMap<Arc<str>, Arc<PathTrie>>,
     any: Arc<PathTrie>,
 }
 
-/// The route that takes a request.
+/// The route that matched a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MatchedRoute<'t> {
-    /// Its place in the configuration.
+    /// The index of the route in the configuration.
     pub(crate) route: usize,
-    /// How it matched the path.
+    /// The path condition that matched.
     pub(crate) path: &'t PathMatch,
 }
 
@@ -97,7 +96,7 @@ impl Router {
         Self { candidates, indexes }
     }
 
-    /// The route of the request that is `wanted`.
+    /// Returns the route that matches `request`.
     pub(crate) fn find(&self, request: &MatchInput<'_>) -> Option<MatchedRoute<'_>> {
         let find = |table: &PathTrie| table.find(&self.candidates, request);
         let ListenerIndex(ranks) = &**self.indexes.get(request.listener)?;
@@ -111,7 +110,7 @@ impl Router {
         })
     }
 
-    /// Whether the paths in `directory` may have different routes, for the listener and host of `wanted`.
+    /// Returns whether the paths in `directory` may have different routes, for the listener and host of `request`.
     pub(crate) fn splits_directory(&self, request: &MatchInput<'_>, directory: &str) -> bool {
         let splits_directory = |table: &PathTrie| table.splits_directory(directory).then_some(0);
         let mut ranks = self
@@ -124,7 +123,7 @@ impl Router {
 }
 
 impl ListenerIndex {
-    /// Adds the one of `candidates` that is at `place`, for these hosts; without any, for all.
+    /// Adds the candidate at `position` for `hosts`, or for any host if that list is empty.
     fn insert(&mut self, hosts: &[HostMatch], position: usize, candidates: &[MatchCandidate]) {
         let RouteMatch { path, priority, .. } = &candidates[position].conditions;
         let Self(ranks) = self;
@@ -154,7 +153,8 @@ impl HostIndex {
         Arc::make_mut(tables.entry(name.as_str().into()).or_default())
     }
 
-    /// What `find` finds in the first table of those for `host`, which may have a port and any case.
+    /// Calls `find` on the path tries for `host` in order of precedence, and returns the first result. `host` may have a port
+    /// and any case.
     fn find_by_host(&self, host: &str, find: impl Fn(&PathTrie) -> Option<usize>) -> Option<usize> {
         let host = &*normalize_host(host);
         let named = !(self.exact.is_empty()

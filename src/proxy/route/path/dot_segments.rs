@@ -1,13 +1,13 @@
 //! Decides whether dot segments can be forwarded unchanged, as signed S3 requests need. Pure.
 //!
-//! Servers resolve all, some or none of them. They are harmless if every reading stays in one directory, and no route or rule
-//! distinguishes the paths in that directory.
+//! Servers resolve all, some or none of them. They are harmless if every interpretation stays in one directory, and no route or
+//! rule distinguishes the paths in that directory.
 
 use crate::route::matching::candidate::MatchInput;
 use crate::route::matching::router::Router;
 use crate::route::state::RouteState;
 
-/// Whether no reading of the path that was `sent` can bypass a route or a rule. `route` takes its normal form.
+/// Returns whether no interpretation of the raw path `sent` can bypass a route or a rule. `route` matches the normalized path.
 #[cold]
 pub(crate) fn may_keep_dots(sent: &str, request: &MatchInput<'_>, route: &RouteState, router: &Router) -> bool {
     let Some((directory, has_parent)) = confining_directory(sent, request.path) else {
@@ -22,15 +22,15 @@ pub(crate) fn may_keep_dots(sent: &str, request: &MatchInput<'_>, route: &RouteS
         })
 }
 
-/// Returns the part of `normal` that every reading of `sent` starts with, and whether `sent` has a `..`. `None` if `sent` has no
-/// dot segments, or a reading could leave the root.
+/// Returns the prefix of `normal` that every interpretation of `sent` starts with, and whether `sent` has a `..`. Returns
+/// `None` if `sent` has no dot segments, or could escape the root.
 fn confining_directory<'n>(sent: &str, normal: &'n str) -> Option<(&'n str, bool)> {
     let sent = sent.to_ascii_lowercase().replace("%2e", ".");
     // Some servers read these as separators or empty segments, so that a `..` would remove more.
     if sent.starts_with("//") || [";", "%3b", "%2f", "%5c"].iter().any(|text| sent.contains(text)) {
         return None;
     }
-    // Resolving all dots and skipping empty segments climbs at least as far as any other reading.
+    // Resolving all dots and skipping empty segments climbs at least as far as any other interpretation.
     let (mut depth, mut lowest, mut has_parent) = (0_usize, None::<usize>, false);
     for segment in sent.split('/').filter(|segment| !segment.is_empty()) {
         match segment {
@@ -54,7 +54,8 @@ mod tests {
 
     use super::*;
 
-    /// The segments that a server reads, which resolves plain and encoded dots or not, and keeps empty segments or not.
+    /// Returns the segments that a server sees, depending on whether it resolves plain dots, resolves encoded dots, and keeps
+    /// empty segments.
     fn interpret(path: &str, [plain, encoded, keeps_empty]: [bool; 3]) -> Vec<&str> {
         let mut segments = Vec::new();
         for segment in path.split('/').skip(1) {

@@ -6,10 +6,10 @@ use crate::route::matching::candidate::MatchInput;
 use crate::route::matching::router::MatchedRoute;
 use crate::route::state::RouteState;
 
-/// Whether the request that is `wanted`, for `path`, comes to the same however its upstream reads that: to the same route, under
-/// the same limits, and to the same path there. `find` finds routes.
+/// Returns whether `request` gets the same route, limits and upstream path however a server interprets the encoded slashes in
+/// `path`. `find` looks up routes.
 ///
-/// Else a client could name one path to Weir and another to the server, and get past what is said of that.
+/// Otherwise a client could present one path to Weir and another to the server, and bypass the policies of the latter.
 #[cold]
 pub(crate) fn are_harmless<'c>(
     path: &RequestPath<'_>,

@@ -1,7 +1,7 @@
 //! Routes a path with parameters, which servlet containers remove and other servers do not. Pure.
 //!
-//! Weir does not know the kind of its upstream, and forwards parameters unchanged. It therefore routes the path literally or without
-//! its parameters, whichever applies the restrictions of all readings.
+//! Weir does not know the kind of its upstream, and forwards parameters unchanged. It therefore routes the path literally or
+//! without its parameters, whichever applies the restrictions of all interpretations.
 
 use weir_config::request::path::{
     EscapedSlashes, RequestPath, RawPath, last_parameter, normalize, parameter_variants, with_leading_slash,
@@ -17,9 +17,9 @@ use crate::route::state::RouteState;
 /// The form of a path that routes and `path:` selectors match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PathForm {
-    /// [`RequestPath::normal`].
+    /// The normalized path with its parameters: [`RequestPath::normal`].
     Literal,
-    /// [`RequestPath::counted`].
+    /// The normalized path without its parameters: [`RequestPath::counted`].
     WithoutParameters,
 }
 
@@ -37,18 +37,18 @@ impl PathForm {
 /// A route, how it matched, and the form of the path that it matched.
 pub(crate) type ResolvedRoute<'c> = (&'c RouteState, MatchedRoute<'c>, PathForm);
 
-/// One way in which a server can read the path, with its route.
+/// One way in which a server can interpret the path, with the route that matches it.
 struct PathVariant<'c> {
     path: String,
     route: &'c RouteState,
     config: &'c RouteConfig,
     hit: MatchedRoute<'c>,
-    /// Whether it lacks parameters that the route itself spells out, so that the route's rewrite does not apply to it.
+    /// Whether it lacks parameters that the route's match includes, so that the route's rewrite does not apply to it.
     lacks_route_parameters: bool,
 }
 
-/// Returns the route for `path`, whose literal form is `wanted` and has the route `literal`. `None` if each choice would let
-/// some server bypass a restriction. `find` finds one of `routes`.
+/// Returns the route for a `path` with parameters. `request` has its literal form, which matches the route `literal`. Returns
+/// `None` if each choice would let some server bypass a restriction. `find` looks up one of `routes`.
 #[cold]
 pub(crate) fn route_with_parameters<'c>(
     (path, slashes): (&RequestPath<'_>, EscapedSlashes),
@@ -121,7 +121,7 @@ pub(crate) fn covers_decoded<'c>(
     variant(sent).covers(&variant(decoded), decoded.0.counted(), slashes)
 }
 
-/// Returns whether `matched` spells out an encoding. Such a route is meant for the path as it was sent.
+/// Returns whether `matched` contains a percent-encoding. Such a route is meant for the path as it was sent.
 pub(crate) fn has_encoding(matched: &PathMatch) -> bool {
     match matched {
         PathMatch::Exact(text) | PathMatch::Prefix(text) | PathMatch::Start(text) => text.contains('%'),
@@ -129,7 +129,7 @@ pub(crate) fn has_encoding(matched: &PathMatch) -> bool {
     }
 }
 
-/// Splits `path` after the last segment in which `matched` spells out a parameter.
+/// Splits `path` after the last segment for which `matched` includes a parameter.
 fn split_at_parameter<'p>(matched: &PathMatch, path: &'p str) -> Option<(&'p str, &'p str)> {
     let start = match matched {
         PathMatch::Exact(text) | PathMatch::Prefix(text) | PathMatch::Start(text) => last_parameter(text),
@@ -144,7 +144,8 @@ impl PathVariant<'_> {
         self.config.upstreams().next().is_some()
     }
 
-    /// Whether routing by this reading applies all restrictions and limits of `other`. Limits count the request as `counted`.
+    /// Returns whether routing by this variant applies all restrictions and limits of `other`. Limits count the request as
+    /// `counted`.
     fn covers(&self, other: &Self, counted: &str, slashes: EscapedSlashes) -> bool {
         let paths = (&*self.path, &*other.path);
         let has_same_key = counted_form(&other.path, slashes).is_some_and(|key| key == counted);
@@ -167,7 +168,8 @@ impl PathVariant<'_> {
                 }))
     }
 
-    /// Whether the route's rewrite of the `literal` path leads each server where the route of its reading would lead it.
+    /// Returns whether the rewritten `literal` path leads each server to the same path as the route of that server's variant
+    /// would.
     fn rewrites_consistently(&self, literal: &str, variants: &[Self], slashes: EscapedSlashes) -> bool {
         if variants.iter().all(|variant| variant.path_rewrite().is_none()) {
             return true;
@@ -223,7 +225,7 @@ fn counted_form(path: &str, slashes: EscapedSlashes) -> Option<String> {
     Some(RequestPath::try_new(path, slashes).ok()?.counted().to_owned())
 }
 
-/// Whether `route` checks and changes requests at least as `other` does. Removing a header can be a restriction too.
+/// Returns whether `route` applies at least the checks and changes of `other`. Removing a header can be a restriction too.
 fn has_restrictions_of(route: &RouteConfig, other: &RouteConfig) -> bool {
     fn includes<T: Default + PartialEq>(own: &T, theirs: &T) -> bool {
         *theirs == T::default() || own == theirs

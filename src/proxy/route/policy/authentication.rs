@@ -11,23 +11,23 @@ use weir_core::UnixMillis;
 
 use crate::local_reply::Rejection;
 
-/// How the requests of a route prove whom they are from, and who may make them.
+/// The authentication settings of a route: the accepted credentials and the allowed consumers.
 pub(crate) struct RouteAuth {
     sources: Box<[CredentialSource]>,
-    /// Whether one of each kind is asked for.
+    /// Whether a request needs one credential of each kind.
     requires_each_kind: bool,
-    /// What tokens have to say, where some are looked for.
+    /// The requirements for tokens, if the route accepts any.
     token_policy: Option<TokenPolicy>,
     access: AccessList,
     skips_options: bool,
     hides_credentials: bool,
-    /// The place of the consumer that others count as.
+    /// The index of the consumer that unauthenticated requests count as.
     anonymous: Option<usize>,
     challenges: Vec<HeaderValue>,
 }
 
 impl RouteAuth {
-    /// What `config` asks for, of the consumers of `directory`.
+    /// Compiles `config`, resolving its consumers in `directory`.
     pub(crate) fn new(config: &AuthConfig, directory: &ConsumerIndex) -> Self {
         let mut challenges: Vec<_> = config.from.iter().map(CredentialSource::challenge).collect();
         challenges.sort_unstable();
@@ -148,7 +148,7 @@ impl RouteAuth {
         if self.access.admits(&caller) {
             Ok(caller)
         } else if caller.is_anonymous() && caller.consumer.groups.is_empty() {
-            // Who proves to be somebody may be let in.
+            // The client might be allowed if it authenticates.
             Err(self.rejection(AuthFailure::Missing))
         } else {
             Err(Rejection::Forbidden("You cannot consume this service"))
@@ -160,20 +160,20 @@ impl RouteAuth {
             return Rejection::JwksUnavailable;
         }
         Rejection::Unauthenticated {
-            // Kong says that a key is missing only where it looks for one.
+            // Kong reports a missing key only on routes that accept keys.
             has_credential: failure == AuthFailure::Wrong || !CredentialType::Key.is_in(&self.sources),
             challenges: self.challenges.clone(),
         }
     }
 
-    /// Takes credentials out of the header fields that go upstream, if the upstream is not to see them.
+    /// Removes credentials from the headers for the upstream, if `hide_credentials` is set.
     pub(crate) fn strip_headers(&self, headers: &mut HeaderMap) {
         if self.hides_credentials {
             self.sources.iter().for_each(|source| source.hide(headers));
         }
     }
 
-    /// `target` without the credentials in its query, if the upstream is not to see them.
+    /// Returns `target` without the credentials in its query, if it has any and `hide_credentials` is set.
     pub(crate) fn strip_query(&self, target: &PathAndQuery) -> Option<PathAndQuery> {
         self.hides_credentials
             .then(|| without_credentials(&self.sources, target))
@@ -181,7 +181,7 @@ impl RouteAuth {
     }
 }
 
-/// `target` without what `sources` have in its query, if it has any of that.
+/// Returns `target` without the query parameters of `sources`, or `None` if it has none of them.
 pub(crate) fn without_credentials(sources: &[CredentialSource], target: &PathAndQuery) -> Option<PathAndQuery> {
     let mut query = None;
     for source in sources {
@@ -189,18 +189,18 @@ pub(crate) fn without_credentials(sources: &[CredentialSource], target: &PathAnd
         query = source.hidden_in(shown).or(query);
     }
     let query = query?;
-    // Nothing may be left of the path, and then the question mark stays: see `weir_config::request::path::below`.
+    // If the path is empty, the question mark stays: see `weir_config::request::path::below`.
     let path = target.as_str().split('?').next().unwrap_or_default();
     let separator = if query.is_empty() && !path.is_empty() {
         ""
     } else {
         "?"
     };
-    // A part of what was a target is one.
+    // Removing parameters from a valid target leaves it valid.
     format!("{path}{separator}{query}").try_into().ok()
 }
 
-/// Where routes look for credentials in a query: the access log leaves them out, whatever becomes of a request.
+/// Returns the query parameters from which any route reads credentials. The access log omits them for every request.
 pub(crate) fn sources_in_queries(routes: &[RouteConfig]) -> Box<[CredentialSource]> {
     let all = routes
         .iter()
@@ -215,7 +215,7 @@ pub(crate) fn sources_in_queries(routes: &[RouteConfig]) -> Box<[CredentialSourc
     sources.into()
 }
 
-/// Tells an upstream whom a request is from, and nothing that the client says of it.
+/// Sets the headers that identify `caller` to the upstream, and removes any that the client sent.
 pub(crate) fn set_consumer_headers(caller: Option<&Caller<'_>>, headers: &mut HeaderMap) {
     for name in CONSUMER_HEADERS {
         headers.remove(name);

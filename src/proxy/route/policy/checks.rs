@@ -15,7 +15,7 @@ use crate::local_reply::Rejection;
 use crate::protocol::http1::Violation;
 use crate::route::direct_response::DirectResponse;
 
-/// The terms of a route, ready for its requests.
+/// The policies of a route other than authentication, compiled from its configuration.
 pub(crate) struct PolicyChecks {
     cors: Option<Cors>,
     ip_restriction: Option<IpRestriction>,
@@ -29,7 +29,7 @@ pub(crate) struct PolicyChecks {
 #[derive(Default)]
 pub(crate) struct PolicyState {
     origin: Option<Box<HeaderValue>>,
-    /// It is a preflight: who answers it says all there is to say to the browser.
+    /// Whether the request is a CORS preflight, whose response gets no further CORS headers.
     is_preflight: bool,
     correlation_id: Option<Box<HeaderValue>>,
     session: Option<Box<NewSession>>,
@@ -42,18 +42,18 @@ impl PolicyState {
     }
 }
 
-/// What is asked of the shell, where a route needs it.
+/// The request information and ID generation that policies need from the caller, computed on demand.
 pub(crate) trait PolicyContext {
-    /// Whom the request is from.
+    /// Returns the client's IP address.
     fn client(&self) -> IpAddr;
     /// The scheme that the client used.
     fn scheme(&self) -> UrlScheme;
-    /// A new identifier.
+    /// Generates a new ID in the format of `generator`.
     fn new_id(&self, generator: IdGenerator) -> HeaderValue;
 }
 
 impl PolicyChecks {
-    /// `None` where there are none, so that requests are not looked at.
+    /// Compiles `config`. Returns `None` if it has no policies, so that requests skip all checks.
     pub(crate) fn new(config: &RoutePolicies) -> Option<Box<Self>> {
         (*config != RoutePolicies::default()).then(|| {
             Box::new(Self {
@@ -67,7 +67,7 @@ impl PolicyChecks {
         })
     }
 
-    /// The most bytes of a request's body.
+    /// Returns the size limit of a request body, in bytes.
     pub(crate) fn body_bytes_max(&self) -> Option<u64> {
         self.body_bytes_max
     }
@@ -84,11 +84,11 @@ impl PolicyChecks {
             .is_none_or(|agents| check_agent(agents, headers).is_ok())
     }
 
-    /// Notes in `marks` what the response has to know. Answers a preflight, which is nobody's call yet: neither
-    /// restricted nor counted.
+    /// Checks a request, and records in `state` the values that its response needs. Returns the response to a CORS preflight,
+    /// which is neither IP-restricted nor counted.
     ///
     /// # Errors
-    /// When the request does not meet the terms.
+    /// A policy rejects the request.
     pub(crate) fn admit(
         &self,
         (method, headers): (&Method, &HeaderMap),
@@ -130,15 +130,15 @@ impl PolicyChecks {
         Ok(None)
     }
 
-    /// Gives the request that goes upstream its name.
+    /// Adds the correlation ID to the request for the upstream.
     pub(crate) fn apply_to_request(&self, state: &PolicyState, headers: &mut HeaderMap) {
         if let (Some(id), Some(value)) = (&self.correlation_id, &state.correlation_id) {
             headers.insert(id.header.clone(), HeaderValue::clone(value));
         }
     }
 
-    /// Adds what clients are told with every response, errors of Weir's own among them: a page can read only those
-    /// that say so.
+    /// Adds the CORS, correlation ID and session cookie headers to a response. Weir's own errors need them too, or a browser
+    /// script could not read them.
     pub(crate) fn apply_to_response(&self, state: &PolicyState, headers: &mut HeaderMap) {
         if let Some(cors) = self.cors.as_ref().filter(|_| !state.is_preflight) {
             cors.apply_to_response(state.origin.as_deref(), headers);
@@ -154,7 +154,7 @@ impl PolicyChecks {
     }
 }
 
-/// Of two names, which one is meant is anybody's guess.
+/// Applies the User-Agent restrictions. Several `User-Agent` headers are ambiguous, and are rejected.
 fn check_agent(agents: &UserAgents, headers: &HeaderMap) -> Result<(), Rejection> {
     let mut lines = headers.get_all(USER_AGENT).iter();
     match (lines.next(), lines.next()) {

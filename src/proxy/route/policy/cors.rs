@@ -14,7 +14,7 @@ const ALLOW_PRIVATE_NETWORK: HeaderName = HeaderName::from_static("access-contro
 const ANY: HeaderValue = HeaderValue::from_static("*");
 const TRUE: HeaderValue = HeaderValue::from_static("true");
 
-/// The CORS settings of a route, with all that does not depend on a request written beforehand.
+/// The CORS settings of a route, with the request-independent header values precomputed.
 pub(crate) struct Cors {
     config: CorsConfig,
     /// `None` if any method is allowed.
@@ -47,7 +47,7 @@ impl Cors {
         !self.config.preflight_continue && is_preflight(method, headers)
     }
 
-    /// What the answer to the preflight with `asked` says.
+    /// Returns the response headers for a preflight with the headers in `request`.
     pub(crate) fn preflight_headers(&self, request: &HeaderMap) -> HeaderMap {
         let mut response = HeaderMap::new();
         self.allow_origin(request.get(ORIGIN), &mut response);
@@ -74,7 +74,7 @@ impl Cors {
         response
     }
 
-    /// Says who may read a response to a request from `origin`, whatever the upstream says of it.
+    /// Sets the CORS headers of the response to a request from `origin`, replacing the upstream's.
     pub(crate) fn apply_to_response(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
         headers.remove(ACCESS_CONTROL_ALLOW_ORIGIN);
         headers.remove(ACCESS_CONTROL_ALLOW_CREDENTIALS);
@@ -89,7 +89,7 @@ impl Cors {
             headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, ANY);
             return;
         };
-        // Or a cache would give one site the answer of another.
+        // Without this, a cache could serve one origin the response for another.
         headers.append(VARY, HeaderValue::from_name(ORIGIN));
         let Some(origin) = origin.filter(|origin| allowed.iter().any(|one| matches_origin(one, origin))) else {
             return;
@@ -101,7 +101,8 @@ impl Cors {
     }
 }
 
-/// As the Fetch standard has it: an OPTIONS request that names the method to come.
+/// Returns whether a request is a CORS preflight as the Fetch standard defines it: OPTIONS with `Origin` and
+/// `Access-Control-Request-Method`.
 pub(crate) fn is_preflight(method: &Method, headers: &HeaderMap) -> bool {
     method == Method::OPTIONS
         && headers.contains_key(ORIGIN)

@@ -9,7 +9,7 @@ use crate::upstream::cookie;
 
 /// A cookie for a client that has none.
 pub(crate) struct NewSession {
-    /// The client's next `Cookie` header, by which this request is already balanced.
+    /// The `Cookie` header that the client will send next. Load balancing already uses it for this request.
     pub(crate) cookie: HeaderMap,
     pub(crate) set_cookie: HeaderValue,
 }

@@ -3,7 +3,7 @@
 use http::{HeaderMap, HeaderName};
 use weir_config::HeaderChanges;
 
-/// Makes `changes`.
+/// Applies `changes` to `headers`.
 pub(crate) fn apply(changes: &HeaderChanges, headers: &mut HeaderMap) {
     for name in &changes.remove {
         headers.remove(name);
@@ -27,7 +27,7 @@ pub(crate) fn apply(changes: &HeaderChanges, headers: &mut HeaderMap) {
     }
 }
 
-/// All lines of `name` become lines of `new`, and the only ones.
+/// Moves all values of `name` to `new`, replacing any that `new` had.
 fn rename(headers: &mut HeaderMap, name: &HeaderName, new: &HeaderName) {
     let lines: Vec<_> = headers.get_all(name).iter().cloned().collect();
     if lines.is_empty() {

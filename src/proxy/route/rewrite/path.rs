@@ -3,19 +3,18 @@
 use weir_config::request::path::{EscapedSlashes, PathError, RawPath, normalize};
 use weir_config::{PathChange, PathMatch};
 
-/// `path`, which is `written` so, after `change`; empty where nothing is left of it. `matched` is how its route took it. What is
-/// left of the client's path stays as it was written.
+/// Applies `change` to the normalized `path`, which matched `matched`. The parts that remain keep their `raw` spelling. The
+/// result may be empty.
 ///
 /// # Errors
-/// When a replacement puts together what is no path.
+/// The replacement produces an invalid path.
 pub(crate) fn rewrite_path(
     change: &PathChange,
     matched: &PathMatch,
     (path, raw): (&str, &RawPath<'_>),
     slashes: EscapedSlashes,
 ) -> Result<String, PathError> {
-    // The rest of a segment may be dots, which meant nothing behind its beginning, and groups of one path can make dot
-    // segments of another.
+    // Rewriting can create dot segments, from the rest of a partly matched segment or from capture groups.
     let checked = |joined: &str| {
         normalize(joined, slashes)?;
         Ok(RawPath::new(joined).into_text().into_owned())
@@ -36,7 +35,7 @@ pub(crate) fn rewrite_path(
             match replacement.expand_with(pattern, path, |group| raw.part(group)) {
                 Some(changed) if changed.is_empty() => Ok(changed),
                 Some(changed) if changed.starts_with('/') => checked(&changed),
-                // It begins with a group that begins within a path.
+                // The replacement starts with a group that was captured from the middle of the path.
                 Some(changed) => checked(&format!("/{changed}")),
                 None => Ok(raw.as_str().to_owned()),
             }
@@ -54,7 +53,7 @@ pub(crate) fn removed_prefix<'p>(change: &PathChange, matched: &PathMatch, path:
     prefix.filter(|prefix| prefix.len() > 1)
 }
 
-/// How much of `path` the prefix took that matched it.
+/// Returns the length of the prefix of `path` that `matched` covers.
 fn prefix_len(path: &str, matched: &PathMatch) -> usize {
     let prefix = match matched {
         PathMatch::Prefix(prefix) => prefix.trim_end_matches('/'),

@@ -4,13 +4,13 @@ use std::borrow::Cow;
 
 use weir_config::QueryChanges;
 
-/// One parameter: its decoded name, and how it is written.
+/// A query parameter: its decoded name, and its encoded `name=value` text.
 struct Parameter<'q> {
     name: Cow<'q, str>,
     raw: Cow<'q, str>,
 }
 
-/// `query` after `changes`; `None` where nothing is left of it.
+/// Applies `changes` to `query`. Returns `None` if no parameter remains.
 pub(crate) fn rewrite_query(changes: &QueryChanges, query: Option<&str>) -> Option<String> {
     let raw = query
         .unwrap_or_default()
@@ -48,7 +48,7 @@ pub(crate) fn rewrite_query(changes: &QueryChanges, query: Option<&str>) -> Opti
     Some(raw.join("&")).filter(|query| !query.is_empty())
 }
 
-/// Gives `name` this value alone, in the place of its first.
+/// Replaces all values of `name` with `value`, at the position of the first.
 fn set_parameter<'q>(parameters: &mut Vec<Parameter<'q>>, name: &'q str, value: &str) {
     let position = parameters.iter().position(|one| one.name == name);
     parameters.retain(|one| one.name != name);

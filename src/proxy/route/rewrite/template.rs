@@ -9,25 +9,25 @@ use weir_config::{
     Changes, TemplateContext, HeaderChanges, PathMatch, Pattern, QueryChanges, RouteMatch, Template,
 };
 
-/// The values among the changes of a route that are worked out for each request.
+/// The templates in a route's header and query changes, which are expanded for each request.
 pub(crate) struct Templates {
-    /// Each with the text that it was read from.
+    /// The parsed templates, each with its source text.
     templates: Vec<(Box<[u8]>, Template)>,
-    /// The regular expressions by which the route takes paths.
+    /// The regular expressions of the route's path matches, which provide capture groups.
     patterns: Vec<Pattern>,
 }
 
-/// What a request says that a value may ask for.
+/// The parts of a request that templates can refer to.
 pub(crate) struct TemplateInput<'r> {
     pub(crate) headers: &'r HeaderMap,
     pub(crate) query: Option<&'r str>,
-    /// In normal form.
+    /// The normalized path.
     pub(crate) path: &'r str,
     pub(crate) caller: Option<&'r Caller<'r>>,
 }
 
 impl Templates {
-    /// Those of `headers` and `query`, for a route that takes what any of `matches` does. `None` where all are given.
+    /// Parses the templates in `headers` and `query`, for a route with `matches`. Returns `None` if all values are literal.
     pub(crate) fn new(
         headers: &[&HeaderChanges],
         query: &QueryChanges,
@@ -53,17 +53,17 @@ impl Templates {
         })
     }
 
-    /// `changes` for a request that has `input` so much.
+    /// Returns the header `changes` with their templates expanded for `input`.
     pub(crate) fn expand_headers(&self, changes: &HeaderChanges, input: &TemplateInput<'_>) -> HeaderChanges {
         self.expand(changes, input, |value| HeaderValue::from_maybe_shared(value).ok())
     }
 
-    /// The same of its query.
+    /// Returns the query `changes` with their templates expanded for `input`.
     pub(crate) fn expand_query(&self, changes: &QueryChanges, input: &TemplateInput<'_>) -> QueryChanges {
         self.expand(changes, input, |value| String::from_utf8(value).ok())
     }
 
-    /// A name of whose value nothing comes loses what it had, where that was to be replaced.
+    /// Expands the templates in `changes`. If a value to set or replace expands to nothing, its name is removed instead.
     fn expand<N: Clone, V: Clone + AsRef<[u8]>>(
         &self,
         changes: &Changes<N, V>,

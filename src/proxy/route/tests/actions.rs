@@ -1,10 +1,10 @@
-//! What becomes of a path, and where a redirect leads.
+//! Tests path rewrites and redirect locations.
 
 use weir_config::request::path::join_base_path;
 
 use super::*;
 
-/// The path and query that go upstream, or the URL of a redirect.
+/// Returns the path and query for the upstream, or the URL of a redirect.
 fn resolve_target(settings: &str, url: &str) -> String {
     let routes = routes(&format!("- {{name: r, {settings}}}\n"));
     let request = Request::new(url, &[]);

@@ -1,8 +1,8 @@
-//! Random configurations of Kong: what comes of their conversion routes, and strips paths, as Kong's router does.
+//! Tests that random Kong configurations, once converted, route requests and strip paths as Kong's router does.
 //!
-//! The oracle follows `traditional_compatible`, Kong's default since 3.0: each route is divided by the length of its
-//! paths, each part has a priority of its own, and the highest that matches wins (`kong/router/transform.lua`). What the
-//! upstream is asked for follows `get_upstream_uri_v0` (`kong/router/utils.lua`).
+//! The oracle follows `traditional_compatible`, Kong's default since 3.0: each route is divided by the length of its paths,
+//! each part has its own priority, and the highest that matches wins (`kong/router/transform.lua`). The upstream path follows
+//! `get_upstream_uri_v0` (`kong/router/utils.lua`).
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ struct KongRoute {
     strip_path: bool,
 }
 
-/// What one part of a route matched: its priority, and how much of the path.
+/// The priority of a matching part of a route, and the length of the path that it matched.
 type Match = (u64, usize);
 
 impl KongRoute {
@@ -92,7 +92,7 @@ impl KongRoute {
     }
 }
 
-/// How much of `path` the pattern of a route matches.
+/// Returns the length of the prefix of `path` that a route's `pattern` matches.
 fn matched_len(pattern: &str, path: &str) -> Option<usize> {
     match pattern.strip_prefix('~') {
         Some(regex) => {
@@ -103,7 +103,7 @@ fn matched_len(pattern: &str, path: &str) -> Option<usize> {
     }
 }
 
-/// The place of the route that Kong chooses, and the path that it asks for, of a service whose path is `base`.
+/// Returns the index of the route that Kong selects, and the upstream path for a service whose path is `base`.
 fn kong_route(routes: &[KongRoute], base: &str, request: &Request) -> Option<(usize, String)> {
     let path = request.path().into_owned();
     let mut best: Option<(u64, usize, usize)> = None;

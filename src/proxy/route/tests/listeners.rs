@@ -1,4 +1,4 @@
-//! Routes of several listeners: each request is held against those of its own.
+//! Tests that a request is matched only against the routes of its listener.
 
 use proptest::prelude::*;
 use weir_config::ListenerConfig;
@@ -6,7 +6,7 @@ use weir_config::ListenerConfig;
 use super::random::{expected_route, request, route};
 use super::*;
 
-/// Listeners of these names; one without a name is empty here.
+/// Returns listeners with `names`. An empty name creates an unnamed listener.
 fn listeners(names: &[&str]) -> Vec<ListenerConfig> {
     let listener = |name: &&str| ListenerConfig {
         name: Some((*name).to_owned()).filter(|name| !name.is_empty()),
@@ -15,7 +15,7 @@ fn listeners(names: &[&str]) -> Vec<ListenerConfig> {
     names.iter().map(listener).collect()
 }
 
-/// The routes that hold for one of `listeners`, each with its place among all.
+/// Returns the routes that apply to `listener`, each with its index in `routes`.
 fn listener_routes<'r>(routes: &'r [RouteConfig], listener: &ListenerConfig) -> Vec<(usize, &'r RouteConfig)> {
     let applies = |route: &RouteConfig| {
         let is_named = |name: &String| Some(name) == listener.name.as_ref();

@@ -1,4 +1,4 @@
-//! Tests of routes as they are configured, without a request on the wire.
+//! Tests routes built from configuration, without network I/O.
 
 mod actions;
 mod kong;
@@ -24,7 +24,7 @@ use super::state::RouteState;
 use super::*;
 use crate::rate_limit::charge::plan::{ChargePlan, RuleIndex};
 
-/// The routes of a file that has `routes` as its last key.
+/// Parses a configuration whose `routes` key has the given YAML, and returns its routes.
 fn routes(routes: &str) -> Vec<RouteConfig> {
     let head =
         "node_id: a\nupstreams: [{name: app, targets: ['http://h:1']}]\nrouting: {escaped_slashes: pass}\n";
@@ -32,7 +32,7 @@ fn routes(routes: &str) -> Vec<RouteConfig> {
     config.unwrap_or_else(|errors| panic!("{errors}")).routes.to_vec()
 }
 
-/// The same, ready to take requests, without limits.
+/// Compiles `routes` without rate limits.
 fn states(routes: &[RouteConfig]) -> Vec<RouteState> {
     let config = Config::from_yaml(
         "w.yaml",
@@ -53,7 +53,7 @@ fn states(routes: &[RouteConfig]) -> Vec<RouteState> {
 }
 
 impl Router {
-    /// The routes of one listener that has no name.
+    /// Creates a router for one unnamed listener.
     fn new(routes: &[RouteConfig]) -> Self {
         let listener = SocketAddr::from(([127, 0, 0, 1], 80));
         Self::by_listener(routes, &[listener.into()])
@@ -103,7 +103,7 @@ impl Request {
         }
     }
 
-    /// The name of the route that takes it.
+    /// Returns the name of the route that matches this request.
     fn route<'c>(&self, router: &Router, routes: &'c [RouteConfig]) -> Option<&'c str> {
         let hit = router.find(&self.match_input(&self.path()))?;
         Some(&routes[hit.route].name)

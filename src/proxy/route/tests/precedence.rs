@@ -1,9 +1,9 @@
-//! The order of precedence, case by case. Beside each case stands the sentence that decides it; those in quotes
-//! are of Gateway API's `HTTPRouteRule.matches` and `HTTPRouteSpec.hostnames`.
+//! Tests the order of precedence case by case. Each case cites the rule that decides it; quotations are from Gateway API's
+//! `HTTPRouteRule.matches` and `HTTPRouteSpec.hostnames`.
 
 use super::*;
 
-/// Each route carries the name of what is special about it.
+/// The test routes, each named after its distinguishing condition.
 const ROUTES: &str = r#"
 - {name: catch-all, upstream: app}
 - {name: api, upstream: app, path_prefix: /api}

@@ -10,7 +10,7 @@ use weir_config::{
 
 use super::*;
 
-/// The route that the rules in words choose: of all matches that take the request the highest in rank.
+/// Returns the route that the documented precedence selects: the highest-ranked of all matches.
 pub(super) fn expected_route(routes: &[RouteConfig], request: &Request) -> Option<usize> {
     let path = request.path().into_owned();
     let mut best = None;
@@ -66,7 +66,7 @@ fn host_rank(host: &HostMatch, requested: &str) -> Option<(u8, usize)> {
     }
 }
 
-/// The last part tells whole segments from the beginning of one.
+/// Returns the rank of a matching path. The last element distinguishes whole-segment prefixes from partial ones.
 fn path_rank(matched: &PathMatch, path: &str) -> Option<(u8, usize, bool)> {
     match matched {
         PathMatch::Exact(exact) => (exact == path).then_some((2, 0, true)),

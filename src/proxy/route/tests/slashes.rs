@@ -1,4 +1,4 @@
-//! Encoded slashes under any routes, judged by what servers make of them.
+//! Tests encoded slashes on random routes against the ways in which servers interpret them.
 
 use proptest::prelude::*;
 use weir_config::request::path::{RequestPath, RawPath};
@@ -7,7 +7,7 @@ use super::random::{expected_route, route};
 use super::*;
 use crate::route::state::RouteState;
 
-/// What a server may take `path` for: `%2F`, `%5C`, both or none are separators to it.
+/// Returns the interpretations of `path` by servers that treat `%2F`, `%5C`, both or neither as separators.
 fn variants(path: &str) -> [String; 4] {
     let decoded = |escaped: &[&str]| {
         let path = path.to_owned();
@@ -18,7 +18,7 @@ fn variants(path: &str) -> [String; 4] {
     [&[][..], &["%2F"], &["%5C"], &["%2F", "%5C"]].map(decoded)
 }
 
-/// Whether the request for `path` gets past the look at its encoded slashes.
+/// Returns whether the request for `path` passes the check for encoded slashes.
 fn passes(path: &str, request: &Request, states: &[RouteState], router: &Router) -> bool {
     let path = match RequestPath::try_new(path, EscapedSlashes::Check) {
         Ok(path) => path,

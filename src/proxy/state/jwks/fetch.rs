@@ -19,7 +19,7 @@ use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
 use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerTrust, TlsError};
 
-/// Enough for a hundred keys with their certificates.
+/// The maximum size of a fetched document: enough for a hundred keys with their certificates.
 const DOCUMENT_BYTES_MAX: usize = 512 << 10;
 /// Timeout of one request. It leaves time for the next name server if the first one is silent.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -33,7 +33,7 @@ const REQUEST_WAIT: Duration = Duration::from_secs(2);
 /// Maximum number of requests that wait for keys at once.
 const WAITERS_MAX: usize = 1024;
 
-/// A running thread, which ends when this is dropped.
+/// The thread that refreshes JWT issuer keys. It ends when this is dropped.
 pub(crate) struct JwksRefresher {
     _thread: BackgroundThread,
 }

@@ -20,15 +20,15 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
-/// Whether [`open`] could do so. Makes no file, and leaves alone what is none: the reader of a pipe would take this for its
-/// end.
+/// Checks that [`open`] would succeed, without creating a file. Special files are not opened, because the reader of a pipe
+/// would see EOF.
 pub(super) fn check(path: &Path) -> io::Result<()> {
     match std::fs::metadata(path) {
         Ok(metadata) if metadata.is_file() => OpenOptions::new().append(true).open(path).map(drop),
         Ok(metadata) if metadata.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
         Ok(_) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            // What is missing of its folders is made in the nearest that is there.
+            // Missing directories would be created in the nearest existing ancestor.
             let mut folders = path
                 .ancestors()
                 .skip(1)

@@ -48,7 +48,7 @@ pub(super) struct LogLine<'a> {
     /// The hits under each rule that counted the request.
     #[serde(serialize_with = "by_name")]
     pub(super) cost: &'a [(String, u64)],
-    /// Only requests under `hits.usage` have the following fields.
+    /// The LLM model. This and the following fields exist only for requests under `hits.usage`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) model: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]

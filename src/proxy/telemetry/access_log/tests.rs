@@ -1,4 +1,4 @@
-//! Entries from the request to the sink.
+//! Tests of access log entries, from the request to the sink.
 
 use std::io::Write;
 use std::sync::mpsc;
@@ -8,7 +8,7 @@ use rand::rngs::SmallRng;
 
 use super::*;
 
-/// Hands every line that is written to a test.
+/// A writer that sends each line to the test.
 struct LineSink(mpsc::Sender<Vec<u8>>);
 
 impl Write for LineSink {

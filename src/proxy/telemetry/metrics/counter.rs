@@ -10,10 +10,10 @@ use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_index, micros};
 
 use super::labels::{AccessOutcome, RefusalReason, TransportFailure};
 
-/// A route, and the upstream that it leads to. Both are empty for requests without a route.
+/// The names of a route and its upstream. Both are empty for requests without a route.
 pub(crate) type RouteName = (String, String);
 
-/// The responses of a route, as one worker has counted them.
+/// One worker's response counters for one route.
 #[derive(Default)]
 pub(crate) struct ResponseCounts {
     pub(crate) by_class: [Count; 5],
@@ -24,7 +24,7 @@ pub(crate) struct ResponseCounts {
 }
 
 impl ResponseCounts {
-    /// Counts a response whose head was ready `latency` after the request's.
+    /// Counts a response whose headers were ready `latency` after the request's headers arrived.
     pub(crate) fn add(&self, status: StatusCode, latency: Duration) {
         let class = usize::from(status.as_u16() / 100).clamp(1, 5) - 1;
         self.by_class[class].add(1);
@@ -73,19 +73,19 @@ pub(crate) struct Shard {
     /// Requests rejected and connections closed because of the memory budget.
     pub(crate) memory_rejected: Count,
     pub(crate) memory_closed: Count,
-    /// The totals of `Traffic`.
+    /// Requests with a forwarding header from an untrusted address. This and the next field are the totals of `Traffic`.
     pub(crate) forwarded_untrusted: Count,
     pub(crate) direct_connections: Count,
     pub(crate) upstream_connections: Count,
     pub(crate) tls_handshakes: Count,
-    /// Copies of requests that were sent, and that were not.
+    /// Requests that were mirrored. The next field counts those that could not be.
     pub(crate) mirrored: Count,
     pub(crate) mirrors_skipped: Count,
     pub(super) transport_failures: [Count; TransportFailure::ALL.len()],
 }
 
 impl Shard {
-    /// Counts a request that is refused, beside its response.
+    /// Counts a rejected request. Its response is counted separately.
     pub(crate) fn rejected(&self, reason: RefusalReason) {
         self.rejected[reason as usize].add(1);
     }

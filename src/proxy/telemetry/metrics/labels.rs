@@ -11,7 +11,7 @@ macro_rules! label_enum {
             /// All variants in declaration order, which is also the order of their counters.
             $vis const ALL: [Self; [$($label),*].len()] = [$(Self::$variant),*];
 
-            /// The name in metrics.
+            /// Returns the label value in metrics.
             #[must_use]
             $vis fn label(self) -> &'static str {
                 match self { $(Self::$variant => $label,)* }
@@ -22,65 +22,65 @@ macro_rules! label_enum {
 pub(crate) use label_enum;
 
 label_enum! {
-    /// How an upstream failed a request.
+    /// The reason why an upstream request failed.
     pub enum UpstreamFailure {
-        /// Its name has no address.
+        /// The upstream's name has no address.
         Unresolved => "unresolved",
-        /// It refused the connection or could not be reached.
+        /// The upstream refused the connection or was unreachable.
         Connect => "connect",
-        /// Its TLS handshake failed, as when its certificate is not trusted.
+        /// The TLS handshake failed, for example because the upstream's certificate is not trusted.
         TlsHandshake => "tls_handshake",
-        /// It did not accept a connection in time.
+        /// The upstream did not accept a connection in time.
         ConnectTimeout => "connect_timeout",
-        /// No connection came free for it in time, or too many requests waited for one.
+        /// No connection became available in time, or too many requests were waiting for one.
         Overloaded => "overloaded",
-        /// It did not send the head of a response in time.
+        /// The upstream did not send response headers in time.
         ResponseTimeout => "response_timeout",
-        /// The connection broke before the head of a response, or what came was no HTTP.
+        /// The connection failed before the response headers, or the response was not valid HTTP.
         Broken => "broken",
-        /// The connection broke in the body of a response.
+        /// The connection failed during the response body.
         Body => "body",
-        /// It paused for too long in the body of a response, or that took too long.
+        /// The response body exceeded the idle or the total timeout.
         BodyTimeout => "body_timeout",
-        /// The request took too long in all, before the head of a response.
+        /// The total timeout expired before the response headers arrived.
         TotalTimeout => "total_timeout",
     }
 }
 
 label_enum! {
-    /// How a connection failed before HTTP began.
+    /// The reason why a client connection failed before HTTP began.
     pub enum TransportFailure {
-        /// It had to begin with a PROXY header of a trusted proxy, and did not.
+        /// The connection did not begin with the required PROXY header from a trusted proxy.
         ProxyHeader => "proxy_header",
-        /// Its TLS handshake failed.
+        /// The TLS handshake failed.
         TlsHandshake => "tls_handshake",
     }
 }
 
 label_enum! {
-    /// Why Weir refused a request, or found no response to pass on.
+    /// The reason why Weir rejected a request, or had no upstream response to forward.
     pub enum RefusalReason {
-        /// It breaks a rule of HTTP, or asks for what Weir does not do.
+        /// The request violates HTTP, or uses an unsupported feature.
         Malformed => "malformed",
-        /// Its head or its body exceeds a limit.
+        /// The request's headers or body exceed a size limit.
         TooLarge => "too_large",
-        /// It came too slowly.
+        /// The request arrived too slowly.
         TooSlow => "too_slow",
-        /// A method that a gateway has no use for.
+        /// The request method is not supported by the gateway.
         Method => "method",
-        /// No route takes it.
+        /// No route matches the request.
         NoRoute => "no_route",
-        /// Its route is not for the address that it comes from.
+        /// The route does not allow the client's address.
         Address => "address",
-        /// It does not prove whom it is from.
+        /// The request is not authenticated.
         Unauthenticated => "unauthenticated",
-        /// A list refuses whoever it is from, or it lacks what it would be counted by.
+        /// The client is on a deny list, or the request lacks the identity that a rule counts by.
         Barred => "barred",
-        /// A rate limit is used up.
+        /// A rate limit is exhausted.
         RateLimit => "rate_limit",
-        /// Its upstream gave no response; [`UpstreamFailure`] says why.
+        /// The upstream gave no response; [`UpstreamFailure`] has the reasons.
         Upstream => "upstream",
-        /// Its client broke it off.
+        /// The client aborted the request.
         ClientGone => "client_gone",
     }
 }
@@ -94,16 +94,16 @@ pub(crate) enum AccessOutcome {
 }
 
 impl AccessOutcome {
-    /// In declaration order.
+    /// The label values, in the order of the variants.
     pub(super) const LABELS: [&str; 3] = ["allowed", "denied", "failed"];
 }
 
 label_enum! {
-    /// What became of changed certificate files.
+    /// The result of reloading changed certificate files.
     pub enum ReloadOutcome {
-        /// They are in force.
+        /// The new files are active.
         Changed => "changed",
-        /// They could not be used; those before still are in force.
+        /// The new files are unusable, and the previous ones stay active.
         Refused => "refused",
     }
 }

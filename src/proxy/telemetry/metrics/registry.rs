@@ -27,14 +27,14 @@ pub struct ProxyMetrics {
     routes: ShardedMap<RouteName, ResponseCounts>,
     /// The responses of removed routes, which remain part of the totals.
     removed_routes: Mutex<RouteStats>,
-    /// Of requests without a route.
+    /// The response counters of requests without a route.
     unrouted: Arc<Sharded<ResponseCounts>>,
     decisions: Arc<DecisionCounts>,
     upstreams: ArcSwapOption<Upstreams>,
     issuer_keys: ArcSwap<Vec<Arc<JwksCache>>>,
-    /// The dropped lines of the current access log.
+    /// The number of lines that the current access log has dropped.
     log_dropped: ArcSwapOption<AtomicU64>,
-    /// What former access logs dropped.
+    /// The number of lines that previous access logs dropped.
     past_logs_dropped: AtomicU64,
     certificates: ArcSwap<Vec<CertificateInfo>>,
     reloads: [AtomicU64; ReloadOutcome::ALL.len()],
@@ -45,28 +45,28 @@ pub struct ProxyMetrics {
     pub(crate) costs: CostCounts,
 }
 
-/// A certificate that is in force.
+/// The file and expiry time of an active certificate.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CertificateInfo {
-    /// The file that it came from.
+    /// The file that the certificate was read from.
     pub file: String,
-    /// The second since 1970 (UTC) from which clients refuse it.
+    /// The expiry time, in seconds since the Unix epoch.
     pub not_after: u64,
 }
 
-/// The responses to the requests of one route.
+/// The response statistics of one route.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RouteStats {
-    /// Its name; empty for requests without a route.
+    /// The route's name; empty for requests without a route.
     pub route: String,
-    /// The upstream that it leads to; empty where it answers by itself.
+    /// The route's upstream; empty if the route responds directly.
     pub upstream: String,
-    /// By status class; index 0 is 1xx.
+    /// Responses by status class; index 0 is 1xx.
     pub responses: [u64; 5],
-    /// By the time from request head to response head: not cumulative, in the order of [`LATENCY_BUCKETS`], and at last
-    /// what is slower.
+    /// A histogram of the time from request headers to response headers. It is not cumulative, and has one count for each of
+    /// [`LATENCY_BUCKETS`] and a last one for slower responses.
     pub latency: [u64; LATENCY_BUCKETS.len() + 1],
-    /// Sum of those times in microseconds.
+    /// The sum of the latencies, in microseconds.
     pub latency_micros: u64,
 }
 
@@ -78,71 +78,71 @@ impl RouteStats {
     }
 }
 
-/// Sums over all workers at about one time.
+/// The proxy's metrics, summed over all workers at approximately one time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProxySnapshot {
     /// Responses by status class; index 0 is 1xx.
     pub responses: [u64; 5],
-    /// Responses of Weir's own that refuse a request, in the order of [`RefusalReason::ALL`].
+    /// Requests that Weir itself rejected, in the order of [`RefusalReason::ALL`].
     pub refused: [u64; RefusalReason::ALL.len()],
-    /// Limited requests that were admitted.
+    /// Requests that were subject to a rate limit and admitted.
     pub admitted: u64,
-    /// Limited requests that were denied.
+    /// Requests that a rate limit denied.
     pub denied: u64,
-    /// Of those, requests that lacked nothing but rights at the end: peers may have had some.
+    /// Denied requests that lacked only local tokens (bounded mode); peers may still have had some.
     pub denied_short: u64,
-    /// Of those denied, requests in a bounded window that this node has no share of.
+    /// Denied requests in a bounded mode window of which this node has no share.
     pub denied_without_share: u64,
-    /// What each rule denied, or would have denied.
+    /// The requests that each rule denied, or would have denied.
     pub denials: Vec<DenialStats>,
-    /// Requests that began to wait for rights. Those that no [`ProxySnapshot::waits`] has wait now.
+    /// Requests that began to wait for tokens. Those not counted in [`ProxySnapshot::waits`] are still waiting.
     pub waits_started: u64,
-    /// Requests that found too many waiting to wait themselves.
+    /// Requests that could not wait for tokens because too many were already waiting.
     pub turned_away: u64,
-    /// Waits that ended, in the order of [`WaitOutcome::ALL`].
+    /// Finished waits for tokens by outcome, in the order of [`WaitOutcome::ALL`].
     pub waits: [u64; WaitOutcome::ALL.len()],
-    /// Waits by how long they were: not cumulative, in the order of [`LATENCY_BUCKETS`], and at last what is
-    /// longer.
+    /// A histogram of wait durations. It is not cumulative, and has one count for each of [`LATENCY_BUCKETS`] and a last one
+    /// for longer waits.
     pub wait_time: [u64; LATENCY_BUCKETS.len() + 1],
-    /// Sum of those times in microseconds.
+    /// The sum of the wait durations, in microseconds.
     pub wait_micros: u64,
-    /// Requests being answered now.
+    /// Requests in flight.
     pub in_flight: u64,
     /// Client connections open now.
     pub connections: u64,
     /// Client connections accepted since the start.
     pub accepted: u64,
-    /// Of those, connections closed at once since their client had too many.
+    /// Accepted connections that were closed immediately because their client had too many.
     pub connections_refused: u64,
     /// Lines of the access log that were dropped.
     pub access_log_dropped: u64,
-    /// TLS handshakes with clients that were finished.
+    /// Completed TLS handshakes with clients.
     pub tls_handshakes: u64,
     /// Connections that failed before HTTP began, in the order of [`TransportFailure::ALL`].
     pub transport_failures: [u64; TransportFailure::ALL.len()],
-    /// Changes of certificate files, in the order of [`ReloadOutcome::ALL`].
+    /// Reloads of changed certificate files, in the order of [`ReloadOutcome::ALL`].
     pub certificate_reloads: [u64; ReloadOutcome::ALL.len()],
-    /// Listeners and upstreams whose files could not be used at the last look.
+    /// Listeners and upstreams whose TLS files were unusable at the last check.
     pub certificates_refused: u64,
-    /// The certificates in force, by file.
+    /// The active certificates, by file.
     pub certificates: Vec<CertificateInfo>,
     /// Connections made to upstreams since the start.
     pub upstream_connections: u64,
-    /// Responses by the time from request head to response head: not cumulative, in the order of
-    /// [`LATENCY_BUCKETS`], and at last what is slower.
+    /// A histogram of the time from request headers to response headers. It is not cumulative, and has one count for each of
+    /// [`LATENCY_BUCKETS`] and a last one for slower responses.
     pub latency: [u64; LATENCY_BUCKETS.len() + 1],
-    /// Sum of those times in microseconds.
+    /// The sum of the latencies, in microseconds.
     pub latency_micros: u64,
-    /// Each upstream, in the order of the configuration.
+    /// The statistics of each upstream, in configuration order.
     pub upstreams: Vec<UpstreamStats>,
-    /// Each current route.
+    /// The statistics of each current route.
     pub routes: Vec<RouteStats>,
-    /// Requests that each rule admitted, by its name.
+    /// The number of requests that each rule admitted, by rule name.
     pub admitted_by_rule: Vec<(String, u64)>,
 }
 
 impl ProxyMetrics {
-    /// What a scrape has of them beside [`ProxySnapshot`]. A new metric is an entry here, such as
+    /// The metrics that a scrape exports in addition to [`ProxySnapshot`]. To add one, add an entry such as
     /// `weir_telemetry::metrics::counter("connections_accepted", &[], "…", |it, to| to.one(it.sum(|shard| &shard.accepted)))`.
     pub const METRICS: &[Metric<Self>] = &[
         histogram(
@@ -330,7 +330,7 @@ impl ProxyMetrics {
         self.costs.unreadable_rules(weir_telemetry::clock::wall_clock())
     }
 
-    /// Returns models that recently paid a fallback price.
+    /// Returns the LLM models that were recently charged a fallback price.
     #[doc(hidden)]
     #[must_use]
     pub fn unpriced_models(&self) -> Vec<String> {
@@ -371,13 +371,13 @@ impl ProxyMetrics {
         self.decisions.denials()
     }
 
-    /// Reads these upstreams and issuers from now on.
+    /// Sets the upstreams and issuer keys that the metrics report.
     pub(crate) fn track_upstreams(&self, upstreams: &Arc<Upstreams>, issuer_keys: Vec<Arc<JwksCache>>) {
         self.issuer_keys.store(issuer_keys.into());
         self.upstreams.store(Some(Arc::clone(upstreams)));
     }
 
-    /// Reads what this access log drops from now on.
+    /// Sets the access log whose dropped lines are counted.
     pub(crate) fn track_log(&self, log: &AccessLog) {
         let dropped = log.output().dropped();
         let previous = self.log_dropped.swap(Some(Arc::clone(dropped)));
@@ -386,12 +386,12 @@ impl ProxyMetrics {
         }
     }
 
-    /// What the responses to requests without a route are counted in.
+    /// Returns the response counters for requests without a route.
     pub(crate) fn unrouted(&self) -> &Sharded<ResponseCounts> {
         &self.unrouted
     }
 
-    /// What the responses to the requests of a route are counted in.
+    /// Returns the response counters of a route.
     pub(crate) fn route(&self, name: &RouteName) -> Arc<Sharded<ResponseCounts>> {
         self.routes.get_or_create(name)
     }
@@ -409,22 +409,22 @@ impl ProxyMetrics {
         }
     }
 
-    /// The shard of one worker; only that worker's thread counts in it.
+    /// Returns the shard of one worker; only that worker's thread writes to it.
     pub(crate) fn shard(&self, worker: usize) -> &Shard {
         &self.shards[worker % self.shards.len()]
     }
 
-    /// Says which certificates are in force.
+    /// Sets the active certificates.
     pub(crate) fn set_certificates(&self, certificates: Vec<CertificateInfo>) {
         self.certificates.store(Arc::new(certificates));
     }
 
-    /// Counts a change of certificate files.
+    /// Counts a reload of changed certificate files.
     pub(crate) fn record_reload(&self, outcome: ReloadOutcome) {
         self.reloads[outcome as usize].fetch_add(1, Relaxed);
     }
 
-    /// The names of the upstreams whose last requests have all failed, and why.
+    /// Returns the name and the failure reason of each upstream whose latest requests have all failed.
     #[must_use]
     pub fn failing_upstreams(&self) -> Vec<(String, String)> {
         self.upstreams
@@ -441,18 +441,18 @@ impl ProxyMetrics {
         self.issuer_keys.load_full()
     }
 
-    /// Whether some changed certificate files are not in force.
+    /// Whether any changed certificate files could not be loaded.
     #[must_use]
     pub fn refuses_certificates(&self) -> bool {
         self.certificate_errors.load(Relaxed) > 0
     }
 
-    /// Listeners and upstreams whose certificate files cannot be used as they are now.
+    /// Returns the gauge of listeners and upstreams whose certificate files are currently unusable.
     pub(crate) fn certificate_errors(&self) -> &AtomicU64 {
         &self.certificate_errors
     }
 
-    /// Adds up what all workers have counted.
+    /// Sums the counters of all workers.
     #[must_use]
     pub fn snapshot(&self) -> ProxySnapshot {
         let (totals, waits) = (self.decisions.totals(), self.decisions.waits());
@@ -518,7 +518,7 @@ impl ProxyMetrics {
         sum
     }
 
-    /// What all workers have counted.
+    /// Sums one counter over all workers.
     fn sum(&self, count: impl Fn(&Shard) -> &Count) -> u64 {
         self.shards.iter().map(|shard| count(shard).get()).sum()
     }

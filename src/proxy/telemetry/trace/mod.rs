@@ -27,10 +27,10 @@ use weir_config::Config;
 
 use super::access_log::Outcome;
 
-/// Longest wait for the last spans of a node that stops.
+/// The maximum time to export the remaining spans at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Hands spans to a collector.
+/// Creates request spans, and exports them to a collector.
 pub struct RequestTracer {
     provider: SdkTracerProvider,
     tracer: SdkTracer,
@@ -38,10 +38,10 @@ pub struct RequestTracer {
 }
 
 impl RequestTracer {
-    /// The tracer that `config` asks for; `None` where it asks for none.
+    /// Starts the tracer in `config`. Returns `None` if tracing is disabled.
     ///
     /// # Errors
-    /// No client can be made for the collector. Whether that answers is seen later.
+    /// The exporter cannot be built. The collector is not contacted yet.
     pub fn start(config: &Config) -> Result<Option<Self>, ExporterBuildError> {
         let Some(endpoint) = &config.tracing.endpoint else {
             return Ok(None);
@@ -60,7 +60,7 @@ impl RequestTracer {
             .with_attributes(attributes)
             .build();
         let provider = SdkTracerProvider::builder()
-            // What comes here was chosen already.
+            // Requests are sampled before their span is created.
             .with_sampler(Sampler::AlwaysOn)
             .with_batch_exporter(LoggingExporter {
                 exporter,
@@ -75,8 +75,8 @@ impl RequestTracer {
         }))
     }
 
-    /// Begins the span of a request, if it is traced. Only who `is_trusted` has it traced by saying so: others could have
-    /// all of theirs.
+    /// Starts the span of a request, if it is sampled. The caller's sampling decision applies only if it `is_trusted`;
+    /// otherwise any client could have all its requests traced.
     #[cold]
     pub(crate) fn begin(
         &self,
@@ -99,7 +99,7 @@ impl RequestTracer {
         })
     }
 
-    /// Sends what waits, and takes nothing more; blocks, but not for long.
+    /// Exports the queued spans and shuts the exporter down. Blocks for a bounded time.
     pub(crate) fn finish(&self) {
         if let Err(error) = self.provider.shutdown_with_timeout(SHUTDOWN_TIMEOUT) {
             weir_telemetry::log::warn!(%error, "failed to export the remaining spans at shutdown");
@@ -117,7 +117,7 @@ fn service_name() -> String {
     name.map_or_else(|| "weir".to_owned(), |name| name.to_string())
 }
 
-/// Where spans go. The log says when they cease to arrive there, and when they do again.
+/// A span exporter that logs when exports start to fail, and when they recover.
 #[derive(Debug)]
 struct LoggingExporter {
     exporter: SpanExporter,
@@ -146,20 +146,20 @@ impl opentelemetry_sdk::trace::SpanExporter for LoggingExporter {
     }
 }
 
-/// The span of one request, from its head to the head of its response.
+/// The span of one request, from its headers to the response headers.
 pub(crate) struct RequestSpan {
     span: Span,
     method: &'static str,
 }
 
 impl RequestSpan {
-    /// Tells the upstream that its own spans belong below this one.
+    /// Injects the trace context into `headers`, so that the upstream's spans become children of this one.
     pub(crate) fn pass_on(&self, headers: &mut HeaderMap) {
         let context = Context::new().with_remote_span_context(self.span.span_context().clone());
         TraceContextPropagator::new().inject_context(&context, &mut HeaderInjector(headers));
     }
 
-    /// Says what the request came to, and hands the span over.
+    /// Records the outcome of the request, and ends the span.
     pub(crate) fn end(mut self, outcome: &Outcome) {
         let status = outcome.status;
         let route = outcome.route.as_deref().unwrap_or("(no route)");
@@ -201,7 +201,7 @@ impl RequestSpan {
     }
 }
 
-/// The name of a method: there are as many as clients think of, and a collector keeps each.
+/// Returns the name of a known method, or `_OTHER`. Clients can invent any number of methods, and a collector stores each.
 fn method_label(method: &Method) -> &'static str {
     const KNOWN: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
     KNOWN
@@ -226,7 +226,7 @@ struct HeaderInjector<'h>(&'h mut HeaderMap);
 
 impl Injector for HeaderInjector<'_> {
     fn set(&mut self, key: &str, value: String) {
-        // A `tracestate` that says nothing.
+        // Skips an empty `tracestate`.
         if value.is_empty() {
             return;
         }

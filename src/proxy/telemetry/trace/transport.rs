@@ -11,12 +11,12 @@ use hyper_util::rt::TokioIo;
 use opentelemetry_http::{HttpClient, HttpError};
 use weir_io::connector::{Connector, HttpConnection};
 
-/// The default of the OTLP exporter specification.
+/// The default request timeout in the OTLP exporter specification.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// A collector's response has at most an error message.
+/// The size limit of a collector's response, which holds at most an error message.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// Opens one connection per batch, so that a collector's new address is used at once.
+/// The HTTP client of the OTLP exporter. It opens one connection per batch, so that a collector's new address is used at once.
 #[derive(Debug)]
 pub(super) struct Transport {
     name_servers: Vec<SocketAddr>,

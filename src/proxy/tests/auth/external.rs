@@ -1,4 +1,4 @@
-//! External authentication: the subrequest, its verdicts, and the headers that it sets.
+//! External authentication: the subrequest, its results, and the headers that it sets.
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 

@@ -1,4 +1,4 @@
-//! Signed tokens, who may call a route, and robots.
+//! Tests of JWTs, route access lists and bot detection.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -18,7 +18,7 @@ pub(crate) fn signed(secret: &str, claims: &str) -> String {
     format!("{message}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
-/// The one of the identity provider's that is signed by `algorithm`, and its key as the provider publishes it.
+/// Returns the fixture token that is signed with `algorithm`, and its JWK.
 fn fixture(algorithm: &str) -> (String, serde_json::Value) {
     let all: serde_json::Value = serde_json::from_str(FIXTURES).unwrap();
     let mut signed = all["signed"].as_array().unwrap().iter();

@@ -1,4 +1,4 @@
-//! Bodies over HTTP/2 that say nothing of their length.
+//! HTTP/2 bodies without a declared length.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 
 use super::*;
 
-/// Pieces as they come from the other end.
+/// A body whose chunks arrive over a channel.
 struct ChannelBody(mpsc::UnboundedReceiver<&'static str>);
 
 impl Body for ChannelBody {

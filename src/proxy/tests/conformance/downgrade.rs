@@ -1,4 +1,4 @@
-//! Requests over HTTP/2 as an upstream gets them over HTTP/1: nothing in them may mean two things there.
+//! HTTP/2 requests that are forwarded over HTTP/1 must be unambiguous there.
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Uri};
@@ -11,7 +11,7 @@ use super::*;
 
 type TestBody = UnsyncBoxBody<Bytes, std::convert::Infallible>;
 
-/// What HTTP/2 allows to be sent, each a field and its value, and what of it must not be upstream.
+/// Headers that HTTP/2 allows: the name, the value, and any text that must not reach the upstream.
 const FIELDS: &[(&str, &str, &str)] = &[
     ("x-plain", "1", ""),
     ("x-empty", "", ""),
@@ -118,7 +118,7 @@ async fn connect_and_trace_are_refused_over_http2_too() {
     assert_eq!(recorder.upstream.connections(), 0);
 }
 
-/// The `http` crate takes more for a path than the guard of HTTP/1 does.
+/// The `http` crate accepts more paths than the HTTP/1 validator does.
 #[tokio::test]
 async fn a_target_means_the_same_over_http1_and_http2() {
     let recorder = Recorder::new().await;
@@ -150,7 +150,7 @@ async fn a_target_means_the_same_over_http1_and_http2() {
     .await;
 }
 
-/// Weir's own requests are held to what it holds those of clients to.
+/// Weir's own requests must pass the same checks as those of clients.
 #[tokio::test]
 async fn health_is_asked_for_by_a_compliant_request() {
     let recorder = Recorder::new().await;

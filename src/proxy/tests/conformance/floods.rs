@@ -1,5 +1,4 @@
-//! HTTP/2 clients that send frames to no end. More of them, at length and with an eye on memory, come from outside
-//! (`scripts/conformance attacks`).
+//! HTTP/2 frame floods. `scripts/conformance attacks` runs more and longer ones, and monitors memory.
 
 use super::*;
 

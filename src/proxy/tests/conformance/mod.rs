@@ -1,4 +1,4 @@
-//! HTTP/1 byte by byte: raw bytes in, statuses out, and every byte that reached the upstream.
+//! HTTP/1 conformance: sends raw bytes, and checks the statuses and every byte that reaches the upstream.
 
 mod bodies;
 mod downgrade;
@@ -12,7 +12,7 @@ use std::sync::Mutex;
 
 use super::*;
 
-/// An upstream that keeps every byte it gets, and answers each whole request.
+/// An upstream that records every byte it receives, and responds to each complete request.
 struct Recorder {
     upstream: Upstream,
     bytes: Arc<Mutex<Vec<u8>>>,
@@ -26,7 +26,7 @@ impl Recorder {
         Self { upstream, bytes }
     }
 
-    /// What has come since the last call.
+    /// Returns the bytes received since the last call.
     fn take(&self) -> Vec<u8> {
         std::mem::take(&mut self.bytes.lock().unwrap())
     }

@@ -1,4 +1,4 @@
-//! Requests: each with the section that says what becomes of it.
+//! Request conformance cases, each with the RFC section that defines its handling.
 
 use bytes::Bytes;
 use http::Request;
@@ -9,18 +9,17 @@ use http_desync_guardian::request_analyzer::HttpRequestData;
 use super::*;
 use ConnectionState::{Closed, Open};
 
-/// What becomes of the connection after the responses.
+/// The expected state of the connection after the responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ConnectionState {
-    /// It takes another request, which is understood.
+    /// The connection serves another request correctly.
     Open,
-    /// It is closed, and nothing more has come.
+    /// The connection is closed, without further data.
     Closed,
 }
 
-/// The section; what the client sends; the statuses that it gets; what becomes of the connection; and of
-/// what reaches the upstream, parts that are in it, and with `!` parts that are not. Without any, nothing
-/// reaches it.
+/// The RFC section, the client's bytes, the expected statuses, the connection's final state, and substrings that the upstream
+/// must receive (or, with `!`, must not). Without substrings, nothing may reach the upstream.
 type Case = (
     &'static str,
     &'static [u8],
@@ -276,7 +275,7 @@ async fn each_request_has_its_status_and_nothing_ambiguous_reaches_the_upstream(
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// Sends `bytes`, and answers what reached the upstream, or what went otherwise than it should.
+/// Sends `bytes`, and returns the bytes that reached the upstream, or a description of the mismatch.
 async fn run_case(
     gateway: &Gateway,
     recorder: &Recorder,
@@ -321,7 +320,7 @@ async fn status(client: &mut Peer) -> Option<u16> {
     Some(head.status())
 }
 
-/// Each request in `upstream` has to be compliant by another's rules, and what is there be as in `seen`.
+/// Checks that each request in `upstream` is compliant according to an independent parser, and has the expected substrings.
 pub(super) fn check_upstream(mut upstream: &[u8], expected: &[&str]) -> Result<(), String> {
     let mut texts = Vec::new();
     while let Some(length) = message_length(upstream) {

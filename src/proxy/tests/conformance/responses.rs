@@ -1,8 +1,8 @@
-//! Responses: what an upstream may answer, and what makes it a 502 that ends its connection.
+//! Response conformance: the upstream responses that pass, and those that cause a 502 and close the connection.
 
 use super::*;
 
-/// The section, what the upstream answers, and the status that the client gets.
+/// The RFC section, the upstream's response, and the status that the client receives.
 type Case = (&'static str, &'static [u8], u16);
 
 #[rustfmt::skip]
@@ -109,7 +109,7 @@ async fn what_is_odd_about_the_fields_of_a_response_is_mended_before_it_goes_on(
     );
 }
 
-/// An upstream that has one response for each connection, and closes that behind it.
+/// Starts an upstream that sends `response` once per connection, and then closes it.
 async fn responding(response: &'static str) -> Upstream {
     Upstream::spawn(move |mut peer, _| async move {
         peer.head().await;

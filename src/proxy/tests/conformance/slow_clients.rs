@@ -1,9 +1,9 @@
-//! Clients that hold a connection and do next to nothing with it.
+//! Clients that hold a connection open while sending or reading almost nothing.
 
 use super::*;
 use crate::tests::downstream::tls::GET;
 
-/// A gateway whose timeouts are `proxy`, in front of `upstream`.
+/// Starts a gateway for `upstream`, with the timeouts in `proxy`.
 pub(super) fn gateway(proxy: &str, upstream: &Upstream) -> Gateway {
     let yaml = format!(
         "proxy:\n{proxy}upstreams:\n  - name: up\n    targets: [http://{}]\n",
@@ -87,7 +87,7 @@ async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
     .await;
 }
 
-/// An upstream that sends without end, and says so when it can no longer.
+/// Starts an upstream that sends an endless body, and signals when a write fails.
 async fn endless() -> (Upstream, tokio::sync::mpsc::UnboundedReceiver<()>) {
     let (left, leaves) = tokio::sync::mpsc::unbounded_channel();
     let upstream = Upstream::spawn(move |mut peer, _| {
@@ -106,7 +106,7 @@ async fn endless() -> (Upstream, tokio::sync::mpsc::UnboundedReceiver<()>) {
     (upstream, leaves)
 }
 
-/// Whether the kernel knows of the gateway's end of a connection whose client's port is `client`, in any state.
+/// Whether the kernel has the gateway's socket, in any state, for the connection from port `client`.
 fn has_socket(gateway: &Gateway, client: u16) -> bool {
     let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
     let local = format!(":{:04X}", gateway.address().port());

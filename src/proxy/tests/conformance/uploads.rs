@@ -11,7 +11,7 @@ use super::*;
 
 const CHUNK: Bytes = Bytes::from_static(&[b'x'; 4096]);
 
-/// A connection of HTTP/2 whose streams are handled one by one.
+/// Opens an HTTP/2 connection with direct control over each stream.
 async fn connect(gateway: &Gateway) -> (SendRequest<Bytes>, PingPong) {
     let stream = TcpStream::connect(gateway.address()).await.unwrap();
     let (client, mut connection) = h2::client::handshake(stream).await.unwrap();
@@ -30,7 +30,7 @@ async fn post(client: &SendRequest<Bytes>, expect: &str) -> (ResponseFuture, Sen
     client.send_request(request.body(()).unwrap(), false).unwrap()
 }
 
-/// Reads a response to its end, which must be one.
+/// Reads a response, which must end cleanly, and returns its status.
 async fn status(response: ResponseFuture) -> u16 {
     let response = response.await.unwrap();
     let status = response.status().as_u16();
@@ -132,8 +132,8 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408_and_others_go_on(
     .await;
 }
 
-/// Answers before it has the request: `/echo` with what comes, `/late` with what it has to say once all has come. `/waits`
-/// is not answered.
+/// Starts an upstream that responds before the request is complete. `/echo` echoes the body, `/late` finishes its response
+/// after the whole body, and `/waits` never responds.
 async fn duplex_upstream() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         let Some(request) = peer.head().await else { return };
@@ -156,7 +156,7 @@ async fn duplex_upstream() -> Upstream {
     .await
 }
 
-/// A POST in chunks whose response has begun.
+/// Starts a chunked POST, and waits until its response begins.
 async fn start_upload(gateway: &Gateway, path: &str) -> Peer {
     let mut client = gateway.connect().await;
     client

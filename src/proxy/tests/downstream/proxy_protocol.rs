@@ -1,4 +1,4 @@
-//! Listeners behind a balancer that says whose connection it passes on.
+//! Listeners behind a load balancer that sends the PROXY protocol.
 
 use super::tls::{TestCa, ONE_CERT};
 use crate::telemetry::metrics::labels::TransportFailure;
@@ -9,7 +9,7 @@ const V1: &str = "PROXY TCP4 203.0.113.7 192.0.2.1 4711 443\r\n";
 const V2: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xcb\0\x71\x08\xc0\0\x02\x01\x12\x67\x01\xbb";
 const V2_LOCAL: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
 
-/// A gateway that wants PROXY headers from `trusted`, and limits each client to two requests.
+/// Starts a gateway that requires PROXY headers from `trusted`, and limits each client to two requests.
 async fn start(trusted: &str, more: &str) -> (Gateway, Upstream) {
     let upstream = Upstream::echo().await;
     let yaml = format!(
@@ -24,7 +24,7 @@ async fn start(trusted: &str, more: &str) -> (Gateway, Upstream) {
     )
 }
 
-/// The client that the upstream was told of.
+/// Returns the `X-Forwarded-For` value that the upstream received.
 fn forwarded_for(response: &Message) -> String {
     let head = Message {
         head: response.text().to_owned(),

@@ -1,4 +1,4 @@
-//! TLS of listeners, with certificates made on the spot and clients of rustls.
+//! Listener TLS, tested with generated certificates and rustls clients.
 
 use std::path::{Path, PathBuf};
 
@@ -25,7 +25,7 @@ static TLS12_AND_13: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
 pub(crate) const GET: &str = "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n";
 
-/// An authority, and the folder that its certificates are put into.
+/// A CA, and the directory in which its certificates are stored.
 pub(crate) struct TestCa {
     issuer: CertifiedIssuer<'static, KeyPair>,
     pub(crate) folder: TempDir,
@@ -50,7 +50,7 @@ impl TestCa {
         Self { issuer, folder }
     }
 
-    /// A certificate for `names`; with `://` in it, a name is a URI.
+    /// Issues a certificate for `names`. A name that contains `://` is a URI.
     pub(crate) fn issue(&self, names: &[&str]) -> CertAndKey {
         self.issue_for(names, &KeyPair::generate().unwrap())
     }
@@ -75,7 +75,7 @@ impl TestCa {
         }
     }
 
-    /// Puts a certificate for `names` into the folder as `NAME.pem` and `NAME.key`, and answers what it is.
+    /// Writes a certificate for `names` to the directory as `NAME.pem` and `NAME.key`, and returns it.
     pub(crate) fn install(&self, name: &str, names: &[&str]) -> CertificateDer<'static> {
         self.put(name, &self.issue(names))
     }
@@ -104,7 +104,7 @@ impl TestCa {
     }
 }
 
-/// What a client brings to its handshakes.
+/// The TLS settings of a test client.
 pub(crate) struct Client {
     roots: RootCertStore,
     versions: &'static [&'static SupportedProtocolVersion],
@@ -113,7 +113,7 @@ pub(crate) struct Client {
     identity: Option<CertAndKey>,
 }
 
-/// The kinds of signatures that a client can check.
+/// The signature schemes that a client can verify.
 type Schemes = &'static [(
     SignatureScheme,
     &'static [&'static dyn SignatureVerificationAlgorithm],
@@ -184,15 +184,15 @@ pub(crate) async fn connect_tls_at(
     connector.connect(name, stream).await.map(Peer::new)
 }
 
-/// What the server has shown of itself.
+/// Returns the certificate that the server presented.
 pub(crate) fn server_cert(peer: &Peer<TlsStream<TcpStream>>) -> CertificateDer<'static> {
     peer.stream.get_ref().1.peer_certificates().unwrap()[0]
         .clone()
         .into_owned()
 }
 
-/// A gateway with TLS before an upstream that answers with what it gets; `tls` is the section, `FOLDER` in it the
-/// authority's.
+/// Starts a TLS gateway in front of an echo upstream. `tls` is the listener's TLS section, in which `FOLDER` stands for the
+/// CA's directory.
 pub(crate) async fn tls_gateway(authority: &TestCa, tls: &str, proxy: &str) -> (Gateway, Upstream) {
     let upstream = Upstream::echo().await;
     let tls = tls.replace("FOLDER", &authority.folder.path().display().to_string());
@@ -256,7 +256,7 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
     .await;
 }
 
-/// The certificate that a client without an opinion of it gets.
+/// Returns the certificate that is served for `host`, without verifying it.
 async fn served_cert(gateway: &Gateway, host: &str) -> CertificateDer<'static> {
     use crate::transport::socket::Socket;
     use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerTrust};
@@ -433,7 +433,7 @@ async fn tls_that_comes_with_a_reload_holds_for_new_connections_and_open_ones_go
     .await;
 }
 
-/// As mounted secrets change: another file takes the name.
+/// Replaces a file by a rename, as happens to mounted secrets.
 pub(crate) fn replace(path: &Path, text: &str) {
     let temporary = path.with_extension("next");
     std::fs::write(&temporary, text).unwrap();

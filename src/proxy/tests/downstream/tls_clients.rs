@@ -1,4 +1,4 @@
-//! What TLS decides about clients: the protocol they speak, who they prove to be, and what upstreams hear of it.
+//! Tests of ALPN, client certificates, and their forwarding to upstreams.
 
 use bytes::Bytes;
 use http::Request;

@@ -1,4 +1,4 @@
-//! What does not pass, and what the client hears of it.
+//! Requests that cannot be forwarded, and the errors that clients receive.
 
 use crate::telemetry::metrics::labels::RefusalReason;
 use crate::tests::*;
@@ -247,8 +247,8 @@ async fn a_response_that_breaks_off_breaks_off_for_the_client_too() {
     );
 }
 
-/// An upstream that answers one request per connection, and closes at the second without a word: what
-/// an idle timeout looks like when a request crosses it.
+/// Starts an upstream that responds to one request per connection, and closes silently at the second. This simulates an idle
+/// timeout that races with a request.
 async fn closes_at_the_second_request() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         peer.head().await;

@@ -1,4 +1,4 @@
-//! How gRPC clients are refused.
+//! Rejections of gRPC requests.
 
 use bytes::Bytes;
 use http::{HeaderMap, Request};
@@ -8,7 +8,7 @@ use crate::telemetry::metrics::labels::RefusalReason;
 use crate::tests::access_log::{with_access_log, next};
 use crate::tests::*;
 
-/// Status code of HTTP, the header block, and whether that is all.
+/// Makes a call, and returns the HTTP status, the headers, and whether they ended the stream.
 async fn call(gateway: &Gateway, path: &str, content_type: &str) -> (u16, HeaderMap, bool) {
     let mut sender = gateway.connect_http2().await;
     let request = Request::post(format!("http://h.test{path}")).header("content-type", content_type);

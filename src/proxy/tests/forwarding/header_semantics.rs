@@ -1,4 +1,4 @@
-//! What heads say of time, of content that is not sent, and of hops.
+//! Tests of `Date`, `Content-Length` without a body, and `Max-Forwards`.
 
 use bytes::Bytes;
 use http::{Method, Request};
@@ -8,7 +8,7 @@ use crate::tests::*;
 
 const DATE: &str = "Sun, 06 Nov 1994 08:49:37 GMT";
 
-/// Answers with the fields that the path names, and the status.
+/// Starts an upstream whose status and headers depend on the request path.
 async fn upstream() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {

@@ -1,4 +1,4 @@
-//! What upstreams get of a request, and clients of a response, beside what is said to concern one connection only.
+//! The end-to-end headers that upstreams and clients receive.
 
 use bytes::Bytes;
 use http::{Method, Request};
@@ -6,7 +6,7 @@ use http_body_util::{BodyExt, Empty, Full};
 
 use crate::tests::*;
 
-/// The head that a mirroring upstream saw.
+/// Returns the request head that an echo upstream received.
 fn echoed_head(response: &Message) -> Message {
     Message {
         head: response.text().to_owned(),

@@ -1,4 +1,4 @@
-//! What clients of HTTP/2 are told before the response (RFC 9110 §15.2).
+//! Interim (1xx) responses to HTTP/2 clients (RFC 9110 §15.2).
 
 use std::future::poll_fn;
 
@@ -9,7 +9,7 @@ use http::Request;
 
 use crate::tests::*;
 
-/// Begins a POST to `path` whose body waits for leave.
+/// Starts a POST to `path` with `Expect: 100-continue`.
 async fn start_post(gateway: &Gateway, path: &str) -> (ResponseFuture, SendStream<Bytes>) {
     let stream = TcpStream::connect(gateway.address()).await.unwrap();
     let (client, connection) = h2::client::handshake(stream).await.unwrap();
@@ -20,7 +20,7 @@ async fn start_post(gateway: &Gateway, path: &str) -> (ResponseFuture, SendStrea
     client.send_request(request.body(()).unwrap(), false).unwrap()
 }
 
-/// The status of the next interim response; `None` when the last one comes before any.
+/// Returns the status of the next interim response, or `None` if the final response comes first.
 async fn interim(response: &mut ResponseFuture) -> Option<u16> {
     let interim = poll_fn(|cx| response.poll_informational(cx)).await;
     interim.map(|interim| interim.unwrap().status().as_u16())

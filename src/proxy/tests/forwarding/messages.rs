@@ -1,4 +1,4 @@
-//! What passes, and how it looks on the other side.
+//! Forwarding of requests and responses, as seen by the receiving side.
 
 use std::convert::Infallible;
 
@@ -209,7 +209,7 @@ async fn a_client_that_does_not_read_stops_the_upstream_from_sending() {
     assert_eq!(sent.load(SeqCst), BODY);
 }
 
-/// A client that takes trailers gets `hi`, and `x-sum: 42` after it.
+/// Asserts that a client that accepts trailers receives the body `hi` and the trailer `x-sum: 42`.
 pub(crate) async fn assert_trailers(gateway: &Gateway) {
     within(async {
         let mut client = gateway.connect().await;

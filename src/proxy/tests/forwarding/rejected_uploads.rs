@@ -1,14 +1,14 @@
-//! Clients that upload what is not wanted, and read the answer only once they have sent all.
+//! Clients whose upload is rejected, and that read the response only after sending the whole body.
 
 use bytes::Bytes;
 use http::Request;
 
 use crate::tests::*;
 
-/// More than the kernel keeps for a reader that takes nothing.
+/// More than the kernel buffers for a receiver that does not read.
 const UPLOAD_BYTES: usize = 16 << 20;
 
-/// Sends `head` and a body of `UPLOAD_BYTES`, in a chunk where no length is declared, then reads the answer.
+/// Sends `head` and a body of `UPLOAD_BYTES`, chunked if no length is declared, and then reads the response.
 async fn upload(gateway: &Gateway, head: &str) -> Message {
     let mut client = gateway.connect().await;
     client.send(head).await;

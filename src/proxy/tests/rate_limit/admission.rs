@@ -1,4 +1,4 @@
-//! What the limits do to a request on its way.
+//! The effect of rate limits on requests.
 
 use std::sync::Mutex;
 
@@ -8,7 +8,7 @@ use crate::tests::*;
 
 const GET: &str = "GET /p HTTP/1.1\r\nHost: a\r\n\r\n";
 
-/// A rule of two requests in a window that no test outlasts.
+/// Returns a rule that allows two requests in a window longer than any test.
 fn two_per_year(by: &str) -> String {
     format!("rules:\n  - name: r\n    by: {by}\n    windows: [2/year]\n")
 }

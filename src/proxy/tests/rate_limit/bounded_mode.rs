@@ -1,4 +1,4 @@
-//! Requests that wait for rights. The tests play replication and the peers.
+//! Requests that wait for tokens in bounded mode. The tests simulate replication and the peers.
 
 use tokio::sync::mpsc;
 use weir_core::table::{RowRef, Shortfall};
@@ -9,7 +9,7 @@ use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
-/// A node without a share, whose rules are of windows that no test outlasts.
+/// A node without a share of tokens, whose windows are longer than any test.
 struct BoundedNode {
     gateway: Gateway,
     wakeups: mpsc::UnboundedReceiver<()>,
@@ -33,7 +33,7 @@ impl BoundedNode {
         Self { gateway, wakeups: woken }
     }
 
-    /// The next row that rights are wanted for, once replication is woken.
+    /// Waits until replication is woken, and returns the next row that needs tokens.
     async fn next_shortfall(&mut self) -> Shortfall {
         loop {
             if let Some(short) = self.gateway.shared.limiter().counters().take_wanted() {
@@ -43,7 +43,8 @@ impl BoundedNode {
         }
     }
 
-    /// The worker has answered another request: those who had replication woken have decided again, and wait.
+    /// Sends another request through the worker. After its response, the requests that woke replication have been evaluated
+    /// again and are waiting.
     async fn until_waiting(&self) {
         let malformed = self.gateway.send("GET / HTTP/1.1\r\n\r\n").await;
         assert_eq!(malformed.status(), 400);
@@ -59,13 +60,14 @@ impl BoundedNode {
         self.gateway.shared.limiter().waiting().stats().waiting
     }
 
-    /// How many waits ended so.
+    /// Returns the number of waits that ended with `end`.
     fn ended_waits(&self, end: WaitOutcome) -> u64 {
         self.gateway.metrics().waits[end as usize]
     }
 }
 
-/// What no response may wait for: peers do not count on hits of bounded rows.
+/// A future that panics if polled. Responses must not wait for the flush of a bounded row, because peers do not depend on its
+/// hits.
 struct PanicOnPoll;
 
 impl Future for PanicOnPoll {

@@ -1,5 +1,5 @@
-//! Whom requests are from and what they count by: the examples of `docs/limits.md`, each run as it stands but for ports and
-//! periods, and what clients try.
+//! Client identities and rate limit keys: the examples in `docs/limits.md` with only ports and periods changed, and attempts to
+//! evade them.
 
 use crate::tests::*;
 
@@ -9,7 +9,7 @@ const EXEMPTIONS: &str = include_str!("../../../../docs/examples/exemptions.yaml
 const ONE_OF: &str = include_str!("../../../../docs/examples/one-of.yaml");
 const SHARED: &str = include_str!("../../../../docs/examples/shared.yaml");
 
-/// Runs `example` before `upstream`, with windows that do not end meanwhile.
+/// Runs `example` in front of `upstream`, with windows that do not end during the test.
 fn run(example: &str, upstream: &Upstream) -> Gateway {
     let yaml = example
         .replace("127.0.0.1:8000", "127.0.0.1:0")
@@ -29,7 +29,7 @@ async fn get(gateway: &Gateway, path: &str, fields: &str) -> Message {
         .await
 }
 
-/// Asks once for each, and compares the statuses.
+/// Sends each request once, and asserts its status.
 async fn expect(gateway: &Gateway, cases: &[(&str, &str, u16)]) {
     for (number, (path, fields, status)) in cases.iter().enumerate() {
         let response = get(gateway, path, fields).await;

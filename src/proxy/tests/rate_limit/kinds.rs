@@ -12,7 +12,7 @@ fn start(upstream: &Upstream, keys: &str) -> Gateway {
     Gateway::start(upstream.address, &rules)
 }
 
-/// An upstream that behaves as the path of each request says.
+/// Starts an upstream whose behavior depends on the request path.
 async fn scripted() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
@@ -31,7 +31,7 @@ async fn scripted() -> Upstream {
     .await
 }
 
-/// Waits until the node has so many slots in use and requests in its queue.
+/// Waits until the slots in use and the queued requests equal `expected`.
 async fn wait_for_load(gateway: &Gateway, expected: (u64, u64)) {
     let load = || {
         let loads = gateway.shared.limiter().key_loads();

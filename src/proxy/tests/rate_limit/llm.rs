@@ -13,7 +13,7 @@ const CHAT: &str = "/v1/chat/completions";
 const STREAM: &str = r#"{"model":"m","stream":true}"#;
 const TEXT: &str = "data: {\"model\":\"m\",\"choices\":[{\"delta\":{\"content\":\"1234\"}}]}\n\n";
 const STOP: &str = "data: {\"choices\":[{\"delta\":{},\"finish_reason\":\"stop\"}]}\n\n";
-/// Costs 3,020.
+/// A usage event that costs 3,020 hits.
 const USAGE: &str = "data: {\"choices\":[],\"usage\":{\"prompt_tokens\":10,\"completion_tokens\":300}}\n\n";
 const DONE: &str = "data: [DONE]\n\n";
 const BUDGET: &str = "rules: [{name: budget, windows: $1/year, \

@@ -27,7 +27,7 @@ fn response_with_length(status: u16, headers: &str, body: &str) -> String {
     )
 }
 
-/// An upstream that behaves as the path of each request says, and the number of requests that it has read.
+/// Starts an upstream whose behavior depends on the request path. Also returns the number of requests that it has read.
 async fn model() -> (Upstream, Arc<AtomicUsize>) {
     let requests = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&requests);
@@ -63,7 +63,7 @@ async fn model() -> (Upstream, Arc<AtomicUsize>) {
     (upstream.await, requests)
 }
 
-/// The body is worth 100 tokens.
+/// Returns a POST whose body is estimated at 100 tokens.
 fn post(path: &str) -> String {
     let body = "x".repeat(400);
     format!("POST {path} HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\nContent-Length: 400\r\n\r\n{body}")

@@ -1,5 +1,5 @@
-//! Rules that count and answer in ways of their own: the example configurations of `docs/limits.md`, each run as it stands
-//! but for ports, and for hours, which could end during a test.
+//! Per-rule counting and response options: the examples in `docs/limits.md`, changing only ports and hourly periods, which
+//! could end during a test.
 
 #![expect(clippy::disallowed_methods, reason = "a minute has to turn")]
 
@@ -10,7 +10,7 @@ use crate::DenialStats;
 use crate::tests::access_log::{next, run_logged};
 use crate::tests::*;
 
-/// Answers each request with the status and the cost that it asks for.
+/// Starts an upstream that responds with the status and the cost given in the request's headers.
 async fn scripted_upstream() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
@@ -39,7 +39,7 @@ fn run(text: &str, upstream: &Upstream) -> Gateway {
     )
 }
 
-/// Asks, and answers the status and what a field says.
+/// Sends a request, and returns the status and the value of the response header `field`.
 async fn send(
     gateway: &Gateway,
     method: &str,

@@ -1,10 +1,10 @@
-//! Routes on the wire: what clients and upstreams see of rewrites, redirects, fixed responses and header changes.
+//! Rewrites, redirects, fixed responses and header changes, as seen by clients and upstreams.
 
 use crate::tests::*;
 
 const EXAMPLE: &str = include_str!("../../../../docs/examples/routing.yaml");
 
-/// An upstream that names itself and mirrors what it got, with headers that a route may want to remove.
+/// Starts an upstream that responds with its name and the request, and with headers that a route may remove.
 async fn named(name: &'static str) -> Upstream {
     Upstream::spawn(move |mut peer, _| async move {
         while let Some(request) = peer.head().await {
@@ -22,7 +22,7 @@ fn no_flush() -> GossipWaker {
 }
 
 impl Gateway {
-    /// A proxy with `routes` as the lines below the key, all in front of `upstream`.
+    /// Starts a gateway in front of `upstream`, with `routes` as the lines of its `routes` section.
     fn with_routes(upstream: SocketAddr, routes: &str) -> Self {
         Self::start(upstream, &format!("routes:\n{routes}\n"))
     }
@@ -33,12 +33,12 @@ impl Gateway {
     }
 }
 
-/// What the upstream saw: its first line, behind its name.
+/// Returns the upstream's name and the request line that it received.
 fn echoed_line(response: &Message) -> String {
     response.text().lines().next().unwrap_or_default().to_owned()
 }
 
-/// A field that the upstream saw.
+/// Returns a header that the upstream received.
 fn echoed_header(response: &Message, name: &str) -> Option<String> {
     let head = response.text().to_owned();
     Message {

@@ -5,7 +5,7 @@ use crate::tests::*;
 const AMBIGUOUS: &str = "the request path is ambiguous because of encoded slashes or backslashes";
 
 impl Gateway {
-    /// What becomes of a request for `path`: what its upstream was asked for, or the status and what the client is told.
+    /// Requests `path`, and returns the target that the upstream received, or the status and message of the rejection.
     pub(crate) async fn outcome(&self, path: &str) -> Result<String, (u16, String)> {
         let request = format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
         let response = self.send(&request).await;

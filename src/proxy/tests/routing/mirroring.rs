@@ -1,4 +1,4 @@
-//! Copies of requests: what gets them, and that the requests themselves do not notice.
+//! Request mirroring: where copies go, and that the original requests are unaffected.
 
 use std::sync::Mutex;
 
@@ -10,7 +10,7 @@ use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
-/// A server that notes what it is asked, and never answers.
+/// Starts a server that records its requests, and never responds.
 async fn silent_recorder() -> (Upstream, Arc<Mutex<Vec<Message>>>) {
     let heard = Arc::new(Mutex::new(Vec::new()));
     let notes = Arc::clone(&heard);
@@ -29,7 +29,7 @@ async fn silent_recorder() -> (Upstream, Arc<Mutex<Vec<Message>>>) {
     (upstream, heard)
 }
 
-/// A gateway whose route leads to `app`, with these copies for `shadow`.
+/// Starts a gateway whose route forwards to `app`, with the mirror settings `more` for `shadow`.
 fn mirroring(app: SocketAddr, shadow: SocketAddr, more: &str) -> Gateway {
     start(&format!(
         "upstreams:\n  - {{name: app, targets: ['http://{app}']}}\n  \
@@ -38,7 +38,7 @@ fn mirroring(app: SocketAddr, shadow: SocketAddr, more: &str) -> Gateway {
     ))
 }
 
-/// Copies that were sent, and those that were not made.
+/// Returns the numbers of mirrored and of skipped requests.
 fn mirror_counts(gateway: &Gateway) -> [u64; 2] {
     ["mirrored_requests", "mirrored_requests_refused"].map(|name| {
         let metric = ProxyMetrics::METRICS.iter().find(|metric| metric.name == name);

@@ -17,7 +17,7 @@ async fn result(gateway: &Gateway, path: &str) -> String {
     outcome.unwrap_or_else(|(status, _)| status.to_string())
 }
 
-/// `=` expects the path unchanged.
+/// Asserts the result for each path. The expectation `=` means the unchanged path.
 async fn assert_results(config: &str, expected: &[(&str, &str)]) {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", CLOSED));
@@ -252,7 +252,7 @@ enum Policy {
     Open,
     Closed,
     Fixed,
-    /// Under the rule with a window of this name.
+    /// Rate limited by the rule whose window has this name.
     Limited(&'static str),
 }
 

@@ -1,4 +1,4 @@
-//! What routes demand of requests and say to browsers, on the wire: the example of `docs/plugins.md`, and what it has not.
+//! Route policies and CORS: the example in `docs/plugins.md`, and cases that it does not cover.
 
 use crate::tests::*;
 
@@ -15,7 +15,7 @@ async fn example() -> (Gateway, Upstream) {
     )
 }
 
-/// A request over https, as the balancer in front says, with `fields` and `body`.
+/// Returns a request with `fields` and `body` that a load balancer has marked as HTTPS.
 fn request(line: &str, fields: &str, body: &str) -> String {
     let length = body.len();
     format!(

@@ -1,4 +1,4 @@
-//! Several upstreams that share the requests of a route, and what a route says of their time.
+//! Weighted traffic splits between upstreams, and per-route timeouts.
 
 use tokio::sync::Notify;
 

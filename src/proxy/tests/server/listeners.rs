@@ -1,4 +1,4 @@
-//! Listeners that come and go while clients are served, each with its routes.
+//! Adding and removing listeners, with their routes, while clients are served.
 
 use bytes::Bytes;
 use http::Request;
@@ -10,7 +10,7 @@ use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
-/// The listeners of a file, then what is the same in all files of these tests.
+/// Returns a configuration with the listeners `listen`, and the settings that these tests share.
 fn yaml(listen: &str, upstream: SocketAddr, more: &str) -> String {
     format!(
         "node_id: n1\nlisten: [{listen}]\nupstreams: [{{name: up, targets: ['http://{upstream}']}}]\n{more}"
@@ -155,7 +155,7 @@ async fn requests_go_by_the_routes_of_their_listener_whatever_it_is_called_by_th
     .await;
 }
 
-/// Clients wait in the backlog until a node knows the counts of others.
+/// Clients wait in the backlog until the node has its peers' counts.
 #[tokio::test]
 async fn clients_waiting_at_a_removed_listener_are_served_by_its_last_routes() {
     let upstream = Upstream::echo().await;

@@ -1,4 +1,4 @@
-//! Another configuration comes into force while clients are served.
+//! Configuration reloads while clients are served.
 
 use std::sync::atomic::AtomicBool;
 
@@ -15,7 +15,7 @@ use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: shop.test\r\n\r\n";
 const RELOADS: usize = 100;
-/// Requests that are answered between two reloads, at least.
+/// The minimum number of requests that are served between two reloads.
 const REQUESTS_PER_RELOAD: usize = 100;
 
 /// An upstream that answers with `text`.
@@ -32,7 +32,7 @@ async fn fixed_upstream(text: &'static str) -> Upstream {
     .await
 }
 
-/// Every request goes to `upstream`, called `name`.
+/// Returns a configuration that routes every request to `upstream`, under `name`.
 fn route_all_to(name: &str, upstream: SocketAddr) -> String {
     format!(
         "upstreams: [{{name: {name}, targets: ['http://{upstream}']}}]\n\
@@ -55,7 +55,7 @@ impl Gateway {
     }
 }
 
-/// What clients that send without a pause have seen.
+/// A load generator whose clients send continuously, with its response counts.
 #[derive(Default)]
 struct Load {
     responses: [AtomicUsize; 2],

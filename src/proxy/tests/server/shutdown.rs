@@ -1,4 +1,4 @@
-//! How a proxy begins and ends.
+//! Startup and shutdown of the proxy.
 
 use bytes::Bytes;
 use http::Request;
@@ -9,7 +9,7 @@ use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
-/// An upstream that answers when told to, and says when it was asked.
+/// Starts an upstream that signals each request on the first `Notify`, and responds after a signal on the second.
 pub(crate) async fn gated_upstream() -> (Upstream, Arc<Notify>, Arc<Notify>) {
     let (asked, go) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let (tells, waits) = (Arc::clone(&asked), Arc::clone(&go));
@@ -27,7 +27,7 @@ pub(crate) async fn gated_upstream() -> (Upstream, Arc<Notify>, Arc<Notify>) {
     (upstream, asked, go)
 }
 
-/// So that the kernel shares connections out, and no thread wakes for another's (`SO_REUSEPORT`).
+/// With `SO_REUSEPORT` the kernel distributes connections, and no thread wakes for another's.
 #[tokio::test]
 async fn each_worker_has_a_listener_of_its_own() {
     const LISTEN: &str = "0A";
@@ -129,7 +129,7 @@ async fn a_proxy_that_winds_down_serves_on_and_sends_its_clients_elsewhere() {
     .await;
 }
 
-/// Programs that do one thing after the other read nothing while they have no request.
+/// Sequential clients do not read from their connection while they have no request.
 #[tokio::test]
 async fn a_stop_waits_for_requests_over_http2_and_not_for_clients_that_do_not_listen() {
     let (upstream, asked, go) = gated_upstream().await;

@@ -17,7 +17,7 @@ enum Server {
     Http2,
 }
 
-/// What the server does with the request body after its response.
+/// The server's handling of the request body after its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BodyHandling {
     Reads,

@@ -13,8 +13,8 @@ fn message_frames(stream: u32, count: u64) -> Vec<u8> {
         .collect()
 }
 
-/// `/echo` returns a chunked request body, `/first` sends one event, `/burst` 3,000, `/file` never ends, `/silent` sends
-/// nothing.
+/// Starts a server on which `/echo` returns a chunked request body, `/first` sends one event, `/burst` sends 3,000, `/file`
+/// never ends, and `/silent` sends nothing.
 async fn event_server() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         let Some(request) = peer.head().await else { return };

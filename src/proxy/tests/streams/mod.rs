@@ -81,9 +81,9 @@ fn request(method: &str, stream: u32, path: &str) -> Vec<u8> {
     )
 }
 
-/// HTTP/2 frame by frame.
+/// Frame-level HTTP/2 helpers.
 impl Peer {
-    /// A client whose streams have `window`, and whose connection window is no limit.
+    /// Creates a client whose streams have `window`, and whose connection window is effectively unlimited.
     async fn http2_client(stream: TcpStream, window: u32) -> Self {
         let mut client = Self::new(stream);
         client.stream.set_nodelay(true).unwrap();

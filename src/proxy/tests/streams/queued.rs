@@ -1,4 +1,4 @@
-//! Waiting requests never hold what admitted ones need.
+//! Queued requests never hold the resources that admitted requests need.
 
 use super::memory::upload;
 use super::*;
@@ -6,7 +6,7 @@ use super::*;
 const BODY_BYTES: usize = 600_000;
 const QUEUE: &str = "rules: [{name: r, by: all, concurrent: 2, queue: {wait: 5m}}]";
 
-/// A gateway before a server that answers once it has the whole body and `open` is set.
+/// Starts a gateway in front of a server that responds once it has the whole body and `open` is set.
 async fn start(budget: u64, upstream_keys: &str, rules: &str, open: watch::Receiver<bool>) -> Gateway {
     let upstream = Upstream::spawn(move |mut peer, _| {
         let mut open = open.clone();

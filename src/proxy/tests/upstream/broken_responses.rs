@@ -1,9 +1,9 @@
-//! Who is to blame for a response that breaks off, or stands still: only servers are left out for it.
+//! Aborted and stalled responses: an endpoint is ejected only if the server is at fault.
 
 use crate::telemetry::metrics::labels::UpstreamFailure;
 use crate::tests::*;
 
-/// Begins its response before it has the request, and breaks it off if asked for `/breaks`.
+/// Starts an upstream that responds before the request is complete, and aborts the response for `/breaks`.
 async fn answers_early() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         let Some(request) = peer.head().await else { return };

@@ -1,4 +1,4 @@
-//! Upstreams that are names: what a name server says of them, and what is kept when it fails.
+//! DNS resolution of upstream targets, and the addresses that are retained when it fails.
 
 #![expect(
     clippy::disallowed_methods,
@@ -17,13 +17,13 @@ use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
-/// What a name server says of the IPv4 and of the IPv6 addresses of its one name. `None`: it fails.
+/// The IPv4 and the IPv6 records of one name. `None` makes the query fail.
 type Records = [Option<Vec<IpAddr>>; 2];
 
-/// When IPv4 addresses were asked for. A query that is sent again has the same id.
+/// The time of each A query, by query ID. A retransmitted query has the same ID.
 type Queries = Arc<Mutex<HashMap<[u8; 2], Instant>>>;
 
-/// A name server that gives what `answer` makes of a query; where that is nothing, it does not answer at all.
+/// Starts a name server that replies with the result of `answer`, or not at all if that is `None`.
 async fn dns_server(answer: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
@@ -38,8 +38,7 @@ async fn dns_server(answer: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) 
     address
 }
 
-/// A name server of one name, which says what stands in `records`, for `ttl` seconds; without those it does not answer
-/// at all.
+/// Starts a name server that serves `records` for one name, with a TTL of `ttl` seconds. Without records it does not reply.
 async fn name_server(records: Arc<Mutex<Option<Records>>>, ttl: u8, queries: Queries) -> SocketAddr {
     dns_server(move |query| {
         if record_type(query) == A {
@@ -55,7 +54,7 @@ async fn name_server(records: Arc<Mutex<Option<Records>>>, ttl: u8, queries: Que
 const A: u8 = 1;
 const AAAA: u8 = 28;
 
-/// Where the type of a query's question is, behind twelve octets of header and the labels (RFC 1035 §4.1).
+/// Returns the offset of the question's type, after the 12-byte header and the labels (RFC 1035 §4.1).
 fn type_offset(query: &[u8]) -> usize {
     12 + query[12..].iter().position(|&b| b == 0).unwrap() + 2
 }
@@ -101,7 +100,7 @@ fn answer(query: &[u8], records: &Records, ttl: u8) -> Vec<u8> {
     answer
 }
 
-/// Says how long there is nothing (RFC 2308 §5): by its own TTL and the last of its numbers.
+/// Returns an SOA record whose TTL and MINIMUM field set the negative caching time (RFC 2308 §5).
 fn start_of_authority(ttl: u8) -> Vec<u8> {
     const SOA: u8 = 6;
     let names_and_numbers = [0; 2 + 4 * 4];
@@ -114,7 +113,8 @@ fn ips(texts: &[&str]) -> Option<Vec<IpAddr>> {
     Some(texts.iter().map(|text| text.parse().unwrap()).collect())
 }
 
-/// A gateway whose only target is a name with these records, at `port`, which it looks up often whatever their `ttl` is.
+/// Starts a gateway whose only target is a name with `records`, at `port`. It resolves the name frequently, regardless of
+/// `ttl`.
 async fn dns_gateway(records: &Arc<Mutex<Option<Records>>>, ttl: u8, port: u16) -> Gateway {
     let dns = name_server(Arc::clone(records), ttl, Queries::default()).await;
     start(&format!(
@@ -184,7 +184,8 @@ async fn addresses_of_a_family_that_cannot_be_looked_up_stay_and_go_when_there_a
     }
 }
 
-/// `dns.ttl_max` would else be in vain, and a name that did not exist at first be missing for as long as that held.
+/// Otherwise `dns.ttl_max` would have no effect, and a name that did not exist at first would stay missing for the whole
+/// negative TTL.
 #[tokio::test]
 async fn no_answer_outlives_the_next_lookup_however_long_it_holds() {
     let records = Arc::new(Mutex::new(Some([ips(&[]), ips(&[])])));
@@ -230,7 +231,7 @@ async fn servers_are_found_by_names_with_underscores_as_containers_have_them() {
     assert_eq!(within(gateway.send(GET)).await.text(), "app");
 }
 
-/// A name server that says of its one name that it is a service at 127.0.0.1 and `port`.
+/// Starts a name server with one SRV record, which points to 127.0.0.1 and `port`.
 async fn srv_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
     const SRV: u8 = 33;
     dns_server(move |query| {

@@ -20,7 +20,7 @@ type Body = http_body_util::combinators::BoxBody<Bytes, Infallible>;
 struct Http2Server {
     address: SocketAddr,
     connections: Arc<AtomicUsize>,
-    /// Has all its connections send GOAWAY, and finish what is in flight.
+    /// Makes all connections send GOAWAY, and finish their requests in flight.
     go_away: Arc<Notify>,
 }
 
@@ -285,7 +285,7 @@ async fn the_example_of_protocols_takes_grpc_websocket_and_plain_http_at_one_add
     .await;
 }
 
-/// Tells when it is dropped.
+/// Sends a message when it is dropped.
 struct DropSignal(mpsc::UnboundedSender<&'static str>);
 
 impl Drop for DropSignal {
@@ -395,18 +395,18 @@ async fn a_connection_that_went_silent_gets_no_more_requests_until_it_is_heard_a
     .await;
 }
 
-/// What a server does with a request that it has read.
+/// A server's reaction to a request that it has read.
 #[derive(Clone, Copy)]
 enum Action {
     /// Answers 200 with the body of the request.
     Echo,
     /// Answers 500.
     Fail,
-    /// Resets its stream, for this reason.
+    /// Resets the request's stream with this reason.
     Reset(h2::Reason),
-    /// Says GOAWAY, and that it did not begin with it.
+    /// Sends a GOAWAY that marks the request as unprocessed.
     GoAway,
-    /// Says GOAWAY, but began with it, and closes the connection.
+    /// Sends a GOAWAY that marks the request as possibly processed, and closes the connection.
     GoAwayAndClose(h2::Reason),
     /// Closes the connection without a GOAWAY.
     Close,
@@ -414,7 +414,7 @@ enum Action {
     TimeOut,
 }
 
-/// Frames of HTTP/2 by hand: no server that is one lets itself be told to refuse what it has read.
+/// Reads one raw HTTP/2 frame. A real server cannot be made to refuse a request that it has read.
 async fn frame(peer: &mut Peer) -> Option<(u8, u8, u32, Vec<u8>)> {
     while peer.unread.len() < 9 {
         peer.fill().await.then_some(())?;
@@ -434,7 +434,8 @@ async fn send_frame(peer: &mut Peer, kind: u8, flags: u8, stream: u32, payload: 
     peer.stream.write_all(&frame).await.unwrap();
 }
 
-/// A server that does with its requests, in their order, what `deeds` say, and then answers. Tells of each.
+/// Starts a server that applies one action to each request, in order, and echoes later requests. Also returns its request
+/// count.
 async fn scripted_server(actions: &'static [Action]) -> (Upstream, Arc<AtomicUsize>) {
     const DATA: u8 = 0;
     const HEADERS: u8 = 1;

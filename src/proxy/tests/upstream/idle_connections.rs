@@ -1,4 +1,4 @@
-//! Upstream connections that are near their end, or past it.
+//! Reuse of upstream connections that are about to expire, or already have.
 
 use tokio::sync::mpsc;
 

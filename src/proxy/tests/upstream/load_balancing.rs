@@ -1,4 +1,4 @@
-//! Which endpoint gets a request: by turns, by key, by health; and the wait for a connection.
+//! Endpoint selection by round robin, hash and health, and waiting for a connection.
 
 use tokio::sync::Notify;
 
@@ -6,7 +6,7 @@ use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
-/// A server that answers every request with its name; checks of `/health` by whether it is well.
+/// A server that responds with its name, and to `/health` with its configured health.
 pub(crate) struct Server {
     pub(crate) upstream: Upstream,
     requests: Arc<AtomicUsize>,

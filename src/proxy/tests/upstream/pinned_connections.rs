@@ -2,7 +2,8 @@
 
 use crate::tests::*;
 
-/// Greets whoever signed in on a connection, and takes all that comes over it later for theirs.
+/// Starts a server that responds with the name of the user who signed in on the connection, and attributes all later requests
+/// on it to that user.
 async fn ntlm_server() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         let mut user = None;

@@ -1,4 +1,4 @@
-//! When a request is tried again, and when it is given up.
+//! Retries and timeouts of upstream requests.
 
 use tokio::sync::{Barrier, Semaphore};
 
@@ -17,7 +17,7 @@ fn start_with_upstream(upstream: &Upstream, more: &str) -> Gateway {
     ))
 }
 
-/// Breaks its first `count` connections off when they have sent a whole request, and echoes bodies on the others.
+/// Starts an upstream that aborts its first `count` connections after a complete request, and echoes bodies on the others.
 async fn breaks_first(count: usize) -> Upstream {
     Upstream::spawn(move |mut peer, number| async move {
         while let Some(request) = peer.head().await {

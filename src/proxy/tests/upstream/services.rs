@@ -1,4 +1,4 @@
-//! Targets whose addresses somebody else says, as pods come and go.
+//! Kubernetes Service targets, whose addresses change with their pods.
 
 use tokio::sync::Notify;
 use weir_config::{Layer, HostInfo};
@@ -10,7 +10,7 @@ use crate::upstream::discovery::services::ServiceAddresses;
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const SERVICE: &str = "service:shop/cart:80";
 
-/// A gateway before the service, and what says where that is.
+/// Starts a gateway for the service, and returns it with the sender of the service's addresses.
 fn service_gateway() -> (Gateway, watch::Sender<ServiceAddresses>) {
     let yaml = format!("upstreams:\n  - {{name: cart, targets: '{SERVICE}', connect_timeout: 5m}}\n");
     let layer = Layer::from_yaml("test", &with_defaults(&yaml)).unwrap();

@@ -1,4 +1,4 @@
-//! TLS to upstreams: mostly a second gateway with a secure listener is the server.
+//! TLS to upstreams. In most tests, the server is a second gateway with a TLS listener.
 
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -12,7 +12,7 @@ use crate::tests::*;
 
 const GET: &str = "GET /x HTTP/1.1\r\nHost: shop.test\r\n\r\n";
 
-/// A gateway before `server`, with `more` about its upstream; `FOLDER` in it is the authority's.
+/// Starts a gateway in front of `server`, with the upstream settings `more`, in which `FOLDER` stands for the CA's directory.
 fn gateway_for(server: SocketAddr, authority: &TestCa, more: &str) -> Gateway {
     let more = more.replace("FOLDER", &authority.folder.path().display().to_string());
     Gateway::start_with(

@@ -17,20 +17,19 @@ use super::pem::PemFile;
 /// One certificate, ready to be served.
 pub(super) struct ServedCertificate {
     key: Arc<CertifiedKey>,
-    /// The names that it is served for, in lower case; a wildcard begins with `*.`.
+    /// The host names that the certificate is served for, in lowercase; a wildcard begins with `*.`.
     hosts: Vec<String>,
-    /// Whom it was issued to (RFC 4514).
+    /// The certificate's subject (RFC 4514).
     subject: String,
-    /// The second since 1970 (UTC) from which clients refuse it.
+    /// The expiry time, in seconds since the Unix epoch.
     pub(super) not_after: u64,
 }
 
 impl ServedCertificate {
-    /// Puts a certificate together with its key. It is served for `hosts`, or without any for the DNS names that it
-    /// says it is for.
+    /// Pairs a certificate with its key. It is served for `hosts`, or for its own DNS names if `hosts` is empty.
     ///
     /// # Errors
-    /// One of both cannot be used, or they do not belong together.
+    /// The certificate or the key is invalid, or they do not match.
     pub(super) fn new(cert: &PemFile, key: &PemFile, hosts: &[String]) -> Result<Self, TlsError> {
         let chain = cert.chain()?;
         let leaf = chain
@@ -52,7 +51,7 @@ impl ServedCertificate {
         })
     }
 
-    /// The first name that it is served for, or else whom it was issued to.
+    /// Returns the first host name, or the subject if there is none.
     pub(super) fn display_name(&self) -> &str {
         self.hosts.first().unwrap_or(&self.subject)
     }
@@ -63,7 +62,7 @@ pub(super) fn parse(der: &CertificateDer<'_>) -> Result<Certificate, String> {
     Certificate::from_der(der).map_err(|error| format!("invalid X.509: {error}"))
 }
 
-/// The alternative names of the subject; none where there are none that can be read.
+/// Returns the subject alternative names; empty if they are missing or unreadable.
 pub(super) fn alternative_names(certificate: &Certificate) -> Vec<GeneralName> {
     let names = certificate.tbs_certificate().get_extension::<SubjectAltName>();
     names.ok().flatten().map_or(Vec::new(), |(_, names)| names.0)
@@ -78,15 +77,15 @@ fn dns_names(certificate: &Certificate) -> Vec<String> {
     hosts.collect()
 }
 
-/// Chooses a certificate by the name that the client asks for (SNI, RFC 6066 §3): one for that very name, else one whose
-/// wildcard covers it, else the first of all.
+/// Selects a certificate by the requested server name (SNI, RFC 6066 §3): an exact match, else a wildcard match, else the first
+/// certificate.
 pub(super) struct SniResolver {
     by_host: HashMap<String, Vec<Arc<CertifiedKey>>>,
     first: Arc<CertifiedKey>,
 }
 
 impl SniResolver {
-    /// `None` without a certificate.
+    /// Indexes `served` by host name. Returns `None` if it is empty.
     pub(super) fn new(served: &[ServedCertificate]) -> Option<Self> {
         let mut by_host = HashMap::<_, Vec<_>>::new();
         for certificate in served {
@@ -99,7 +98,7 @@ impl SniResolver {
         Some(Self { by_host, first })
     }
 
-    /// Those for `host`, the best first.
+    /// Returns the certificates for `host`, best match first.
     fn candidates(&self, host: Option<&str>) -> impl Iterator<Item = &Arc<CertifiedKey>> {
         let host = host.map(|host| host.trim_end_matches('.').to_ascii_lowercase());
         // A wildcard stands for exactly one label (RFC 6125 §6.4.3).
@@ -113,7 +112,7 @@ impl SniResolver {
     }
 }
 
-/// Key material never shows in a log.
+/// Omits key material, so that it never appears in a log.
 impl std::fmt::Debug for SniResolver {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_list().entries(self.by_host.keys()).finish()
@@ -121,7 +120,7 @@ impl std::fmt::Debug for SniResolver {
 }
 
 impl ResolvesServerCert for SniResolver {
-    /// Several certificates for one name differ in their kind of key; the client gets one that it can check.
+    /// Selects a certificate that the client can verify; those for one name differ in their key type.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let fits = |key: &&Arc<CertifiedKey>| key.key.choose_scheme(hello.signature_schemes()).is_some();
         let mut candidates = self.candidates(hello.server_name());

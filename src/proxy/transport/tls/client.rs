@@ -1,4 +1,4 @@
-//! TLS towards upstreams.
+//! TLS for connections to upstreams.
 
 use std::io;
 use std::path::Path;
@@ -15,49 +15,49 @@ use weir_tls::{ServerVerifier, explain, explain_io};
 use super::pem::{PemFile, digest};
 use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
 
-/// How connections to an upstream are secured.
+/// The TLS settings for connections to an upstream.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClientTlsOptions<'a> {
-    /// How the upstream proves who it is.
+    /// The method of verifying the upstream's certificate.
     pub(crate) trust: ServerTrust<'a>,
-    /// What Weir proves itself with, if it has to (mutual TLS).
+    /// The client certificate for mutual TLS, if any.
     pub(crate) identity: Option<ClientIdentity<'a>>,
-    /// Whether HTTP/2 is offered (ALPN), beside HTTP/1.1.
+    /// Whether ALPN offers HTTP/2 in addition to HTTP/1.1.
     pub(crate) http2: bool,
 }
 
-/// How an upstream proves who it is.
+/// The method of verifying an upstream's certificate.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ServerTrust<'a> {
-    /// By a chain to an authority that the system trusts.
+    /// Requires a chain to a CA in the system's trust store.
     System,
-    /// By a chain to an authority in this file.
+    /// Requires a chain to a CA in this file.
     CaFile(&'a Path),
-    /// Not at all: whoever answers is believed. For test environments.
+    /// Accepts any certificate. For test environments.
     Insecure,
 }
 
 /// The files of a client certificate.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClientIdentity<'a> {
-    /// The certificate and its chain.
+    /// The file with the certificate and its chain.
     pub(crate) cert: &'a Path,
-    /// Its private key.
+    /// The file with the private key.
     pub(crate) key: &'a Path,
 }
 
-/// Secures connections to one upstream. Shared by its connections, which resume each other's sessions.
+/// The TLS connector of one upstream. Its connections share it, and so resume each other's sessions.
 pub(crate) struct ClientTls {
     connector: TlsConnector,
-    /// Tells whether a file has changed.
+    /// A hash of the files, to detect changes.
     digest: [u8; 32],
 }
 
 impl ClientTls {
-    /// Reads the files that `options` name; blocks. `Insecure` when `known` was made of what they hold.
+    /// Reads the files in `options`, blocking. Returns `Insecure` if they are unchanged since `known` was loaded.
     ///
     /// # Errors
-    /// A file cannot be read or used, or the system has no authorities.
+    /// A file is unreadable or invalid, or the system has no CA certificates.
     pub(crate) fn load(
         options: &ClientTlsOptions<'_>,
         current: Option<&Self>,
@@ -87,10 +87,11 @@ impl ClientTls {
         Ok(Some(Self { connector, digest }))
     }
 
-    /// Secures `stream`, whose other end has to prove that it is `host`: a DNS name or an address, without brackets.
+    /// Performs the TLS handshake on `stream`, and verifies the server as `host`: a DNS name, or an IP address without
+    /// brackets.
     ///
     /// # Errors
-    /// `host` is no name, the other end did not prove itself, or the connection broke.
+    /// `host` is invalid, the verification failed, or the connection broke.
     pub(crate) async fn connect<S>(&self, host: &str, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -101,10 +102,10 @@ impl ClientTls {
             .map_err(explain_io)
     }
 
-    /// The same, with an offer of nothing but HTTP/1.1.
+    /// Like [`Self::connect`], but offers only HTTP/1.1.
     ///
     /// # Errors
-    /// As above, or the other end speaks no HTTP/1.1.
+    /// Those of [`Self::connect`], or the server does not support HTTP/1.1.
     pub(crate) async fn connect_http1<S>(&self, host: &str, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -120,12 +121,12 @@ fn name(host: &str) -> io::Result<ServerName<'static>> {
     Ok(name.to_owned())
 }
 
-/// Whether both ends agreed on HTTP/2.
+/// Whether ALPN negotiated HTTP/2.
 pub(crate) fn is_http2<S>(stream: &TlsStream<S>) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(ALPN_HTTP2)
 }
 
-/// The files that options name, as they are now.
+/// The current contents of an upstream's TLS files.
 struct PemFiles {
     ca: Option<PemFile>,
     /// A certificate with its key.
@@ -153,7 +154,7 @@ impl PemFiles {
     }
 }
 
-/// Returns the verifier for `trust`, whose CA file is `ca`.
+/// Returns the certificate verifier for the given trust method and CA file.
 fn verifier(trust: ServerTrust<'_>, ca: Option<&PemFile>) -> Result<Arc<ServerVerifier>, TlsError> {
     let verifier = match (trust, ca) {
         (ServerTrust::Insecure, _) => Ok(ServerVerifier::insecure()),

@@ -1,9 +1,8 @@
-//! What upstreams are told of a verified client certificate: the field `X-Forwarded-Client-Cert` in Envoy's format.
-//! Pure.
+//! Describes a verified client certificate to upstreams, as `X-Forwarded-Client-Cert` in Envoy's format. Pure.
 //!
-//! `Hash` is the SHA-256 of the certificate, `RequestAttrs` its subject as RFC 4514 writes it, then its `URI` and `DNS` names.
-//! Whoever got a certificate from an authority that Weir trusts may have chosen the names in it, so nothing in a name
-//! can end its value and begin another: what could is escaped, or left out.
+//! `Hash` is the SHA-256 of the certificate, and `RequestAttrs` its subject in RFC 4514 form; its `URI` and `DNS` names follow.
+//! The certificate's holder may have chosen these names, so text that could end one value and begin another is escaped or
+//! omitted.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -15,13 +14,13 @@ use x509_cert::ext::pkix::name::GeneralName;
 
 use super::certificate::{alternative_names, parse};
 
-/// Longest value: an eighth of what upstreams commonly take as a whole head; names beyond it are left out.
+/// The maximum length of the header value: an eighth of the usual header limit of upstreams. Names beyond it are omitted.
 const BYTES_MAX: usize = 4096;
 
-/// What a verified certificate says about its client.
+/// The client identity from a verified certificate.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClientCertificate {
-    /// The value for upstreams, if the listener forwards it.
+    /// The `X-Forwarded-Client-Cert` value, if the listener forwards it.
     pub(crate) header: Option<HeaderValue>,
     /// The name that rules select and count by.
     pub(crate) name: Option<Arc<str>>,
@@ -43,13 +42,13 @@ pub(super) fn client_name(certificate: &CertificateDer<'_>) -> Option<Arc<str>> 
         .or(host)
 }
 
-/// The value for `certificate`, which has been verified.
+/// Returns the `X-Forwarded-Client-Cert` value for a verified `certificate`.
 pub(super) fn header_value(certificate: &CertificateDer<'_>) -> HeaderValue {
     let mut text = String::from("Hash=");
     for byte in Sha256::digest(certificate) {
         write!(text, "{byte:02x}").expect("a String takes every text");
     }
-    // What has been verified can be read; where this reader is stricter, the hash still names it.
+    // If this parser rejects a certificate that the verifier accepted, the hash still identifies it.
     if let Ok(parsed) = parse(certificate) {
         let subject = parsed.tbs_certificate().subject().to_string();
         push_if_fits(&mut text, &format!(";Subject=\"{}\"", escape_subject(&subject)));
@@ -74,11 +73,11 @@ fn push_if_fits(text: &mut String, part: &str) {
     }
 }
 
-/// Writes quotes and what is not visible ASCII as `\XX` (RFC 4514 §2.4), so that the subject stays what it was and a
-/// quote can only be the one that ends it.
+/// Escapes quotes and nonprintable or non-ASCII bytes as `\XX` (RFC 4514 §2.4). The subject keeps its meaning, and cannot
+/// contain the closing quote.
 fn escape_subject(subject: &str) -> String {
     let mut escaped = String::with_capacity(subject.len());
-    // `\"` already is an escape; as `\22` it needs no second look.
+    // `\"` is already an escape; rewriting it as `\22` leaves no quote in the value.
     for byte in subject.replace("\\\"", "\"").bytes() {
         match byte {
             b' '..=b'~' if byte != b'"' => escaped.push(char::from(byte)),
@@ -88,7 +87,7 @@ fn escape_subject(subject: &str) -> String {
     escaped
 }
 
-/// Percent-encodes what could end the value (RFC 3986 §2.1).
+/// Percent-encodes the bytes that could end the value (RFC 3986 §2.1).
 fn escape_uri(uri: &str) -> String {
     let mut escaped = String::with_capacity(uri.len());
     for byte in uri.bytes() {

@@ -4,19 +4,18 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// How long before its end a certificate is warned of: authorities that issue for 90 days have failed to renew it for two
-/// weeks by then.
+/// The time before expiry at which warnings start. By then, the renewal of a 90-day certificate has been failing for two weeks.
 pub(super) const WARN_BEFORE: Duration = Duration::from_secs(14 * 24 * 3600);
-/// How often it is warned of again.
+/// The interval between repeated warnings.
 const WARN_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
-/// What has been warned of, and when.
+/// The time of the last expiry warning for each certificate file.
 #[derive(Default)]
 pub(super) struct ExpiryWarnings(HashMap<PathBuf, SystemTime>);
 
 impl ExpiryWarnings {
-    /// Of `ends`, each a file and the second since 1970 at which its certificate ends, those to warn of at `now`, with the
-    /// time that is left to them.
+    /// Returns the certificates that need a warning at `now`, with their remaining validity, and records the warning. The input
+    /// pairs each file with its expiry in Unix seconds.
     pub(super) fn take_due<'e>(
         &mut self,
         expiries: impl Iterator<Item = &'e (PathBuf, u64)>,
@@ -28,7 +27,7 @@ impl ExpiryWarnings {
             let left = Duration::from_secs(*not_after).saturating_sub(since_epoch);
             let warned = self.0.get(path);
             let recently = warned.is_some_and(|at| {
-                // A clock that was set back does not silence it.
+                // A clock that was set back must not suppress the warning.
                 now.duration_since(*at).is_ok_and(|age| age < WARN_INTERVAL)
             });
             if left < WARN_BEFORE && !recently {
@@ -39,7 +38,7 @@ impl ExpiryWarnings {
         due
     }
 
-    /// Forgets what it has warned of, since the certificates are others now.
+    /// Forgets all warnings, because the certificates have changed.
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }

@@ -17,20 +17,20 @@ use super::server::TlsTerminator;
 use super::{TlsError, client};
 use crate::upstream::UpstreamState;
 
-/// Something about what a configuration names on this machine: a file, or an address.
+/// A problem with a local resource that the configuration names: a file or an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileFinding {
-    /// The setting that names it, such as `listen[0].tls.certificates[0].key`.
+    /// The setting that names the resource, such as `listen[0].tls.certificates[0].key`.
     pub key: String,
-    /// Whether a node would refuse to start for it.
+    /// Whether the problem prevents a node from starting.
     pub is_fault: bool,
-    /// What it is. Never holds key material.
+    /// The description of the problem. It never contains key material.
     pub problem: String,
-    /// What to do.
+    /// The suggested fix.
     pub remedy: &'static str,
 }
 
-/// Reads all files of TLS that `config` names, and judges them as a start at `now` would; blocks.
+/// Reads all TLS files that `config` names, and validates them as a startup at `now` would. Blocks.
 #[must_use]
 pub fn inspect_files(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     let mut inspection = Inspector {
@@ -81,7 +81,7 @@ struct FileSetting {
 }
 
 struct Inspector {
-    /// Since 1970.
+    /// The current time, since the Unix epoch.
     now: Duration,
     uses_client_names: bool,
     findings: Vec<FileFinding>,
@@ -101,7 +101,7 @@ impl Inspector {
             self.check_ca(format!("{section}.client_ca"), auth.ca.clone(), Purpose::Client);
         }
         let faults = self.findings.iter().skip(before).any(|finding| finding.is_fault);
-        // Each file by itself is fine: do they go together?
+        // Each file is valid by itself, so check the combination.
         if !faults && let Err(error) = TlsTerminator::load(tls, section) {
             self.error(section.to_owned(), &error);
         }
@@ -136,7 +136,7 @@ impl Inspector {
         }
     }
 
-    /// A certificate and its key: each by itself, then together.
+    /// Checks a certificate and its key, first separately and then together.
     fn check_pair(&mut self, cert: &FileSetting, key: &FileSetting) {
         let cert_file = self.read(cert);
         let key_file = self.read(key);
@@ -153,7 +153,7 @@ impl Inspector {
         }
     }
 
-    /// The certificate that `file` begins with. One that has ended, or has not begun, starts all the same.
+    /// Checks and returns the first certificate in `file`. One that is expired or not yet valid causes only a warning.
     fn check_certificate(&mut self, named: &FileSetting, file: &PemFile) -> Option<Certificate> {
         let chain = file.chain().and_then(|chain| {
             let first = chain.first().map(parse);

@@ -40,47 +40,47 @@ pub use inspect::{FileFinding, inspect_files};
 pub(crate) const ALPN_HTTP2: &[u8] = b"h2";
 pub(crate) const ALPN_HTTP11: &[u8] = b"http/1.1";
 
-/// Why TLS could not be set up. What was in force before still is.
+/// An error in setting up TLS. The previous TLS configuration stays active.
 #[derive(Debug, Error)]
 pub enum TlsError {
     /// A file could not be read.
     #[error("failed to read `{}`: {source}", path.display())]
     Read {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
-    /// A file is larger than any that makes sense.
+    /// A file exceeds the size limit.
     #[error("`{}` is larger than {max} bytes", path.display())]
     TooLarge {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The bound.
+        /// The size limit in bytes.
         max: u64,
     },
     /// A file is not PEM.
     #[error("`{}` is not valid PEM: {source}", path.display())]
     Pem {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What is wrong with it; never its content.
+        /// The parse error, which never includes the file's content.
         source: rustls::pki_types::pem::Error,
     },
-    /// A file lacks what it is for.
+    /// A file does not contain the expected certificate or key.
     #[error("`{}` contains no {what}", path.display())]
     Lacking {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What it should hold.
+        /// The kind of item that is missing.
         what: &'static str,
     },
-    /// A certificate or authority cannot be used.
+    /// A certificate or CA certificate is invalid.
     #[error("`{}` contains an invalid certificate: {why}", path.display())]
     Certificate {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The reason why the certificate is invalid.
         why: String,
     },
     /// A private key cannot be used, or belongs to another certificate.
@@ -90,13 +90,13 @@ pub enum TlsError {
         key: PathBuf,
         /// The file with the certificate.
         cert: PathBuf,
-        /// Why.
+        /// The error from rustls.
         source: rustls::Error,
     },
-    /// The system's own authorities could not be loaded.
+    /// The system's CA certificates could not be loaded.
     #[error("no system CA certificates found; set `ca_file` to a CA bundle")]
     NoSystemRoots,
-    /// The parts do not go together.
+    /// The TLS settings, certificates and keys cannot be combined.
     #[error("failed to set up TLS: {0}")]
     Setup(String),
 }

@@ -1,4 +1,4 @@
-//! Certificates, keys and authorities from PEM files (RFC 7468), bounded.
+//! Reads certificates, keys and CAs from PEM files (RFC 7468) of bounded size.
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -14,27 +14,27 @@ use weir_tls::without_byte_order_marks;
 
 use super::TlsError;
 
-/// Largest file: four times the bundle of all public authorities.
+/// The maximum file size: four times the bundle of all public CAs.
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// Most certificates of one chain: an authority of the web has two or three.
+/// The maximum number of certificates in a chain; public CAs use two or three.
 const CHAIN_MAX: usize = 16;
-/// Longest name of a section that is shown: `ENCRYPTED PRIVATE KEY` has 21.
+/// The maximum length of a PEM label that errors show; `ENCRYPTED PRIVATE KEY` has 21 bytes.
 const LABEL_BYTES_MAX: usize = 32;
 
-/// A file that was read, and what it is called in errors.
+/// The content of a PEM file, and its name in errors.
 pub(super) struct PemFile {
     pub(super) path: PathBuf,
     text: Vec<u8>,
 }
 
-/// What a section of PEM is called, unless that may be a key: all of one is taken for its name where its lines became one.
+/// Returns a PEM label if it is safe to show. If a key has lost its line breaks, the parser takes the whole key for the label.
 fn label(name: &[u8]) -> Option<&str> {
     let is_plain = |byte: &u8| byte.is_ascii_uppercase() || byte.is_ascii_digit() || *byte == b' ';
     let name = Some(name).filter(|name| name.len() <= LABEL_BYTES_MAX && name.iter().all(is_plain))?;
     std::str::from_utf8(name).ok()
 }
 
-/// Tells whether one of `files` has changed.
+/// Hashes the contents of `files`, to detect changes.
 pub(super) fn digest<'f>(files: impl Iterator<Item = &'f PemFile>) -> [u8; 32] {
     let mut hasher = Sha256::new();
     for file in files {
@@ -45,18 +45,18 @@ pub(super) fn digest<'f>(files: impl Iterator<Item = &'f PemFile>) -> [u8; 32] {
 }
 
 impl PemFile {
-    /// Reads the file at `path`, or the PEM that stands in its place; blocks.
+    /// Reads the file at `path`, or the inline PEM given instead of a path. Blocks.
     ///
     /// # Errors
-    /// It is a file that cannot be read or is larger than 1 MiB.
+    /// The file is unreadable or larger than 1 MiB.
     pub(super) fn read(path: &Path) -> Result<Self, TlsError> {
         Self::open(path, "the configuration")
     }
 
-    /// The same; `key` is where a text stands in the configuration, and what it is called in errors.
+    /// Like [`Self::read`], but errors refer to inline PEM by its configuration `key`.
     ///
     /// # Errors
-    /// The same.
+    /// The file is unreadable or larger than 1 MiB.
     pub(super) fn open(path: &Path, key: &str) -> Result<Self, TlsError> {
         let path = match PemSource::from(path) {
             PemSource::File(path) => path.to_owned(),
@@ -80,7 +80,7 @@ impl PemFile {
         }
     }
 
-    /// The certificates, a server's or client's own first.
+    /// Returns the certificate chain, leaf first.
     pub(super) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let chain = self.certificates()?;
         if chain.len() > CHAIN_MAX {
@@ -112,7 +112,7 @@ impl PemFile {
         Ok(certificates)
     }
 
-    /// The certificates with the private key in `key`.
+    /// Combines this certificate chain with the private key in `key`.
     pub(super) fn certified_key(&self, key: &Self) -> Result<Arc<CertifiedKey>, TlsError> {
         weir_tls::certified_key(self.chain()?, key.private_key()?).map_err(|source| TlsError::Key {
             key: key.path.clone(),

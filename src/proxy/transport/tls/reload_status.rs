@@ -6,23 +6,23 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::TlsError;
 use crate::telemetry::metrics::{ProxyMetrics, ReloadOutcome};
 
-/// How the files of one listener or upstream stand.
+/// The reload status of the TLS files of one listener or upstream.
 pub(crate) struct ReloadStatus {
     metrics: Arc<ProxyMetrics>,
-    /// The upstream, if they are one's.
+    /// The name of the upstream; `None` for a listener.
     upstream: Option<String>,
-    /// Why they could not be used at the last look.
+    /// The failure of the last reload, if any.
     failure: Option<ReloadFailure>,
 }
 
-/// A fault that lasts, counted until it is dropped.
+/// An ongoing reload failure, which a gauge counts until this is dropped.
 struct ReloadFailure {
     reason: String,
     metrics: Arc<ProxyMetrics>,
 }
 
 impl ReloadStatus {
-    /// Of files that are in force.
+    /// Creates the status for files that loaded successfully.
     pub(crate) fn new(metrics: &Arc<ProxyMetrics>, upstream: Option<String>) -> Self {
         Self {
             metrics: Arc::clone(metrics),
@@ -31,7 +31,7 @@ impl ReloadStatus {
         }
     }
 
-    /// Takes note of a look at the files: whether they had changed, or why they cannot be used.
+    /// Records the result of a reload: whether the files had changed, or why they are unusable.
     pub(crate) fn record(&mut self, result: Result<bool, TlsError>) {
         let upstream = self.upstream.as_deref();
         let reason = match result {

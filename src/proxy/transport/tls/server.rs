@@ -24,36 +24,36 @@ use crate::transport::socket::Socket;
 const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];
 const TLS12_AND_13: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
-/// Ends TLS for one listener, on all workers. Connections keep what they began with while it changes.
+/// Terminates TLS for one listener, on all workers. A reload does not affect established connections.
 pub(crate) struct TlsTerminator {
     section: TlsConfig,
-    /// Where the section stands, such as `listen[0].tls`.
+    /// The configuration key of the TLS section, such as `listen[0].tls`.
     key: String,
     loaded: ArcSwap<LoadedTls>,
 }
 
-/// A client that has finished its handshake.
+/// A client connection that has completed its TLS handshake.
 pub(crate) struct TlsConnection {
-    /// What it sends and receives.
+    /// The TLS stream.
     pub(crate) stream: TlsStream<Socket>,
-    /// Empty if it has sent none.
+    /// The client's certificate; empty if it sent none.
     pub(crate) certificate: ClientCertificate,
 }
 
-/// What the files of a listener hold, ready to be put in force.
+/// The TLS configuration built from a listener's files.
 struct LoadedTls {
     config: Arc<ServerConfig>,
-    /// The certificates, each by its name for operators, and when they end.
+    /// The display name of each certificate, and its expiry in Unix seconds.
     expiries: Vec<(PathBuf, u64)>,
-    /// Tells whether a file has changed.
+    /// A hash of the files, to detect changes.
     digest: [u8; 32],
 }
 
 impl TlsTerminator {
-    /// Reads what `section` names, which stands at `key`; blocks.
+    /// Loads the files of `section`, whose configuration key is `key`. Blocks.
     ///
     /// # Errors
-    /// A file cannot be read or used.
+    /// A file is unreadable or invalid.
     pub(super) fn load(section: &TlsConfig, key: &str) -> Result<Self, TlsError> {
         let loaded = PemFiles::read(section, key)?.load(section)?;
         Ok(Self {
@@ -63,20 +63,20 @@ impl TlsTerminator {
         })
     }
 
-    /// Whether it does what `section` asks for.
+    /// Whether this terminator was built from a section equal to `section`.
     pub(super) fn matches(&self, section: &TlsConfig) -> bool {
         self.section == *section
     }
 
-    /// The certificates, each by its name for operators, and the second since 1970 (UTC) at which it ends.
+    /// Returns the display name of each certificate, and its expiry in Unix seconds.
     pub(super) fn expiries(&self) -> Vec<(PathBuf, u64)> {
         self.loaded.load().expiries.clone()
     }
 
-    /// Takes up changed files, and returns whether there were any; blocks.
+    /// Reloads the files, and returns whether any had changed. Blocks.
     ///
     /// # Errors
-    /// A file cannot be read or used. What is in force stays.
+    /// A file is unreadable or invalid. The previous configuration stays active.
     pub(super) fn reload(&self) -> Result<bool, TlsError> {
         if !pem_paths(&self.section).any(|path| matches!(PemSource::from(path), PemSource::File(_))) {
             return Ok(false);
@@ -89,10 +89,10 @@ impl TlsTerminator {
         Ok(true)
     }
 
-    /// Performs the handshake, whose `hello` may have been read already. A client that fails it is told why by an alert.
+    /// Performs the handshake, whose `hello` may have been read already. On failure, the client receives an alert.
     ///
     /// # Errors
-    /// What the client sent is no TLS, or nothing that both can agree on, or the connection broke.
+    /// The client sent invalid TLS, the negotiation failed, or the connection broke.
     pub(crate) async fn accept(
         &self,
         stream: Socket,
@@ -118,7 +118,7 @@ impl TlsTerminator {
     }
 }
 
-/// Where all is that `section` needs.
+/// Returns the paths of all certificates, keys and CAs in `section`.
 fn pem_paths(section: &TlsConfig) -> impl Iterator<Item = &Path> {
     let pairs = section
         .certificates
@@ -128,7 +128,7 @@ fn pem_paths(section: &TlsConfig) -> impl Iterator<Item = &Path> {
     paths.map(PathBuf::as_path)
 }
 
-/// The files of a listener as they are now.
+/// The current contents of a listener's TLS files.
 struct PemFiles {
     /// Each certificate with its key.
     pairs: Vec<(PemFile, PemFile)>,
@@ -162,7 +162,7 @@ impl PemFiles {
             let served = ServedCertificate::new(cert, key, &config.hosts)?;
             let name = match PemSource::from(&*config.cert) {
                 PemSource::File(path) => path.to_owned(),
-                // Its place in the configuration changes with the listeners before it.
+                // The configuration key is not a stable name, because it changes with the preceding listeners.
                 PemSource::Text(_) => format!("PEM for {}", served.display_name()).into(),
             };
             Ok((name, served))
@@ -199,10 +199,10 @@ impl PemFiles {
         let mut config = builder.with_cert_resolver(Arc::new(certificates));
         config.alpn_protocols = vec![ALPN_HTTP2.to_vec(), ALPN_HTTP11.to_vec()];
         if self.client_ca.is_none() {
-            // Tickets carry a session to whichever worker the client meets next, and no state is kept for them.
+            // Stateless tickets let a client resume its session on any worker.
             config.ticketer = Ticketer::new().map_err(|error| setup(&error))?;
         } else {
-            // A resumed session would let a client in whose certificate has ended meanwhile.
+            // A resumed session would admit a client whose certificate has since expired.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
         }

@@ -16,25 +16,25 @@ use super::reload_status::ReloadStatus;
 use super::server::TlsTerminator;
 use crate::telemetry::metrics::{CertificateInfo, ProxyMetrics};
 
-/// How often the files are read: their content is compared, so a swapped symlink of a mounted secret is seen, and
-/// no resolution of timestamps matters.
+/// The interval between reads of the files. Their content is compared, which detects the swapped symlink of a mounted secret
+/// and does not depend on timestamp resolution.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The TLS of all listeners, with the thread that follows its files. Dropping it ends the thread.
+/// The TLS state of all listeners, and the thread that watches their files. Dropping it ends the thread.
 pub(crate) struct TlsWatcher {
     listeners: TlsListeners,
     warnings: Arc<Mutex<ExpiryWarnings>>,
     _stop: Option<Sender<()>>,
 }
 
-/// The TLS of each listener, in their order.
+/// The TLS state of each listener, in configuration order.
 pub(crate) struct TlsListeners(Vec<Option<Arc<WatchedListener>>>);
 
 impl TlsListeners {
-    /// Loads what `listeners` need; blocks. What `former` has already goes on as it is.
+    /// Loads the TLS files of `listeners`, blocking. Reuses the previous watcher's state for unchanged TLS sections.
     ///
     /// # Errors
-    /// A file cannot be read or used.
+    /// A file is unreadable or invalid.
     pub(crate) fn load(
         listeners: &[ListenerConfig],
         previous: Option<&TlsWatcher>,
@@ -64,10 +64,10 @@ impl TlsListeners {
 }
 
 impl TlsWatcher {
-    /// Follows the files of `listeners`, after those of `former`.
+    /// Starts watching the files of `listeners`, and inherits the expiry warnings of the previous watcher.
     ///
     /// # Errors
-    /// There is no thread for it.
+    /// The thread cannot be started.
     pub(crate) fn start(
         listeners: TlsListeners,
         previous: Option<&Self>,
@@ -88,7 +88,7 @@ impl TlsWatcher {
         })
     }
 
-    /// What ends the TLS of each listener, in their order.
+    /// Returns the TLS terminator of each listener, in configuration order.
     pub(crate) fn terminators(&self) -> impl Iterator<Item = Option<&Arc<TlsTerminator>>> {
         let TlsListeners(listeners) = &self.listeners;
         let listeners = listeners.iter();
@@ -96,7 +96,7 @@ impl TlsWatcher {
     }
 }
 
-/// One listener's files.
+/// The TLS terminator of one listener, and the reload status of its files.
 struct WatchedListener {
     terminator: Arc<TlsTerminator>,
     status: Mutex<ReloadStatus>,
@@ -105,12 +105,12 @@ struct WatchedListener {
 struct FilePoller {
     listeners: Vec<Arc<WatchedListener>>,
     metrics: Arc<ProxyMetrics>,
-    /// Outlast a change of the listeners.
+    /// The expiry warnings, which survive a change of the listeners.
     warnings: Arc<Mutex<ExpiryWarnings>>,
 }
 
 impl FilePoller {
-    /// The thread ends with the sender; there is none where there is nothing to follow.
+    /// Starts the thread, unless there is nothing to watch. It ends when the returned sender is dropped.
     fn spawn(self) -> io::Result<Option<Sender<()>>> {
         if self.listeners.is_empty() {
             return Ok(None);
@@ -178,7 +178,7 @@ fn log_expiry(path: &Path, left: Duration) {
 }
 
 impl WatchedListener {
-    /// Takes up changed files; whether there were any. What cannot be used changes nothing.
+    /// Reloads the files, and returns whether any had changed. Unusable files change nothing.
     fn reload(&self) -> bool {
         let result = self.terminator.reload();
         let has_changed = matches!(result, Ok(true));

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use thiserror::Error;
 use tokio::time::Sleep;
 
-/// A response took longer than it may.
+/// The timeout that a response body exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub(crate) enum BodyTimeoutError {
     #[error("timed out reading the upstream response body")]
@@ -18,19 +18,19 @@ pub(crate) enum BodyTimeoutError {
     Total,
 }
 
-/// Watches over one body. The timer is made when the body is waited for, and set no oftener than once per idle
-/// timeout: a pause is noticed after one to two of them. It is none while the request's body still moves.
+/// Enforces the timeouts of one response body. The timer is created at the first wait and reset at most once per idle timeout,
+/// so a stall is detected after one to two timeouts. Progress of the request body also counts as activity.
 pub(crate) struct BodyTimer {
     idle_timeout: Duration,
     deadline: Option<Instant>,
     timer: Option<Pin<Box<Sleep>>>,
     has_progress: bool,
-    /// Frames of the request's body that had gone upstream when the timer was set.
+    /// The number of request body frames that had been sent when the timer was set.
     uploaded: u64,
 }
 
 impl BodyTimer {
-    /// `idle_timeout` is the longest pause, `deadline` the end of all.
+    /// Creates a timer with the maximum pause between frames and the overall `deadline`.
     pub(crate) fn new(idle_timeout: Duration, deadline: Option<Instant>) -> Self {
         Self {
             idle_timeout,
@@ -41,13 +41,13 @@ impl BodyTimer {
         }
     }
 
-    /// Something came.
+    /// Records that a frame arrived.
     pub(crate) fn record_progress(&mut self) {
         self.has_progress = true;
     }
 
-    /// Call when nothing has come; `uploaded` is how many frames of the request's body have gone upstream. Ready when
-    /// neither has moved for too long.
+    /// Polls for a timeout while no frame is available. `uploaded` is the number of request body frames sent so far; the idle
+    /// timeout expires only if both bodies have stalled.
     pub(crate) fn poll_timeout(&mut self, uploaded: u64, cx: &mut Context<'_>) -> Poll<BodyTimeoutError> {
         let next = |now: Instant| {
             let idle = now + self.idle_timeout;

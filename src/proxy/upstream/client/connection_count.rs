@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use super::pending_queue::PendingQueue;
 
-/// One connection, counted for as long as it is open.
+/// A guard that counts one connection as open until it is dropped.
 pub(crate) struct CountGuard {
     count: Rc<Cell<usize>>,
     /// The requests that wait for a connection.

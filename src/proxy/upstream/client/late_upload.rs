@@ -14,7 +14,7 @@ use crate::protocol::body::BodyProgress;
 /// only after sending is blocked until Weir discards the rest.
 const REJECTED_STALL_MAX: Duration = Duration::from_secs(2);
 
-/// The limits of such an upload.
+/// The progress and timeouts of a request body that is still being sent after its response.
 pub(crate) struct LateUpload {
     pub(crate) progress: Rc<BodyProgress>,
     pub(crate) is_rejected: bool,
@@ -63,7 +63,7 @@ mod tests {
 
     use super::*;
 
-    /// Seconds until an upload is given up that moves for 100 s and then stalls.
+    /// Returns the seconds until an upload is aborted that progresses for 100 s and then stalls.
     async fn seconds_until_abort(is_rejected: bool, waits_for_client: bool) -> u64 {
         let (progress, started) = (Rc::<BodyProgress>::default(), tokio::time::Instant::now());
         let upload = LateUpload {

@@ -16,14 +16,14 @@ use crate::protocol::http2::{RecvBody, Responder};
 use crate::upstream::client::http1;
 use crate::upstream::error::TransportError;
 
-/// The body of an upstream's response, by the HTTP that it comes over.
+/// The body of an upstream response, over either HTTP version.
 pub(crate) enum UpstreamBody {
     Http1(http1::Http1Body),
     Http2(RecvBody),
 }
 
 impl UpstreamBody {
-    /// The fields of its head that are not in the map, where [`SendOptions::allows_raw_lines`].
+    /// Takes the response's raw header lines, which exist only with [`SendOptions::allows_raw_lines`].
     pub(crate) fn take_lines(&mut self) -> Option<HeaderLines> {
         match self {
             Self::Http1(content) => content.lines.take(),
@@ -32,25 +32,25 @@ impl UpstreamBody {
     }
 }
 
-/// What goes with each sending of a request, beside its head and its body.
+/// The options for each attempt to send a request.
 #[derive(Default)]
 pub(crate) struct SendOptions {
-    /// More fields; only for an upstream that speaks nothing but HTTP/1.
+    /// Additional raw header lines; only for an upstream that uses HTTP/1 exclusively.
     pub(crate) lines: HeaderLines,
-    /// Fields of the response that nobody looks at may stay out of its map.
+    /// Whether response headers that Weir does not inspect may stay raw lines instead of entering the header map.
     pub(crate) allows_raw_lines: bool,
-    /// Where to tell what the server says before its response, if the client can hear it.
+    /// The destination of interim (1xx) responses, if the client can receive them.
     pub(crate) hints: Option<Arc<Responder>>,
-    /// The request body is not kept for retries.
+    /// Whether memory is low, so that the request body is not retained for retries.
     pub(crate) is_memory_low: bool,
 }
 
-/// What a connection makes of a request.
+/// The result of sending a request on a connection.
 pub(crate) type SendResult = Result<Response<UpstreamBody>, SendError>;
 
-/// A request that has no response.
+/// The reason why a request got no response.
 pub(crate) enum SendError {
-    /// Not a byte of it was written.
+    /// No byte of the request was written. Holds its body.
     Unsent(RequestBody),
     Failed(TransportError),
 }
@@ -93,10 +93,10 @@ pub(crate) fn poll_body(
     })
 }
 
-/// Largest response head: four times what browsers accept of cookies per site.
+/// The maximum size of response headers: four times the cookie bytes that browsers accept per site.
 pub(crate) const RESPONSE_HEAD_BYTES_MAX: u32 = 64 * 1024;
 
-/// What is let pass of a response's head. Anything goes as a body.
+/// The limits on response headers. The body is unlimited.
 pub(crate) const RESPONSE_LIMITS: Limits = Limits {
     request_line_bytes_max: 0,
     head_bytes_max: RESPONSE_HEAD_BYTES_MAX as usize,

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use tokio::sync::Notify;
 
-/// One worker's queue before one upstream.
+/// One worker's queue of requests that wait for a connection to one upstream.
 pub(crate) struct PendingQueue {
     waiting: Cell<u32>,
     waiting_max: u32,
@@ -21,12 +21,12 @@ impl PendingQueue {
         })
     }
 
-    /// Nobody waits, so that a request need not either.
+    /// Whether no request is waiting, so that a new one may skip the queue.
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.get() == 0
     }
 
-    /// Joins the queue; `None` when it is full. Whoever drops the answer leaves.
+    /// Joins the queue until the returned entry is dropped. Returns `None` if the queue is full.
     pub(crate) fn enter(self: &Rc<Self>) -> Option<QueueEntry> {
         if self.waiting.get() >= self.waiting_max {
             return None;
@@ -35,24 +35,24 @@ impl PendingQueue {
         Some(QueueEntry(Rc::clone(self)))
     }
 
-    /// There is room for one more request: wakes the first.
+    /// Wakes the first waiting request, because there is capacity for one more.
     pub(crate) fn wake_one(&self) {
         if !self.is_empty() {
             self.capacity.notify_one();
         }
     }
 
-    /// There may be room for many: wakes all.
+    /// Wakes all waiting requests, because there may be capacity for many.
     pub(crate) fn wake_all(&self) {
         self.capacity.notify_waiters();
     }
 }
 
-/// A place in the queue.
+/// A request's position in the queue.
 pub(crate) struct QueueEntry(Rc<PendingQueue>);
 
 impl QueueEntry {
-    /// Ends when there may be room.
+    /// Waits until a connection may be available.
     pub(crate) async fn notified(&self) {
         self.0.capacity.notified().await;
     }

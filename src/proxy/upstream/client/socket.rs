@@ -15,14 +15,14 @@ use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
 use crate::transport::write_through::write_through;
 
-/// A connection below HTTP and TLS.
+/// The upstream connection below HTTP and TLS. It tracks whether the last request was delivered.
 pub(crate) struct UpstreamSocket {
     pub(crate) socket: Socket,
     /// The bytes written since the last request began.
     request_bytes: u64,
     /// Whether a write has reported an end without a FIN. Reads then return zero bytes, as they do after a FIN.
     is_aborted: bool,
-    /// A Unix socket has no acknowledgments. A write to a closed one fails at once instead.
+    /// Whether this is TCP. A Unix socket has no acknowledgments; a write to a closed one fails at once instead.
     is_tcp: bool,
 }
 

@@ -6,21 +6,21 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Fewer failures in a row are a server that restarts.
+/// The minimum number of consecutive failures to report; fewer may be a server restart.
 const FAILURES_MIN: u64 = 3;
-/// So long after the last of them, nobody knows how the upstream is.
+/// The time after the last failure at which the upstream's state becomes unknown.
 const REPORT_TTL: Duration = Duration::from_secs(60);
 
-/// Failures in a row, of all workers.
+/// The consecutive failures of one upstream, across all workers.
 #[derive(Default)]
 pub(crate) struct FailureStreak {
     failures: AtomicU64,
-    /// When the last one was, and why an early one: the reason stays the same while they last.
+    /// The time of the last failure, and the reason of an early one, so that the reported reason stays stable.
     last_failure: Mutex<Option<(Instant, String)>>,
 }
 
 impl FailureStreak {
-    /// As a rule this writes nothing, so that workers share the line of the cache.
+    /// Resets the streak. It usually only reads, so that workers can share the cache line.
     pub(crate) fn record_success(&self) {
         if self.failures.load(Relaxed) > 0 {
             self.failures.store(0, Relaxed);
@@ -35,7 +35,7 @@ impl FailureStreak {
         }
     }
 
-    /// Why requests fail, if they do.
+    /// Returns the reason for the failures, if there have been enough recent ones in a row.
     pub(crate) fn reason(&self, now: Instant) -> Option<String> {
         if self.failures.load(Relaxed) < FAILURES_MIN {
             return None;

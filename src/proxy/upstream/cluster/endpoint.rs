@@ -8,21 +8,21 @@ use weir_config::Target;
 
 use crate::upstream::discovery::address::Address;
 
-/// One address of a target. The counts are of all workers.
+/// One address of a target. Its counters cover all workers.
 #[derive(Debug)]
 pub(crate) struct Endpoint {
-    /// The index of its target in the configuration.
+    /// The index of the endpoint's target in the configuration.
     pub(crate) target: usize,
     pub(crate) address: SocketAddr,
-    /// The text that names it, also in metrics: `10.0.0.1:80`, `app.local:80 (10.0.0.1)`, or
-    /// `service:shop/cart:80 (10.0.0.1:8080)`.
+    /// The endpoint's name, also used in metrics: `10.0.0.1:80`, `app.local:80 (10.0.0.1)`, or `service:shop/cart:80
+    /// (10.0.0.1:8080)`.
     pub(crate) name: String,
     pub(crate) weight: u32,
-    /// The priority and weight that DNS gave it.
+    /// The address with its priority and weight from DNS.
     pub(crate) resolved: Address,
-    /// Requests in flight to it; counted only where the choice goes by it.
+    /// The requests in flight; counted only if load balancing depends on them.
     pub(crate) in_flight: AtomicU32,
-    /// Failed requests in a row.
+    /// The number of consecutive failed requests.
     failures: AtomicU32,
 }
 
@@ -48,20 +48,20 @@ impl Endpoint {
         }
     }
 
-    /// Notes a request that did not fail.
+    /// Records a successful request.
     pub(crate) fn record_success(&self) {
-        // Read first: a line that only is read is shared between processors.
+        // Reading first avoids a write, so that processors can share the cache line.
         if self.failures.load(Relaxed) != 0 {
             self.reset_failures();
         }
     }
 
-    /// Forgets the requests that failed.
+    /// Resets the count of consecutive failures.
     pub(crate) fn reset_failures(&self) {
         self.failures.store(0, Relaxed);
     }
 
-    /// Notes a request that failed; answers how many did in a row.
+    /// Records a failed request, and returns the number of consecutive failures.
     pub(crate) fn record_failure(&self) -> u32 {
         self.failures.fetch_add(1, Relaxed).saturating_add(1)
     }

@@ -20,15 +20,15 @@ use super::snapshot::{EndpointState, EndpointSnapshot, EndpointStatus};
 use crate::upstream::discovery::address::Address;
 use crate::upstream::load_balancer::ring_hash::HashRing;
 
-/// Most addresses of one target that are used: as many pods as a large cluster gives one service.
+/// The maximum number of addresses per target: as many pods as one service has in a large cluster.
 pub(crate) const ADDRESSES_MAX: usize = 5_000;
 
-/// Who keeps account of the endpoints of one upstream.
+/// The endpoints of one upstream, with their health and ejection state.
 #[derive(Debug)]
 pub(crate) struct EndpointSet {
     config: Arc<UpstreamConfig>,
     members: Vec<Member>,
-    /// Of each target, whether its addresses are known, or known not to be.
+    /// For each target, whether its first lookup has finished or it needs none.
     looked_up: Vec<bool>,
     ring: Option<Arc<HashRing>>,
 }
@@ -42,7 +42,7 @@ struct Member {
 }
 
 impl EndpointSet {
-    /// The endpoints that need no lookup; the others come by [`EndpointSet::set_addresses`].
+    /// Creates the set with the endpoints that need no lookup. [`EndpointSet::set_addresses`] adds the others.
     pub(crate) fn new(config: &Arc<UpstreamConfig>) -> Self {
         let mut endpoints = Self {
             config: Arc::clone(config),
@@ -65,7 +65,7 @@ impl EndpointSet {
         endpoints
     }
 
-    /// Takes `addresses` for those of `target`; true when that changes anything.
+    /// Replaces the addresses of `target`. Returns whether anything changed.
     pub(crate) fn set_addresses(
         &mut self,
         target: usize,
@@ -109,14 +109,14 @@ impl EndpointSet {
         true
     }
 
-    /// Notes that no addresses of `target` can be found; what is known stays. True when that ends a wait.
+    /// Records a failed lookup of `target`, which keeps its known addresses. Returns whether this was its first lookup.
     pub(crate) fn record_lookup_failure(&mut self, target: usize) -> bool {
         self.looked_up
             .get_mut(target)
             .is_some_and(|looked_up| !std::mem::replace(looked_up, true))
     }
 
-    /// Takes in a check of `endpoint`; true when that changes anything.
+    /// Records a health check of `endpoint`. Returns whether its health changed.
     pub(crate) fn record_check(&mut self, endpoint: &Arc<Endpoint>, passed: bool, now: Instant) -> bool {
         let Some(config) = &self.config.health else {
             return false;
@@ -132,7 +132,7 @@ impl EndpointSet {
         changed
     }
 
-    /// Leaves `endpoint` out for failing requests, unless too many are left out already. True when it is.
+    /// Ejects `endpoint` for failed requests, unless too many are ejected already. Returns whether it was ejected.
     pub(crate) fn eject(&mut self, endpoint: &Arc<Endpoint>, now: Instant) -> bool {
         let ejected = self
             .members
@@ -151,7 +151,7 @@ impl EndpointSet {
         let Some(member) = find(&mut self.members, endpoint) else {
             return false;
         };
-        // It begins anew either way: after as many failures as before, it is tried again to leave it out.
+        // The count restarts either way, so the next ejection attempt follows the same number of failures.
         member.endpoint.reset_failures();
         if !is_allowed || member.ejection.until().is_some() {
             return false;
@@ -169,7 +169,7 @@ impl EndpointSet {
         self.end_ejections(now)
     }
 
-    /// Takes back the endpoints whose time out is over; true when there was one.
+    /// Readmits the endpoints whose ejection has expired. Returns whether there were any.
     pub(crate) fn end_ejections(&mut self, now: Instant) -> bool {
         let slow_start_at = (!self.config.slow_start.is_zero()).then_some(now);
         let mut any = false;
@@ -183,7 +183,7 @@ impl EndpointSet {
         any
     }
 
-    /// How all stand.
+    /// Returns the current state of all endpoints.
     pub(crate) fn snapshot(&self) -> EndpointSnapshot {
         EndpointSnapshot {
             endpoints: self.members.iter().map(Member::state).collect(),

@@ -2,13 +2,13 @@
 
 use weir_config::HealthConfig;
 
-/// What the checks of one endpoint say. It is taken to be healthy until the first has ended: a node that starts
-/// serves at once, and learns within one check.
+/// The health of one endpoint according to its checks. It counts as healthy until the first check ends, so a starting node
+/// serves immediately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Health {
     is_healthy: bool,
     is_known: bool,
-    /// Checks in a row that say otherwise.
+    /// The number of consecutive checks that contradict the current state.
     opposite_checks: u32,
 }
 
@@ -27,7 +27,7 @@ impl Health {
         self.is_healthy
     }
 
-    /// Takes in a check; true when that changes anything. The first decides alone.
+    /// Records a check, and returns whether the health changed. The first check alone decides the initial state.
     pub(crate) fn record_check(&mut self, passed: bool, config: &HealthConfig) -> bool {
         if passed == self.is_healthy {
             self.opposite_checks = 0;

@@ -11,19 +11,19 @@ use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::stats::UpstreamStats;
 use crate::upstream::discovery::services::ServiceAddresses;
 
-/// Most upstreams that have metrics of their own: each takes some twenty lines of a scrape.
+/// The maximum number of upstreams with their own metrics; each adds about twenty lines to a scrape.
 pub(crate) const NAMED_STATS_MAX: usize = 1000;
 
-/// All upstreams of a configuration, as the node sees them.
+/// The shared state of all upstreams of one configuration.
 pub(crate) struct Upstreams {
     states: Vec<Arc<UpstreamState>>,
     pub(crate) dns: DnsConfig,
-    /// The addresses of `service:` targets, if somebody says them.
+    /// The source of addresses for `service:` targets, if there is one.
     pub(crate) services: OnceLock<watch::Receiver<ServiceAddresses>>,
 }
 
 impl Upstreams {
-    /// The upstreams of `configs`, in their order, for so many workers.
+    /// Creates the upstreams of `configs`, in order, for the given number of workers.
     pub(crate) fn new(configs: &[UpstreamConfig], dns: &DnsConfig, workers: usize) -> Self {
         let state = |config: &UpstreamConfig| Arc::new(UpstreamState::new(config, workers));
         Self {
@@ -33,13 +33,15 @@ impl Upstreams {
         }
     }
 
-    /// Has `service:` targets, also of those that follow, go to these addresses. To be said once, before they are attended to.
+    /// Sets the source of addresses for `service:` targets, also for later configurations. Call it once, before the background
+    /// tasks start.
     pub(crate) fn set_services(&self, addresses: watch::Receiver<ServiceAddresses>) {
         let _ = self.services.set(addresses);
     }
 
-    /// The upstreams of `configs` in place of these. One whose configuration stays keeps its endpoints, their health
-    /// and the workers' connections, unless it has files: whoever is no longer trusted loses them.
+    /// Returns the upstreams that replace these after a reload to `configs`. An unchanged upstream keeps its endpoints, their
+    /// health and the workers' connections. One with TLS files does not, so that a peer that is no longer trusted loses its
+    /// connections.
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn reconfigured(&self, configs: &[UpstreamConfig], dns: &DnsConfig, workers: usize) -> Self {
         let now = std::time::Instant::now();
@@ -58,7 +60,7 @@ impl Upstreams {
         }
     }
 
-    /// Waits until each has endpoints, or has none after all of its names were looked up.
+    /// Waits until each upstream has endpoints, or all its names have been looked up.
     pub(crate) async fn wait_for_lookups(&self) {
         for state in &self.states {
             let mut changes = state.changes();
@@ -66,20 +68,20 @@ impl Upstreams {
         }
     }
 
-    /// Reads the certificates and authorities of TLS to the upstreams; blocks.
+    /// Loads the certificates and CAs for TLS to the upstreams. Blocks.
     ///
     /// # Errors
-    /// A file cannot be read or used, or the system has no authorities.
+    /// A file is unreadable or invalid, or the system has no CA certificates.
     pub(crate) fn load_tls(&self) -> Result<(), TlsError> {
         self.states.iter().try_for_each(|state| state.load_tls().map(drop))
     }
 
-    /// In the order of the configuration.
+    /// Returns the state of each upstream, in configuration order.
     pub(crate) fn states(&self) -> &[Arc<UpstreamState>] {
         &self.states
     }
 
-    /// The names of those whose last requests have all failed, and why.
+    /// Returns the name and the failure reason of each upstream whose latest requests have all failed.
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn failing(&self) -> impl Iterator<Item = (String, String)> {
         let now = std::time::Instant::now();
@@ -91,7 +93,7 @@ impl Upstreams {
         })
     }
 
-    /// What there is to see of each; of those beyond the first thousand all together, without a name.
+    /// Returns the statistics of each upstream. Those after the first thousand are merged into one unnamed entry.
     pub(crate) fn stats(&self) -> Vec<UpstreamStats> {
         let (named, others) = self.states.split_at(self.states.len().min(NAMED_STATS_MAX));
         let named = named.iter().map(|state| state.stats());

@@ -4,23 +4,23 @@ use std::time::{Duration, Instant};
 
 use weir_config::EjectionConfig;
 
-/// When one endpoint was left out, and how often in a row.
+/// The ejection state of one endpoint, and its number of consecutive ejections.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Ejection {
     until: Option<Instant>,
-    /// When it came back last.
+    /// The end of the last ejection.
     readmitted_at: Option<Instant>,
     count: u32,
 }
 
 impl Ejection {
-    /// When it may come back; `None` while it is in.
+    /// Returns the end of the current ejection, or `None` if the endpoint is not ejected.
     pub(crate) fn until(self) -> Option<Instant> {
         self.until
     }
 
-    /// Leaves it out from `now` on: for the base time, times how often it has been. Every base time that it
-    /// stayed in since the last makes up for one.
+    /// Ejects the endpoint at `now`, for the base time multiplied by its ejection count. Each base time since the last
+    /// readmission reduces that count by one.
     pub(crate) fn eject(&mut self, config: &EjectionConfig, now: Instant) {
         let healthy_time = self
             .readmitted_at
@@ -40,7 +40,7 @@ impl Ejection {
         self.until = self.until.map(|until| until.min(now));
     }
 
-    /// Takes it back if its time is over; true when it did.
+    /// Ends the ejection if it has expired, and returns whether it did.
     pub(crate) fn try_readmit(&mut self, now: Instant) -> bool {
         let is_over = self.until.is_some_and(|until| until <= now);
         if is_over {
@@ -50,7 +50,7 @@ impl Ejection {
     }
 }
 
-/// Whether one more of `all` endpoints may be left out while `out` are.
+/// Whether another endpoint may be ejected, given the numbers of ejected and of all endpoints.
 pub(crate) fn may_eject(ejected: usize, total: usize, config: &EjectionConfig) -> bool {
     let max = total.saturating_mul(config.share_max_permille as usize) / 1000;
     ejected < max

@@ -4,7 +4,7 @@
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// The retries of one upstream, over all workers.
+/// The limit on concurrent retries to one upstream, across all workers.
 #[derive(Debug)]
 pub(crate) struct RetryBudget {
     active: AtomicU32,
@@ -22,7 +22,7 @@ impl RetryBudget {
         }
     }
 
-    /// Leave for one more retry while `in_flight` requests are; kept until the answer is dropped.
+    /// Returns a permit for one more retry, if the budget for `in_flight` requests allows it.
     pub(crate) fn try_acquire(&self, in_flight: u64) -> Option<RetryPermit<'_>> {
         let share = in_flight.saturating_mul(u64::from(self.permille)) / 1000;
         let max = share.max(u64::from(self.min));
@@ -32,7 +32,7 @@ impl RetryBudget {
     }
 }
 
-/// Leave for a retry.
+/// A permit for one retry, which is released when dropped.
 #[derive(Debug)]
 pub(crate) struct RetryPermit<'b>(&'b RetryBudget);
 

@@ -7,46 +7,46 @@ use std::time::{Duration, Instant};
 use super::endpoint::Endpoint;
 use crate::upstream::load_balancer::ring_hash::HashRing;
 
-/// Steps in which a slow start raises the share of an endpoint.
+/// The number of steps in which slow start raises an endpoint's weight.
 const SLOW_START_STEPS: u32 = 20;
 
 /// The state of an endpoint, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum EndpointStatus {
     Healthy,
-    /// It is skipped for a while, because requests failed.
+    /// The endpoint is temporarily skipped, because requests to it failed.
     Ejected,
-    /// Its health checks fail.
+    /// The endpoint fails its health checks.
     Unhealthy,
 }
 
-/// All endpoints at one time.
+/// An immutable copy of the state of an upstream's endpoints.
 #[derive(Debug)]
 pub(crate) struct EndpointSnapshot {
     pub(crate) endpoints: Vec<EndpointState>,
     /// The hash ring, if requests are balanced by key.
     pub(crate) ring: Option<Arc<HashRing>>,
-    /// When the first ejected endpoint may come back.
+    /// The time at which the earliest ejection ends.
     pub(crate) next_readmission: Option<Instant>,
-    /// No endpoint is known, and some name has not been looked up yet.
+    /// Whether no endpoint is known, and a name has not been looked up yet.
     pub(crate) is_resolving: bool,
 }
 
-/// One endpoint at one time.
+/// The state of one endpoint in a snapshot.
 #[derive(Clone, Debug)]
 pub(crate) struct EndpointState {
     pub(crate) endpoint: Arc<Endpoint>,
     pub(crate) status: EndpointStatus,
-    /// The start of its slow start, while that lasts.
+    /// The time at which the endpoint's slow start began, if it has one.
     pub(crate) slow_start_at: Option<Instant>,
 }
 
 /// The weights of a snapshot's endpoints at one time.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Weights {
-    /// In the order of the endpoints; zero is not used.
+    /// The weight of each endpoint, in order. Endpoints with weight zero are not used.
     pub(crate) values: Vec<u32>,
-    /// The next change due to a slow start.
+    /// The time of the next change: a slow start step, or the end of an ejection.
     pub(crate) valid_until: Option<Instant>,
 }
 

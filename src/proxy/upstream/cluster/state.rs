@@ -24,43 +24,43 @@ use crate::telemetry::metrics::{Count, UpstreamFailure, add_all};
 use crate::transport::tls::{ClientIdentity, ClientTls, ClientTlsOptions, ServerTrust, TlsError};
 use crate::upstream::discovery::dns::{self, Resolution};
 
-/// One upstream, as the node sees it.
+/// The state of one upstream that all workers share.
 pub(crate) struct UpstreamState {
     pub(crate) config: Arc<UpstreamConfig>,
-    /// What is known of each target beforehand, in the order of the configuration.
+    /// The precomputed data of each target, in configuration order.
     pub(crate) targets: Vec<TargetInfo>,
     pub(crate) retry_budget: RetryBudget,
     pub(crate) streak: FailureStreak,
     endpoints: Mutex<EndpointSet>,
-    /// By the index of the target.
+    /// The last DNS answers, by target index.
     resolutions: Mutex<HashMap<usize, Resolution>>,
     snapshot: ArcSwap<EndpointSnapshot>,
     generation: AtomicU64,
     changes: watch::Sender<()>,
     ejections: Arc<AtomicU64>,
-    /// What secures connections to `https` targets, once it was read.
+    /// The TLS connector for `https` targets, once it is loaded.
     tls: ArcSwapOption<ClientTls>,
     counters: Arc<[WorkerCounters]>,
 }
 
-/// What one worker counts of one upstream, alone on its cache lines.
+/// One worker's counters for one upstream, alone on their cache lines.
 #[derive(Default)]
 #[repr(align(128))]
 pub(crate) struct WorkerCounters {
-    /// Requests in flight: from their first try to the end of their response.
+    /// Requests in flight, from their first attempt to the end of their response.
     pub(crate) in_flight: Count,
     pub(crate) retries: Count,
     /// Retries that the budget did not allow.
     pub(crate) retries_denied: Count,
-    /// Requests that found too many waiting for a connection.
+    /// Requests rejected because too many were waiting for a connection.
     pub(crate) pending_overflow: Count,
-    /// Requests that waited too long for one.
+    /// Requests that timed out waiting for a connection.
     pub(crate) pending_timed_out: Count,
     failures: [Count; UpstreamFailure::ALL.len()],
 }
 
 impl WorkerCounters {
-    /// Counts a request without a whole response.
+    /// Counts a request that got no complete response.
     pub(crate) fn record_failure(&self, failure: UpstreamFailure) {
         self.failures[failure as usize].add(1);
     }
@@ -90,7 +90,7 @@ impl UpstreamState {
         }
     }
 
-    /// Continues the counters and the DNS answers of `former`, the upstream of the same name before a reload.
+    /// Inherits the counters and the DNS answers of the upstream that had the same name before a reload.
     pub(crate) fn inherit(mut self, previous: Option<&Arc<Self>>, now: Instant) -> Self {
         let Some(previous) = previous else { return self };
         self.ejections = Arc::clone(&previous.ejections);
@@ -126,10 +126,10 @@ impl UpstreamState {
         self.config.tls.ca_file.is_some() || self.config.tls.certificate.is_some()
     }
 
-    /// Reads what TLS to `https` targets takes, if there are any; blocks. Returns whether that is new.
+    /// Loads the TLS files for `https` targets, if there are any, and returns whether they changed. Blocks.
     ///
     /// # Errors
-    /// A file cannot be read or used, or the system has no authorities. What is known stays.
+    /// A file is unreadable or invalid, or the system has no CA certificates. The previous connector stays active.
     pub(crate) fn load_tls(&self) -> Result<bool, TlsError> {
         if !self.config.targets.iter().any(|target| target.tls) {
             return Ok(false);
@@ -155,12 +155,12 @@ impl UpstreamState {
         Ok(is_new)
     }
 
-    /// What secures connections to `https` targets.
+    /// Returns the TLS connector for `https` targets.
     pub(crate) fn tls(&self) -> Option<Arc<ClientTls>> {
         self.tls.load_full()
     }
 
-    /// Changes with the endpoints, and how they stand.
+    /// Returns a number that increases whenever the endpoints or their states change.
     pub(crate) fn generation(&self) -> u64 {
         self.generation.load(Acquire)
     }
@@ -169,12 +169,12 @@ impl UpstreamState {
         self.snapshot.load_full()
     }
 
-    /// Tells of every change from now on.
+    /// Returns a receiver that is notified of every later change.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
-    /// Changes the endpoints, and tells everybody if `update` says that it did.
+    /// Applies a function to the endpoints. If it returns true, publishes a new snapshot and notifies all subscribers.
     pub(crate) fn update(&self, change: impl FnOnce(&mut EndpointSet) -> bool) -> bool {
         let mut endpoints = self.endpoints.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = change(&mut endpoints);
@@ -186,7 +186,7 @@ impl UpstreamState {
         changed
     }
 
-    /// Notes that a request to `endpoint` failed, and leaves it out when it was one too many.
+    /// Records a failed request to `endpoint`, and ejects it after too many consecutive failures.
     pub(crate) fn record_failure(&self, endpoint: &Arc<Endpoint>, now: impl FnOnce() -> Instant) {
         let allowed = self.config.ejection.failures;
         if allowed == 0 || endpoint.record_failure() < allowed {
@@ -210,7 +210,7 @@ impl UpstreamState {
         }
     }
 
-    /// What one worker counts. Only that worker writes to it.
+    /// Returns the counters of one worker. Only that worker writes to them.
     pub(crate) fn worker_counters(&self, worker: usize) -> &WorkerCounters {
         &self.counters[worker % self.counters.len()]
     }
@@ -220,7 +220,7 @@ impl UpstreamState {
         self.counters.iter().map(|counters| counters.in_flight.get()).sum()
     }
 
-    /// What there is to see from outside.
+    /// Returns the upstream's statistics.
     pub(crate) fn stats(&self) -> UpstreamStats {
         let snapshot = self.snapshot.load();
         let sum = |count: fn(&WorkerCounters) -> &Count| self.counters.iter().map(|counters| count(counters).get()).sum();

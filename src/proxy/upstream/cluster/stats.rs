@@ -2,33 +2,33 @@
 
 use crate::telemetry::metrics::UpstreamFailure;
 
-/// One upstream at about one time; counts are totals since it was configured.
+/// The statistics of one upstream at approximately one time. Counts are totals since it was configured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UpstreamStats {
-    /// Its name; empty where several are read together.
+    /// The upstream's name; empty if several upstreams are merged.
     pub name: String,
-    /// Its endpoints, in the order of the configuration.
+    /// The upstream's endpoints, in configuration order.
     pub endpoints: Vec<EndpointStats>,
-    /// No endpoint is healthy and in, so all are used.
+    /// Whether every endpoint is unhealthy or ejected, so that all are used (panic mode).
     pub is_panic: bool,
-    /// Requests in flight to it.
+    /// Requests in flight to the upstream.
     pub in_flight: u64,
-    /// Times that an endpoint was left out for failing requests.
+    /// The number of times that an endpoint was ejected for failed requests.
     pub ejections: u64,
-    /// Requests that were tried again.
+    /// Requests that were retried.
     pub retries: u64,
-    /// Requests that would have been, had the retry budget allowed it.
+    /// Retries that the retry budget did not allow.
     pub retries_refused: u64,
-    /// Requests that found too many waiting for a connection.
+    /// Requests rejected because too many were waiting for a connection.
     pub pending_refused: u64,
-    /// Requests that waited too long for a connection.
+    /// Requests that timed out waiting for a connection.
     pub pending_timed_out: u64,
-    /// Requests without a whole response, in the order of [`UpstreamFailure::ALL`].
+    /// Requests without a complete response, in the order of [`UpstreamFailure::ALL`].
     pub failures: [u64; UpstreamFailure::ALL.len()],
 }
 
 impl UpstreamStats {
-    /// What both have counted, without a name or endpoints.
+    /// Sums the counts of two upstreams. The result has no name and no endpoints.
     #[expect(clippy::needless_pass_by_value, reason = "readings are reduced by it")]
     pub(crate) fn merge(self, other: Self) -> Self {
         let mut failures = self.failures;
@@ -49,13 +49,13 @@ impl UpstreamStats {
     }
 }
 
-/// One endpoint.
+/// The status of one endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EndpointStats {
-    /// Address, with the name that it was found by.
+    /// The endpoint's address, with the name that resolved to it.
     pub name: String,
-    /// Its checks pass, or there are none.
+    /// Whether the endpoint passes its health checks, or has none.
     pub is_healthy: bool,
-    /// It is left out for failing requests.
+    /// Whether the endpoint is ejected for failed requests.
     pub is_ejected: bool,
 }

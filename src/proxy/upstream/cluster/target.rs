@@ -1,4 +1,4 @@
-//! The precomputed authority, base path and protocol of a target, and the addressing of requests to it.
+//! The precomputed authority, base path and protocol of a target, and the preparation of requests for it.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -10,18 +10,18 @@ use weir_config::{Target, UpstreamConfig, UpstreamProtocol};
 
 use crate::protocol::headers::hop_by_hop::has_header;
 
-/// A target, ready to be addressed.
+/// The precomputed data for addressing requests to one target.
 pub(crate) struct TargetInfo {
-    /// Path put before the request's path.
+    /// The prefix for request paths.
     base_path: String,
-    /// `host`, and `:port` where the scheme does not imply it; for requests that name no host.
+    /// The authority for requests without a host: `host`, with `:port` unless it is the scheme's default.
     authority: HeaderValue,
     scheme: Scheme,
-    /// Which HTTP it speaks, unless that is found out by TLS.
+    /// The target's HTTP version; `None` if ALPN negotiates it.
     pub(crate) version: Option<HttpVersion>,
 }
 
-/// Which HTTP a connection carries.
+/// The HTTP version of an upstream connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HttpVersion {
     Http1,
@@ -49,12 +49,12 @@ impl TargetInfo {
         }
     }
 
-    /// Puts the request in the form that goes over a connection that carries `version`, with `path` below the target's own.
+    /// Prepares `request` for a connection with the given HTTP version, and appends `path` to the target's base path.
     pub(crate) fn prepare<B: Body>(&self, request: &mut Request<B>, path: &PathAndQuery, version: HttpVersion) {
         self.prepare_exact(request, join_base_path(&self.base_path, path), version);
     }
 
-    /// The same, with `path` as it stands.
+    /// Prepares `request` for a connection with the given HTTP version, and uses `path` without the base path.
     pub(crate) fn prepare_exact<B: Body>(
         &self,
         request: &mut Request<B>,
@@ -67,8 +67,8 @@ impl TargetInfo {
         }
     }
 
-    /// Origin form (RFC 9112 §3.2.1), a Host, and a framing for a body of unknown length.
-    /// Where a method wants content, that there is none has to be said, too (RFC 9110 §8.6).
+    /// Sets the origin-form target (RFC 9112 §3.2.1), `Host`, and chunked framing for a body of unknown length. An empty body
+    /// gets `Content-Length: 0` if the method expects content (RFC 9110 §8.6).
     fn prepare_http1<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
         *request.uri_mut() = Uri::from(path);
         if request.body().is_end_stream() && expects_body(request.method()) {
@@ -85,8 +85,8 @@ impl TargetInfo {
         }
     }
 
-    /// The Host becomes `:authority`, and nothing is left of what concerns one connection (RFC 9113 §8.2.2,
-    /// §8.3.1). `TE: trailers` stays: it is allowed, and gRPC asks for it.
+    /// Moves `Host` to `:authority`, and removes connection-specific headers (RFC 9113 §8.2.2, §8.3.1). `TE: trailers` stays,
+    /// because it is allowed and gRPC requires it.
     fn prepare_http2<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
         let length = request.body().size_hint().exact();
         let length = length.filter(|length| *length > 0 || expects_body(request.method()));
@@ -98,7 +98,7 @@ impl TargetInfo {
         }
         headers.remove(header::CONNECTION);
         headers.remove(header::UPGRADE);
-        // Of a try over HTTP/1.
+        // An earlier attempt over HTTP/1 may have added it.
         headers.remove(header::TRANSFER_ENCODING);
         let host = headers.remove(header::HOST);
         let authority = |value: &HeaderValue| Authority::try_from(value.as_bytes()).ok();
@@ -116,7 +116,7 @@ impl TargetInfo {
     }
 }
 
-/// Whether `method` gives content a meaning (RFC 9110 §9.3), or is none that is known to give it none.
+/// Whether `method` defines a meaning for content (RFC 9110 §9.3), or is not known to define none.
 fn expects_body(method: &Method) -> bool {
     let others = [Method::GET, Method::HEAD, Method::DELETE, Method::OPTIONS];
     !others.contains(method)

@@ -17,7 +17,7 @@ pub(crate) struct Address {
     pub(crate) socket: SocketAddr,
     /// Among a target's available addresses, those with the lowest value get the requests. The others are standbys.
     pub(crate) priority: u32,
-    /// Multiplies the weight of the target.
+    /// The multiplier for the target's weight.
     pub(crate) weight: u32,
     /// Whether the target has this IP address with another port too.
     pub(crate) shares_ip: bool,
@@ -35,7 +35,7 @@ impl From<SocketAddr> for Address {
 }
 
 impl Address {
-    /// An address to which this host has no route ranks behind all SRV priorities (RFC 6724 §6, rule 1).
+    /// Creates an address. One to which this host has no route ranks behind all SRV priorities (RFC 6724 §6, rule 1).
     pub(crate) fn new(socket: SocketAddr, priority: u16, is_routable: impl Fn(SocketAddr) -> bool) -> Self {
         Self {
             priority: u32::from(priority) + if is_routable(socket) { 0 } else { UNROUTABLE_PENALTY },

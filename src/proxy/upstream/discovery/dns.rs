@@ -22,7 +22,7 @@ use super::address::{self, Address};
 use crate::upstream::cluster::endpoint_set::ADDRESSES_MAX;
 use crate::upstream::cluster::state::UpstreamState;
 
-/// When to look up a name next. Pure.
+/// Computes the delay until the next lookup of a name. Pure.
 #[derive(Clone, Copy, Debug)]
 struct LookupSchedule {
     ttl_min: Duration,
@@ -39,23 +39,23 @@ impl LookupSchedule {
         }
     }
 
-    /// After an answer that holds for `ttl`.
+    /// Returns the delay after an answer with `ttl`.
     fn after_answer(&mut self, ttl: Duration) -> Duration {
         self.failures = 0;
         ttl.clamp(self.ttl_min, self.ttl_max)
     }
 
-    /// After an answer that holds for `ttl`, with one family that could not be looked up.
+    /// Returns the delay after an answer with `ttl` in which one address family failed.
     fn after_partial(&mut self, ttl: Duration, rng: &mut impl RngCore) -> Duration {
         self.after_failure(rng).min(ttl.max(self.ttl_min))
     }
 
-    /// After a failure: soon, and later each time, so that a name server that is down is not kept down.
+    /// Returns the delay after a failure. It backs off exponentially, so that a failing name server can recover.
     fn after_failure(&mut self, rng: &mut impl RngCore) -> Duration {
         let pause = self.ttl_min.saturating_mul(1 << self.failures.min(16));
         self.failures = self.failures.saturating_add(1);
         let pause = pause.min(self.ttl_max);
-        // Names that fail together are not asked for together for ever.
+        // Jitter spreads the retries of names that failed together.
         pause.mul_f64(rng.random_range(0.75..=1.0))
     }
 }
@@ -65,13 +65,13 @@ impl LookupSchedule {
 pub(crate) struct Resolution {
     /// The addresses of the name itself.
     ips: Vec<IpAddr>,
-    /// Set while SRV records define the endpoints.
+    /// The SRV targets, while SRV records define the endpoints.
     targets: Option<Vec<SrvTarget>>,
     /// The endpoints that result, once there has been an answer.
     pub(crate) addresses: Option<Vec<Address>>,
 }
 
-/// The targets of an upstream that are names, with their index.
+/// Returns the index and host name of each target that needs DNS resolution.
 pub(crate) fn dns_targets(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
     let targets = config.targets.iter().enumerate();
     targets
@@ -80,7 +80,7 @@ pub(crate) fn dns_targets(config: &UpstreamConfig) -> impl Iterator<Item = (usiz
         .filter(|(_, host)| host.parse::<IpAddr>().is_err())
 }
 
-/// Looks up `name` for as long as it is polled, and tells `state` the addresses of its target.
+/// Resolves `name` repeatedly until the future is dropped, and updates the addresses of `target` in `state`.
 pub(crate) async fn resolve_loop(
     servers: Rc<RefCell<NameServers>>,
     state: Arc<UpstreamState>,

@@ -13,23 +13,22 @@ use weir_config::UpstreamConfig;
 
 use crate::upstream::cluster::state::UpstreamState;
 
-/// The addresses of services, by the texts that name them as targets: `service:NAMESPACE/NAME:PORT`. One that is missing has
-/// none.
+/// The addresses of Kubernetes Services, by target name: `service:NAMESPACE/NAME:PORT`. A missing entry means no addresses.
 pub type ServiceAddresses = BTreeMap<String, Vec<SocketAddr>>;
 
-/// The targets of an upstream that are services, with their index.
+/// Returns the index and name of each `service:` target of an upstream.
 pub(crate) fn service_targets(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
     let targets = config.targets.iter().enumerate();
     let targets = targets.filter(|(_, target)| target.unix_path().is_none());
     targets.filter_map(|(index, target)| Some((index, target.service.as_deref()?)))
 }
 
-/// One target that is a service, and what was said of it last.
+/// One `service:` target, with its last reported addresses.
 struct ServiceTarget {
     state: Arc<UpstreamState>,
     target: usize,
     service: String,
-    /// `None` before the first look.
+    /// The last reported addresses; `None` before the first update.
     addresses: Option<Vec<SocketAddr>>,
 }
 
@@ -52,7 +51,8 @@ impl ServiceTarget {
     }
 }
 
-/// Tells `states` the addresses of their services, for as long as it is polled. Without anybody who says them there are none.
+/// Updates the service addresses of `states` until the future is dropped. Without a source of addresses, the services have
+/// none.
 pub(crate) async fn watch_services(
     states: Vec<Arc<UpstreamState>>,
     known: Option<watch::Receiver<ServiceAddresses>>,
@@ -76,7 +76,7 @@ pub(crate) async fn watch_services(
             let now = known.borrow_and_update();
             targets.iter_mut().for_each(|one| one.update(&now));
         }
-        // What was said last stays, should nobody say more.
+        // The last addresses stay in use if the sender is dropped.
         if known.changed().await.is_err() {
             return;
         }

@@ -4,18 +4,18 @@
 
 use rand::{Rng, RngCore};
 
-/// Takes turns in proportion to the weights, spread evenly: of weights 5, 1, 1 the order is a a b a c a a
-/// (nginx's smooth weighted round robin).
+/// Selects endpoints in proportion to their weights, spread evenly: the weights 5, 1, 1 give the order a a b a c a a (nginx's
+/// smooth weighted round robin).
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoundRobin {
-    /// What each has saved up; unused while all weights are the same.
+    /// The accumulated credit of each endpoint; unused while all weights are equal.
     credit: Vec<i64>,
     cursor: usize,
     has_equal_weights: bool,
 }
 
 impl RoundRobin {
-    /// Turns for `weights`. `offset` makes several of them start at different places.
+    /// Creates a round robin for `weights`. `offset` makes several instances start at different endpoints.
     pub(crate) fn new(weights: &[u32], offset: usize) -> Self {
         let mut round_robin = Self {
             credit: vec![0; weights.len()],
@@ -30,7 +30,8 @@ impl RoundRobin {
         round_robin
     }
 
-    /// Turns for other `weights`; `former` says where each was before. Those that stay keep what they saved up.
+    /// Returns a round robin for new `weights`, in which remaining endpoints keep their credit. `former` maps a new index to
+    /// the old one.
     pub(crate) fn reweighted(&self, weights: &[u32], previous_index: impl Fn(usize) -> Option<usize>) -> Self {
         let credit = |index| {
             let credit = previous_index(index).and_then(|index| self.credit.get(index));
@@ -43,7 +44,7 @@ impl RoundRobin {
         }
     }
 
-    /// The next of `weights` that fits.
+    /// Returns the index of the next endpoint for which `fits` is true.
     pub(crate) fn next(&mut self, weights: &[u32], fits: impl Fn(usize) -> bool) -> Option<usize> {
         if self.has_equal_weights {
             self.next_even(weights, fits)
@@ -80,7 +81,7 @@ impl RoundRobin {
     }
 }
 
-/// Of two endpoints drawn from `usable`, the one with the lesser load for its weight. Where neither fits, the
+/// Picks two random endpoints from `usable`, and returns the one with the lower load per weight. If neither `fits`, returns the
 /// least loaded of all that do.
 pub(crate) fn least_request(
     usable: &[usize],
@@ -108,7 +109,7 @@ pub(crate) fn least_request(
     }
 }
 
-/// Two different ones of `usable`, or twice the only one.
+/// Picks two different elements of `usable` at random, or the only one twice.
 fn pick_two(usable: &[usize], rng: &mut impl RngCore) -> Option<(usize, usize)> {
     match *usable {
         [] => None,

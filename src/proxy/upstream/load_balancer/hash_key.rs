@@ -9,17 +9,17 @@ use weir_core::FormEncoded;
 
 use super::ring_hash::hash_bytes;
 
-/// What requests may be sorted by.
+/// The request attributes that consistent hashing can use.
 pub(crate) struct HashInput<'r> {
     pub(crate) headers: &'r HeaderMap,
     pub(crate) uri: &'r Uri,
     pub(crate) client: IpAddr,
-    /// Whom it is from, if somebody asked.
+    /// The consumer's name, if the request was authenticated.
     pub(crate) consumer: Option<&'r str>,
 }
 
 impl HashInput<'_> {
-    /// The hash of what `by` names; `None` where the request does not have it.
+    /// Returns the hash of the attribute `by`, or `None` if the request lacks it.
     pub(crate) fn hash(&self, by: &HashBy) -> Option<u64> {
         match by {
             HashBy::Ip => Some(match self.client {
@@ -36,7 +36,7 @@ impl HashInput<'_> {
                 let values =
                     FormEncoded::parameters(self.uri.query()?, name).map(|value| value.bytes().collect());
                 let mut values: Vec<Vec<u8>> = values.collect();
-                // Their order says nothing.
+                // The order of the values must not affect the hash.
                 values.sort_unstable();
                 (!values.is_empty()).then(|| hash_bytes(&values.join(&b',')))
             }

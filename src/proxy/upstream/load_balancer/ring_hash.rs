@@ -1,21 +1,21 @@
-//! Consistent hashing: which endpoint a key belongs to, so that few keys move when one comes or goes. Pure.
+//! Consistent hashing: maps keys to endpoints, so that few keys move when an endpoint is added or removed. Pure.
 //!
-//! Every endpoint has points on a circle of hashes; a key belongs to the first point at or after its own hash
-//! (Karger et al. 1997; libketama). The hash has a fixed key: all nodes, and all versions, agree.
+//! Every endpoint has points on a ring of hashes; a key belongs to the first point at or after its own hash (Karger et al.
+//! 1997; libketama). The hash has a fixed key, so all nodes and all versions agree.
 
 use std::hash::Hasher as _;
 
 use siphasher::sip::SipHasher13;
 
-/// Points of an endpoint of weight one: shares then differ by about a tenth.
+/// The number of ring points per unit of weight. The shares of endpoints then differ by about a tenth.
 const POINTS_PER_WEIGHT: usize = 100;
-/// Most points of a ring. Above, each endpoint gets half as many, and half again.
+/// The maximum number of points in a ring. The points per weight are halved until the ring fits.
 const POINTS_MAX: usize = 1 << 19;
 
-/// A circle of hashes.
+/// A consistent hash ring of endpoints.
 #[derive(Debug)]
 pub(crate) struct HashRing {
-    /// Hash and endpoint, by rising hash.
+    /// The hash and endpoint index of each point, sorted by hash.
     points: Box<[(u64, u32)]>,
 }
 
@@ -37,7 +37,7 @@ impl HashRing {
         Self { points }
     }
 
-    /// The endpoints in the order of preference of `hash`, with repetitions.
+    /// Returns the endpoint indices in order of preference for `hash`, with repetitions.
     pub(crate) fn walk(&self, hash: u64) -> impl Iterator<Item = usize> {
         let first = self.points.partition_point(|(point, _)| *point < hash);
         let (before, from) = self.points.split_at(first);

@@ -28,7 +28,7 @@ use crate::upstream::pool::connect::connect;
 use crate::upstream::pool::endpoint_pool::{Pool, Checkout};
 use crate::upstream::timeouts::Timeouts;
 
-/// One upstream as one worker sees it.
+/// One worker's load balancer and connection pools for one upstream.
 pub(crate) struct Upstream {
     pub(crate) state: Arc<UpstreamState>,
     worker: usize,
@@ -37,50 +37,50 @@ pub(crate) struct Upstream {
     queue: Rc<PendingQueue>,
     view: RefCell<EndpointView>,
     rng: RefCell<SmallRng>,
-    /// Copies of requests that are under way to it.
+    /// The number of mirrored requests in flight to the upstream.
     pub(crate) mirrors_in_flight: Cell<u32>,
-    /// When the log last said why a request failed.
+    /// The time at which a request failure was last logged.
     last_failure_log: Cell<Option<Instant>>,
 }
 
-/// How often the log says why requests to one upstream fail, for each worker: the access log has them all.
+/// The minimum interval between one worker's failure logs for one upstream. The access log has every failure.
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The most slow failures of one passthrough connection.
+/// The maximum number of slow connection failures for one TLS passthrough connection.
 const TCP_ATTEMPTS_MAX: usize = 3;
 
 /// Bounds the connection attempts of one request when thousands of endpoints are down.
 const FREE_ATTEMPTS_MAX: usize = 32;
 
-/// The endpoints as of one generation.
+/// One worker's view of the endpoints at one generation.
 struct EndpointView {
     generation: u64,
     snapshot: Arc<EndpointSnapshot>,
-    /// In the order of the endpoints.
+    /// The connection pool of each endpoint, in order.
     pools: Vec<Rc<Pool>>,
-    /// What they weigh; zero is not used.
+    /// The weight of each endpoint. Endpoints with weight zero are not used.
     weights: Vec<u32>,
-    /// The indices of those that are used.
+    /// The indices of the endpoints with a nonzero weight.
     usable: Vec<usize>,
     round_robin: RoundRobin,
-    /// When to look again even if the generation stays.
+    /// The time at which the view must be rebuilt, even if the generation is unchanged.
     valid_until: Option<Instant>,
 }
 
-/// What is asked of the choice of an endpoint.
+/// A request's criteria for selecting an endpoint and a connection.
 pub(crate) struct ConnectionRequest<'t> {
-    /// The hash of what the request is sorted by, if it has that.
+    /// The request's hash for consistent hashing, if it has one.
     pub(crate) hash: Option<u64>,
-    /// Endpoints to pass over while there are others.
+    /// The endpoints to skip while others are available.
     pub(crate) tried: &'t TriedEndpoints,
-    /// A connection of one's own making is wanted.
+    /// Whether the request needs a new connection instead of a pooled one.
     pub(crate) needs_new: bool,
-    /// The HTTP that it has to carry, where that matters.
+    /// The HTTP version that the connection must use, if it matters.
     pub(crate) version: Option<HttpVersion>,
 }
 
 impl Upstream {
-    /// `worker` of `workers`; workers start their rounds at different endpoints.
+    /// Creates the load balancer of `worker` out of `workers`. Each worker starts its round robin at a different endpoint.
     pub(crate) fn new(
         state: &Arc<UpstreamState>,
         (worker, workers): (usize, usize),
@@ -112,22 +112,22 @@ impl Upstream {
         upstream
     }
 
-    /// How long requests to it may take that are of no route.
+    /// Returns the upstream's timeouts, for requests without a route.
     pub(crate) fn timeouts(&self) -> Timeouts {
         Timeouts::new(&self.state.config)
     }
 
-    /// Whether it is spoken to by nothing but HTTP/1.
+    /// Whether the upstream uses only HTTP/1.
     pub(crate) fn is_http1(&self) -> bool {
         self.state.config.protocol == UpstreamProtocol::Http1
     }
 
-    /// What all workers share of it.
+    /// Returns the upstream's state that all workers share.
     pub(crate) fn state(&self) -> &Arc<UpstreamState> {
         &self.state
     }
 
-    /// Counts a request that failed, unless it was the client's doing, and says in the log why, unless it did so lately.
+    /// Counts a failed request, unless the client caused it. Logs the error, unless one was logged recently.
     pub(crate) fn record_failure(&self, error: &UpstreamError) {
         let Some(failure) = error.failure() else {
             return;
@@ -143,8 +143,8 @@ impl Upstream {
         }
     }
 
-    /// The hash that sorts a request, by what the configuration says: `None` where that is nothing, or the
-    /// request does not have it.
+    /// Returns a request's hash for consistent hashing. Returns `None` if the upstream uses another algorithm, or the request
+    /// lacks the hashed attribute.
     pub(crate) fn hash(&self, input: &HashInput<'_>) -> Option<u64> {
         match &self.state.config.balance {
             Balance::Hash(by) => input.hash(by),
@@ -161,21 +161,21 @@ impl Upstream {
             .for_each(|pool| pool.sweep(idle_ticks_max));
     }
 
-    /// What this worker counts of the upstream.
+    /// Returns this worker's counters for the upstream.
     pub(crate) fn counters(&self) -> &WorkerCounters {
         self.state.worker_counters(self.worker)
     }
 
-    /// Some time up to `longest`.
+    /// Returns a random duration of up to `longest`.
     pub(crate) fn jitter(&self, max: Duration) -> Duration {
         max.mul_f64(self.rng.borrow_mut().random_range(0.0..=1.0))
     }
 
-    /// A connection for a request, or leave to make one; waits for it where there is no room. `now` is when this
-    /// is called, and becomes when the waiting was over.
+    /// Reserves a connection, or a permit to open one, and waits if there is no capacity. `now` is the current time, and is
+    /// updated after a wait.
     ///
     /// # Errors
-    /// [`UpstreamError::Unresolved`] without endpoints, [`UpstreamError::Overloaded`] without room.
+    /// [`UpstreamError::Unresolved`] without endpoints, [`UpstreamError::Overloaded`] without capacity.
     pub(crate) async fn reserve(
         &self,
         request: &ConnectionRequest<'_>,
@@ -271,7 +271,7 @@ impl Upstream {
         };
         let reserved = tokio::time::timeout(self.state.config.pending_timeout, waiting).await;
         drop(entry);
-        // Requests that came while this one was woken queued up behind it, and found nobody to wake them.
+        // Requests that arrived while this one was being woken are queued behind it, and nothing else would wake them.
         if self.view.borrow().pools.iter().any(|pool| pool.has_capacity(None)) {
             self.queue.wake_one();
         }
@@ -281,8 +281,7 @@ impl Upstream {
         })
     }
 
-    /// Waits for the first lookup of the upstream's names, if there are no endpoints yet: as long as for a
-    /// connection.
+    /// Waits for the first lookup of the upstream's names if there are no endpoints yet, for at most the connect timeout.
     async fn wait_for_lookup(&self) {
         let mut changes = self.state.changes();
         let looked_up = async {
@@ -303,8 +302,8 @@ impl Upstream {
         pool.reserve(request.needs_new, request.version)
     }
 
-    /// Returns the next endpoint that has room. One that was tried is chosen only if there is no other. After a connection failure,
-    /// the others include standbys, ejected and unhealthy endpoints.
+    /// Returns the next endpoint that has capacity. One that was tried is chosen only if there is no other. After a connection
+    /// failure, the others include standbys, ejected and unhealthy endpoints.
     fn choose(&self, view: &mut EndpointView, request: &ConnectionRequest<'_>) -> Option<Rc<Pool>> {
         let EndpointView {
             snapshot,
@@ -345,7 +344,7 @@ impl Upstream {
         chosen.and_then(|index| pools.get(index).cloned())
     }
 
-    /// Takes in what has changed since the last request.
+    /// Rebuilds the view if the endpoints have changed or it has expired.
     fn refresh(&self, now: Instant) {
         let mut view = self.view.borrow_mut();
         let is_expired = view.valid_until.is_some_and(|until| until <= now);
@@ -356,7 +355,7 @@ impl Upstream {
             return;
         }
         let new = self.build_view(&view.pools, now);
-        // There may be thousands.
+        // A map, because there may be thousands of endpoints.
         let previous = view.pools.iter().enumerate();
         let previous: HashMap<_, _> = previous.map(|(index, pool)| (Rc::as_ptr(pool), index)).collect();
         let previous_index = |index: usize| previous.get(&Rc::as_ptr(new.pools.get(index)?)).copied();
@@ -369,9 +368,9 @@ impl Upstream {
         self.queue.wake_all();
     }
 
-    /// The endpoints as they stand, with the pools of those that are `known`.
+    /// Builds a view of the current endpoints, reusing their `known` pools.
     fn build_view(&self, known: &[Rc<Pool>], now: Instant) -> EndpointView {
-        // Read before the endpoints are, so that no change between the two goes unseen.
+        // Read before the snapshot, so that no change between the two is missed.
         let generation = self.state.generation();
         let snapshot = self.state.snapshot();
         let known: HashMap<_, _> = known
@@ -403,7 +402,7 @@ impl Upstream {
     }
 }
 
-/// The configuration has it no more: what is idle is closed, what is lent is used to its end.
+/// Retires the pools of a removed upstream: idle connections close, and those in use finish their requests.
 impl Drop for Upstream {
     fn drop(&mut self) {
         self.view.get_mut().pools.iter().for_each(|pool| pool.retire());

@@ -25,10 +25,10 @@ use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::UpstreamError;
 use crate::upstream::pool::connect::dial;
 
-/// What checks send as User-Agent, so that servers can tell them from requests.
+/// The User-Agent of health checks, so that servers can distinguish them from client requests.
 const USER_AGENT: HeaderValue = HeaderValue::from_static("weir-health-check");
 
-/// Why a check did not pass.
+/// The reason why a health check failed.
 #[derive(Debug, Error)]
 enum CheckError {
     #[error(transparent)]
@@ -41,16 +41,16 @@ enum CheckError {
     Timeout,
 }
 
-/// Checks the endpoints of `state` for as long as it is polled.
+/// Runs periodic health checks on the current endpoints of the upstream until the future is dropped.
 pub(crate) async fn run(state: Arc<UpstreamState>) {
     let mut changes = state.changes();
-    // By where an endpoint is in memory, which it keeps while it is here.
+    // Keyed by the endpoint's pointer, which is stable while the map holds its `Arc`.
     let mut tasks: HashMap<*const Endpoint, (Arc<Endpoint>, JoinSet<()>)> = HashMap::new();
     loop {
         let snapshot = state.snapshot();
         let endpoints = snapshot.endpoints.iter().map(|place| &place.endpoint);
         let current: HashSet<_> = endpoints.clone().map(Arc::as_ptr).collect();
-        // A set that is dropped ends its checks.
+        // Dropping a `JoinSet` aborts its checks.
         tasks.retain(|endpoint, _| current.contains(endpoint));
         for endpoint in endpoints {
             tasks.entry(Arc::as_ptr(endpoint)).or_insert_with(|| {
@@ -73,7 +73,7 @@ async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) 
     loop {
         let result = tokio::time::timeout(config.timeout, check(&state, &endpoint, config)).await;
         let outcome = result.unwrap_or(Err(CheckError::Timeout));
-        // That says nothing of the server.
+        // A lack of local resources is no evidence of the server's health.
         let is_local_failure = matches!(outcome, Err(CheckError::Connect(UpstreamError::ResourcesExhausted(_))));
         let passed = outcome.is_ok();
         if !is_local_failure && state.update(|endpoints| endpoints.record_check(&endpoint, passed, Instant::now())) {
@@ -83,7 +83,7 @@ async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) 
                 Err(error) => weir_telemetry::log::warn!(upstream, endpoint, %error, "endpoint is unhealthy"),
             }
         }
-        // So that nodes that started together do not check together.
+        // Jitter keeps nodes that started together from checking at the same time.
         tokio::time::sleep(config.interval.mul_f64(rng.random_range(0.9..=1.1))).await;
     }
 }
@@ -99,11 +99,11 @@ async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig
     }
     let path: PathAndQuery = config.path.parse().unwrap_or(PathAndQuery::from_static("/"));
     state.targets[endpoint.target].prepare_exact(&mut request, path, protocol);
-    // Ends the connection when the check does.
+    // Closes the connection when the check ends.
     let mut connections = JoinSet::new();
     let response = match protocol {
         HttpVersion::Http1 => {
-            // As servers speak it: a space before a colon and a folded field are mended (RFC 9112 §5.1, §5.2).
+            // Tolerate a space before a colon and folded header lines, which some servers send (RFC 9112 §5.1, §5.2).
             let mut builder = http1::Builder::new();
             builder
                 .allow_spaces_after_header_name_in_responses(true)

@@ -16,16 +16,16 @@ use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::discovery::dns;
 use crate::upstream::discovery::services::{watch_services, service_targets};
 
-/// A running thread, which ends when this is dropped.
+/// A handle to the upstream maintenance thread. Dropping it stops the thread.
 pub(crate) struct MaintenanceThread {
     _thread: BackgroundThread,
 }
 
 impl MaintenanceThread {
-    /// Starts to attend to `upstreams`; `None` when there is nothing to do.
+    /// Starts the maintenance thread for `upstreams`. Returns `None` if no upstream needs it.
     ///
     /// # Errors
-    /// When a thread cannot be made.
+    /// The thread cannot be spawned.
     pub(crate) fn start(upstreams: &Arc<Upstreams>, metrics: &Arc<ProxyMetrics>) -> io::Result<Option<Self>> {
         let needs_thread = |state: &Arc<UpstreamState>| {
             let has_names = dns::dns_targets(&state.config).next().is_some();
@@ -69,5 +69,4 @@ fn spawn_tasks(upstreams: &Upstreams, metrics: &Arc<ProxyMetrics>) {
             tokio::task::spawn_local(tls_reload::run(Arc::clone(state), Arc::clone(metrics)));
         }
     }
-    // Ends with an error when the sender is dropped, which is all that it does.
 }

@@ -1,4 +1,4 @@
-//! Reloads the changed certificates, keys and CAs of TLS to upstreams.
+//! Reloads the certificates, keys and CAs for upstream TLS when their files change.
 
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use crate::telemetry::metrics::ProxyMetrics;
 use crate::transport::tls::{POLL_INTERVAL, ReloadStatus};
 use crate::upstream::cluster::state::UpstreamState;
 
-/// Follows the files of the upstream for as long as it is polled. What they hold is for connections that are made from then
-/// on. What cannot be used changes nothing.
+/// Polls the upstream's TLS files until the future is dropped. Changes apply to new connections; invalid files leave the
+/// previous settings in place.
 pub(crate) async fn run(state: Arc<UpstreamState>, metrics: Arc<ProxyMetrics>) {
     let mut reloads = ReloadStatus::new(&metrics, Some(state.config.name.clone()));
     loop {

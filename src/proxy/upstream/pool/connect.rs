@@ -23,10 +23,10 @@ use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::UpstreamError;
 
 impl ConnectPermit {
-    /// Opens a connection, for as long as the configuration allows.
+    /// Opens a connection within the upstream's connect timeout.
     ///
     /// # Errors
-    /// [`UpstreamError`] of the kinds that happen before anything is sent.
+    /// An [`UpstreamError`] that occurred before any part of the request was sent.
     pub(crate) async fn connect(self) -> Result<Lease, UpstreamError> {
         let timeout = self.pool.state.config.connect_timeout;
         let opened = tokio::time::timeout(timeout, self.open()).await;
@@ -63,18 +63,18 @@ pub(crate) async fn connect(target: &Target, address: SocketAddr) -> Result<TcpS
         });
     }
     let connected = TcpStream::connect(address).await.and_then(|stream| {
-        // A small request must not wait for the acknowledgement of the one before it.
+        // Disable Nagle's algorithm, so that a small request does not wait for the previous one to be acknowledged.
         stream.set_nodelay(true)?;
         Ok(stream)
     });
     connected.map_err(|error| UpstreamError::from_connect(error, address))
 }
 
-/// Connects to `address`, which belongs to the target of that index, and finds out which HTTP it speaks, unless it has to
-/// be `wanted`.
+/// Connects to `address`, an endpoint of the target at index `target`. Returns the stream and its HTTP version, which is
+/// negotiated unless `wanted` requires HTTP/1.
 ///
 /// # Errors
-/// When it cannot be reached, or TLS fails.
+/// The endpoint is unreachable, or the TLS handshake fails.
 pub(crate) async fn dial(
     state: &UpstreamState,
     target: usize,
@@ -103,7 +103,7 @@ pub(crate) async fn dial(
     } else {
         HttpVersion::Http1
     };
-    // RFC 9113 §3.2: over TLS, HTTP/2 is spoken only once both ends agreed to it.
+    // RFC 9113 §3.2: HTTP/2 over TLS must be negotiated with ALPN.
     if protocol == Some(HttpVersion::Http2) && negotiated != HttpVersion::Http2 {
         return Err(tls_error("the upstream does not offer HTTP/2 (ALPN)"));
     }

@@ -23,8 +23,8 @@ use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::{WorkerCounters, UpstreamState};
 use crate::upstream::cluster::target::{HttpVersion, TargetInfo};
 
-/// A connection is not used in the last second before its server would end it, or in the last half of less: a request may be
-/// on its way for so long.
+/// The time before the server's keep-alive timeout in which a connection is no longer reused, because a request may be in
+/// transit for that long. Capped at half of the timeout.
 const KEEP_ALIVE_MARGIN: Duration = Duration::from_secs(1);
 
 /// One worker's connections to one endpoint.
@@ -35,13 +35,13 @@ pub(crate) struct Pool {
     worker: usize,
     idle: RefCell<Vec<IdleConnection>>,
     shared: RefCell<Vec<Rc<Http2Connection>>>,
-    /// Connections that are open or being opened.
+    /// The number of connections that are open or being opened.
     open_count: Rc<Cell<usize>>,
     open_max: usize,
-    /// One is being opened that others may share.
+    /// Whether a connection is being opened that may use HTTP/2, and so be shared.
     is_opening_shared: Cell<bool>,
     protocol: Cell<Option<HttpVersion>>,
-    /// The endpoint is gone: nothing is kept any more.
+    /// Whether the endpoint was removed. A retired pool stores no connections.
     is_retired: Cell<bool>,
     pub(super) ticks: Rc<TickClock>,
 }
@@ -49,7 +49,7 @@ pub(crate) struct Pool {
 struct IdleConnection {
     connection: Http1Connection,
     since_tick: u32,
-    /// When it is over before that is too long ago.
+    /// The time at which the server's keep-alive timeout or the configured idle timeout expires the connection.
     expires_at: Option<Instant>,
 }
 
@@ -59,12 +59,12 @@ impl IdleConnection {
     }
 }
 
-/// How long a connection may be idle whose server ends it after `said`.
+/// Returns how long a connection may stay idle if the server closes it after `keep_alive`.
 fn safe_idle_time(keep_alive: Duration) -> Duration {
     keep_alive - KEEP_ALIVE_MARGIN.min(keep_alive / 2)
 }
 
-/// A connection, or leave to make one.
+/// The result of a pool checkout: an open connection, or a permit to open one.
 pub(crate) enum Checkout {
     Lease(Lease),
     Connect(ConnectPermit),
@@ -102,17 +102,17 @@ impl Pool {
         &self.state.targets[self.endpoint.target]
     }
 
-    /// Whether it is of the upstream of `state`, and still in use.
+    /// Returns whether this pool belongs to the upstream `state` and has not been retired.
     pub(crate) fn belongs_to(&self, state: &Arc<UpstreamState>) -> bool {
         !self.is_retired.get() && Arc::ptr_eq(&self.state, state)
     }
 
-    /// Notes that a request to the endpoint failed.
+    /// Records a failed request to the endpoint.
     pub(crate) fn record_failure(&self) {
         self.state.record_failure(&self.endpoint, Instant::now);
     }
 
-    /// Whether the choice goes by requests in flight.
+    /// Returns whether load balancing uses the number of requests in flight.
     pub(super) fn tracks_load(&self) -> bool {
         self.state.config.balance == Balance::LeastRequest
     }
@@ -121,12 +121,13 @@ impl Pool {
         self.state.worker_counters(self.worker)
     }
 
-    /// Whether a request can be sent now, or a connection be opened for it; over HTTP that `protocol` so, where that matters.
+    /// Returns whether a request can be sent now, or a connection can be opened for it. `protocol` is the required HTTP
+    /// version, if any.
     pub(crate) fn has_capacity(&self, protocol: Option<HttpVersion>) -> bool {
         self.shared
             .borrow_mut()
             .retain(|connection| !connection.is_unusable());
-        // Those that turn out to be over make room for another.
+        // An idle connection that turns out to be closed frees capacity for a new one.
         !self.idle.borrow().is_empty()
             || self
                 .shared
@@ -136,13 +137,13 @@ impl Pool {
             || self.may_open(protocol)
     }
 
-    /// A connection that can take a request now, or leave to open one; `is_fresh` wants a new one. `None` when
-    /// there is no room.
+    /// Returns a connection that can take a request now, or a permit to open one; `None` if the pool is at capacity. With
+    /// `needs_new`, idle HTTP/1 connections are not reused.
     pub(crate) fn reserve(self: &Rc<Self>, needs_new: bool, protocol: Option<HttpVersion>) -> Option<Checkout> {
         let may_share = protocol != Some(HttpVersion::Http1);
         let shared = || may_share.then(|| self.checkout_shared()).flatten();
         let lease = if needs_new {
-            // Its idle connections may all be as dead as the one that was tried.
+            // The idle connections may all be closed, like the one that just failed.
             self.idle.borrow_mut().pop();
             shared()
         } else {
@@ -161,15 +162,15 @@ impl Pool {
         Some(Lease::shared(self, connection, true))
     }
 
-    /// The most recently used idle connection that is still open. Closed ones on the way are dropped.
+    /// Takes the most recently used idle connection that is still open, and drops any closed ones that it finds.
     fn checkout_idle(self: &Rc<Self>) -> Option<Lease> {
         let mut pooled = self.idle.borrow_mut();
         let idle = std::iter::from_fn(|| pooled.pop()).find(|idle| !idle.is_unusable())?;
         Some(Lease::new(self, Connection::Http1(idle.connection), true))
     }
 
-    /// A connection that others could share is waited for rather than joined by another, until it is known how
-    /// many can.
+    /// Returns whether a new connection may be opened. While a connection that may be shared is opening, or its stream limit is
+    /// unknown, requests that could use it wait instead.
     fn may_open(&self, protocol: Option<HttpVersion>) -> bool {
         let shared = self.shared.borrow();
         let is_settled = |it: &Rc<Http2Connection>| it.has_settings.get() || it.sender.is_closed();
@@ -177,7 +178,7 @@ impl Pool {
         self.open_count.get() < self.open_max && (protocol == Some(HttpVersion::Http1) || none_pending())
     }
 
-    /// Takes back a connection whose server ends it after `keep_alive` without a request, if it says so.
+    /// Returns an HTTP/1 connection to the pool. `keep_alive` is the idle timeout that the server announced, if any.
     pub(super) fn release(&self, line: Http1Connection, keep_alive: Option<Duration>) {
         let mut idle = self.idle.borrow_mut();
         let config = &self.state.config;
@@ -207,7 +208,8 @@ impl Pool {
         });
     }
 
-    /// Keeps nothing from now on: the endpoint is gone. What is lent is used to its end.
+    /// Retires the pool of a removed endpoint: closes idle connections and stores no more. Requests in flight run to
+    /// completion.
     pub(crate) fn retire(&self) {
         self.is_retired.set(true);
         self.idle.borrow_mut().clear();
@@ -215,10 +217,10 @@ impl Pool {
     }
 }
 
-/// Leave to open a connection. Counts as one until it is dropped.
+/// A permit to open a connection. It counts toward the pool's connection limit until it is dropped.
 pub(crate) struct ConnectPermit {
     pub(crate) pool: Rc<Pool>,
-    /// The HTTP that it has to carry, where that matters.
+    /// The HTTP version that the connection must use, if one is required.
     pub(crate) protocol: Option<HttpVersion>,
     is_shared: bool,
     /// Counts the connection for as long as it is open.
@@ -240,12 +242,12 @@ impl ConnectPermit {
         }
     }
 
-    /// What counts the connection: to be dropped when that has ended.
+    /// Takes the guard that counts the connection as open. The caller drops it when the connection closes.
     pub(crate) fn take_counter(&mut self) -> Option<CountGuard> {
         self.counter.take()
     }
 
-    /// A lease of the connection that was opened.
+    /// Returns a lease of the newly opened HTTP/1 connection.
     pub(crate) fn lease_http1(self, line: Http1Connection) -> Lease {
         if self.protocol.is_none() {
             self.pool.protocol.set(Some(HttpVersion::Http1));
@@ -253,7 +255,8 @@ impl ConnectPermit {
         Lease::new(&self.pool, Connection::Http1(line), false)
     }
 
-    /// The same, for one that others share; `silence` is its server's.
+    /// Adds the newly opened HTTP/2 connection to the pool, and returns a lease of one stream and the connection. `silence`
+    /// tracks how long the server has sent nothing.
     pub(crate) fn lease_http2(self, sender: http2::Sender, silence: Rc<SilenceTimer>) -> (Lease, Rc<Http2Connection>) {
         let pool = &self.pool;
         pool.protocol.set(Some(HttpVersion::Http2));

@@ -19,29 +19,29 @@ use crate::upstream::client::late_upload::LateUpload;
 use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::pool::endpoint_pool::Pool;
 
-/// A connection lent to one request. Dropping it closes the connection, unless others share it.
+/// A connection that one request uses. Dropping the lease closes an HTTP/1 connection; a shared HTTP/2 connection stays open.
 pub(crate) struct Lease {
-    /// `None` once it was given back.
+    /// The connection; `None` once it has been returned to the pool.
     connection: Option<Connection>,
     pool: Rc<Pool>,
-    /// It has carried a request before, and may have died since.
+    /// Whether the connection has carried an earlier request. If so, the server may have closed it since.
     pub(crate) is_reused: bool,
-    /// When the response has to have ended.
+    /// The time by which the response must be complete.
     pub(crate) deadline: Option<Instant>,
-    /// The longest pause in the body of the response.
+    /// The longest allowed pause in the response body.
     pub(crate) idle_timeout: Duration,
-    /// The request is in flight until this is dropped.
+    /// Whether the request counts as in flight until this lease is dropped.
     pub(crate) counts_in_flight: bool,
-    /// How far the body of the request has come, if it has one.
+    /// The upload progress of the request body, if there is one.
     pub(crate) upload_progress: Option<Rc<BodyProgress>>,
-    /// The server has answered in HTTP/1.0, which has no way to send a body whose
-    /// length is not known.
+    /// Whether the connection must not be reused because the server responded with HTTP/1.0, which cannot send a body of
+    /// unknown length.
     pub(crate) must_close: bool,
     /// The response is a redirect or an error, so the server may not want the rest of the request.
     pub(crate) is_rejected: bool,
-    /// How long the server keeps the connection without a request, if it says so.
+    /// The idle timeout that the server announced for the connection, if any.
     pub(crate) keep_alive: Option<Duration>,
-    /// Whose it is from now on: somebody has signed in on it.
+    /// The client connection to which this connection is pinned after NTLM or Negotiate authentication.
     pub(crate) pin: Option<Rc<PinnedConnection>>,
 }
 
@@ -71,7 +71,7 @@ impl Lease {
         }
     }
 
-    /// A connection on which `pin` has signed in before.
+    /// Returns a lease of a connection that is already pinned to a client.
     pub(crate) fn pinned(pool: &Rc<Pool>, line: Http1Connection, pin: &Rc<PinnedConnection>) -> Self {
         let mut lease = Self::new(pool, Connection::Http1(line), true);
         lease.pin = Some(Rc::clone(pin));
@@ -95,7 +95,7 @@ impl Lease {
         }
     }
 
-    /// By which requests are sent.
+    /// Returns the connection on which the request is sent.
     pub(crate) fn connection(&self) -> &Connection {
         self.connection
             .as_ref()
@@ -149,7 +149,8 @@ impl Lease {
         }
     }
 
-    /// The server's end of the connection, which has switched protocols; `None` where it cannot have, or is closed.
+    /// Converts a connection that has switched protocols into the upstream end of a tunnel. Returns `None` if it is not HTTP/1
+    /// or is closed.
     pub(crate) fn into_tunnel(mut self) -> Option<TunnelStream> {
         match self.connection.take_if(|it| it.is_http1()) {
             Some(Connection::Http1(line)) => line.into_tunnel(),
@@ -157,7 +158,7 @@ impl Lease {
         }
     }
 
-    /// How far the body of the request has come, if it has one.
+    /// Returns the upload progress of the request body, if there is one.
     pub(crate) fn upload_progress(&self) -> Option<&BodyProgress> {
         self.upload_progress.as_deref()
     }
@@ -167,24 +168,24 @@ impl Lease {
         matches!(&self.connection, Some(Connection::Http1(line)) if line.is_undelivered())
     }
 
-    /// Notes that the server takes no further requests over this connection.
+    /// Records that the server accepts no further requests on this HTTP/2 connection.
     pub(crate) fn mark_draining(&self) {
         if let Some(Connection::Http2(connection, _)) = &self.connection {
             connection.has_goaway.set(true);
         }
     }
 
-    /// Notes that the server broke off a response.
+    /// Records that the server aborted a response.
     pub(crate) fn record_failure(&self) {
         self.pool.record_failure();
     }
 
-    /// Counts a response that did not come to its end, whoever is to blame.
+    /// Counts an incomplete response in the metrics, regardless of which side caused it.
     pub(crate) fn count_failure(&self, failure: UpstreamFailure) {
         self.pool.slot().record_failure(failure);
     }
 
-    /// Watches over the body of the response.
+    /// Returns a timer that enforces the idle timeout and the deadline of the response body.
     pub(crate) fn body_timer(&self) -> BodyTimer {
         BodyTimer::new(self.idle_timeout, self.deadline)
     }

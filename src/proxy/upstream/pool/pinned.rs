@@ -18,20 +18,20 @@ use crate::upstream::cluster::state::UpstreamState;
 /// The schemes that authenticate connections.
 const SCHEMES: [&str; 2] = ["NTLM", "Negotiate"];
 
-/// The upstream connection of one client connection, while no request is under way on it.
+/// Holds the upstream connection that is pinned to one client connection, between requests.
 #[derive(Default)]
 pub(crate) struct PinnedConnection {
     idle: RefCell<Option<(Rc<Pool>, Http1Connection)>>,
 }
 
 impl PinnedConnection {
-    /// Keeps a connection for the client's next request. One that it had before is closed.
+    /// Stores a connection for the client's next request, and closes any previous one.
     pub(crate) fn store(&self, pool: &Rc<Pool>, line: Http1Connection) {
         self.idle.replace(Some((Rc::clone(pool), line)));
     }
 
-    /// The connection that the client has to the upstream of `state`, once its last exchange is over; `None` where there is none, or its
-    /// server has closed it.
+    /// Leases the pinned connection to the upstream `state`, after its previous exchange has finished. Returns `None` if there
+    /// is none, or if the server has closed it.
     pub(crate) async fn lease(self: &Rc<Self>, state: &Arc<UpstreamState>) -> Option<Lease> {
         let is_match = |(pool, _): &mut (Rc<Pool>, Http1Connection)| pool.belongs_to(state);
         let (pool, line) = self.idle.borrow_mut().take_if(is_match)?;
@@ -39,18 +39,18 @@ impl PinnedConnection {
         is_open.then(|| Lease::pinned(&pool, line, self))
     }
 
-    /// Whether there is a connection, to any upstream.
+    /// Returns whether a connection to any upstream is stored.
     pub(crate) fn is_present(&self) -> bool {
         self.idle.borrow().is_some()
     }
 }
 
-/// Whether a request with `headers` signs its connection in.
+/// Returns whether the request `headers` authenticate the connection with NTLM or Negotiate.
 pub(crate) fn has_connection_auth(headers: &HeaderMap) -> bool {
     has_scheme(headers, &header::AUTHORIZATION)
 }
 
-/// Whether a response with `headers` asks for that, or goes on with it.
+/// Returns whether the response `headers` start or continue an NTLM or Negotiate challenge.
 pub(crate) fn requests_connection_auth(headers: &HeaderMap) -> bool {
     has_scheme(headers, &header::WWW_AUTHENTICATE)
 }

@@ -19,31 +19,31 @@ pub(crate) struct UpstreamResponse {
     pub(crate) lease: Lease,
 }
 
-/// How one exchange over one connection ended.
+/// The result of sending a request once over one connection.
 #[expect(
     clippy::large_enum_variant,
     reason = "a box would cost the common case an allocation"
 )]
 pub(crate) enum AttemptResult {
     Response(UpstreamResponse),
-    /// Not a byte of it was written.
+    /// No byte of the request was written. Contains its unused body.
     Unsent(RequestBody),
-    /// There is no response; whether the request was lost.
+    /// No response arrived. If the request was lost, the `LossReason` says whether the server may have processed it.
     Failed(UpstreamError, Option<LossReason>),
 }
 
-/// How long to wait for the head of a response.
+/// The timer for the response headers of one attempt.
 pub(crate) struct ResponseTimer {
-    /// `None`: for ever.
+    /// The response timeout; `None` waits indefinitely.
     pub(crate) timeout: Option<Duration>,
     pub(crate) started: Instant,
 }
 
 impl ResponseTimer {
-    /// Waits for what comes of a request that is being `sent`, whose body has come as far as `progress` says.
+    /// Waits for the result of `sent`. The timeout restarts whenever `progress` shows that the request body has advanced.
     ///
     /// # Errors
-    /// Nothing comes in time.
+    /// The response timed out, or the client stopped sending its body.
     pub(crate) async fn wait(
         &self,
         mut sent: Pin<&mut impl Future<Output = SendResult>>,
@@ -57,7 +57,7 @@ impl ResponseTimer {
             if let Ok(sent) = tokio::time::timeout_at(deadline, sent.as_mut()).await {
                 return Ok(sent);
             }
-            // The upstream's time starts when it has the whole request; until then, it must only move.
+            // The response timeout starts once the whole request is sent; until then, the upload only has to make progress.
             let moved_at = progress.and_then(BodyProgress::last_frame_at);
             match moved_at.map(|at| at + timeout) {
                 Some(later) if later > deadline => deadline = later,
@@ -71,7 +71,7 @@ impl ResponseTimer {
 }
 
 impl AttemptResult {
-    /// What came over `lease` of a request whose body has come as far as `progress` says.
+    /// Classifies the result of an attempt over `lease`. `progress` is the upload progress of the request body.
     pub(crate) fn new(
         result: Result<SendResult, UpstreamError>,
         mut lease: Lease,
@@ -124,8 +124,8 @@ mod tests {
 
     use super::*;
 
-    /// How many seconds a server has that never answers, when the only frame of the request's body goes out after
-    /// `frame_at` seconds.
+    /// Returns the seconds until the timeout for a server that never responds, if the only frame of the request body is sent
+    /// after `frame_at` seconds.
     async fn timeout_seconds(frame_at: u64) -> u64 {
         let begun = Instant::now();
         let progress = BodyProgress::default();

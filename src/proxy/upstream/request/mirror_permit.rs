@@ -4,14 +4,15 @@ use std::rc::Rc;
 
 use crate::upstream::load_balancer::worker::Upstream;
 
-/// Most copies that one worker has under way to one upstream, so that one that hangs holds few bodies and connections.
+/// The maximum number of mirrored requests in flight per worker and upstream. It limits the bodies and connections that a
+/// stalled upstream can hold.
 const IN_FLIGHT_MAX: u32 = 100;
 
-/// A copy that is under way, until this is dropped.
+/// A permit for one mirrored request in flight, released on drop.
 pub(crate) struct MirrorPermit(Rc<Upstream>);
 
 impl MirrorPermit {
-    /// `None` while there are enough.
+    /// Returns a permit, or `None` if `upstream` is at the limit.
     pub(crate) fn try_acquire(upstream: &Rc<Upstream>) -> Option<Self> {
         let in_flight = upstream.mirrors_in_flight.get();
         (in_flight < IN_FLIGHT_MAX).then(|| {
@@ -20,12 +21,12 @@ impl MirrorPermit {
         })
     }
 
-    /// Where it goes.
+    /// Returns the upstream that receives the mirrored request.
     pub(crate) fn upstream(&self) -> &Upstream {
         &self.0
     }
 
-    /// The largest body that is kept for a copy: that which is kept for another try.
+    /// Returns the largest body that is buffered for mirroring, which is the same limit as for retries.
     pub(crate) fn body_bytes_max(&self) -> usize {
         self.0.state.config.retries.body_bytes_max
     }

@@ -6,11 +6,11 @@ use http::{Method, Request};
 
 use crate::protocol::body::{ClientBody, ReplayBuffer, BodyProgress, RequestBody};
 
-/// A handle on a request body that is being sent.
+/// A handle to the buffered copy of a request body, from which a retry can resend it.
 pub(crate) struct RetryBody(Option<(Rc<ReplayBuffer<ClientBody>>, Rc<BodyProgress>)>);
 
 impl RetryBody {
-    /// Returns `None` if `body` is not kept.
+    /// Returns a handle to `body`, or `None` if it is streamed without buffering.
     pub(crate) fn new(body: &RequestBody) -> Option<Self> {
         match body {
             RequestBody::Empty => Some(Self(None)),
@@ -19,7 +19,7 @@ impl RetryBody {
         }
     }
 
-    /// Returns the body from its beginning, or `None` if it was too large to keep.
+    /// Returns the body from its beginning, or `None` if it was too large to buffer.
     pub(crate) fn into_body(self) -> Option<RequestBody> {
         match self.0 {
             Some((buffer, progress)) => Some(RequestBody::Replayed(buffer.replay()?, progress)),
@@ -38,8 +38,8 @@ pub(crate) fn clone_head(request: &Request<RequestBody>) -> Request<RequestBody>
     head
 }
 
-/// Whether sending a request twice has the effect of sending it once (RFC 9110 §9.2.2). The last four are read-only like
-/// GET, with the query in the body.
+/// Returns whether sending a request twice has the same effect as sending it once (RFC 9110 §9.2.2). PROPFIND, REPORT, SEARCH
+/// and QUERY are read-only like GET, with the query in the body.
 pub(crate) fn is_idempotent(method: &Method) -> bool {
     matches!(
         method.as_str(),

@@ -1,10 +1,10 @@
 //! Sends one request to an upstream over an idle or a new connection, and retries it when that is safe.
 //!
-//! A failed connection attempt is always retried on another endpoint, because nothing was sent. Any other retry is safe only
-//! if sending the request twice has the effect of sending it once: the request was never written, or the server reports that
-//! it did not process it (RFC 9113 §6.8, §8.7) or received none of it (RFC 9110 §15.5.9, `client::socket`), or it is idempotent
-//! (RFC 9110 §9.2.2, RFC 9112 §9.3.1). Its body, if any, must also have been kept. Retries are bounded by the number of
-//! tries and by the upstream's budget. Only refused connections and the replacement of one closed pooled connection are not
+//! A failed connection attempt is always retried on another endpoint, because nothing was sent. Any other retry is safe only if
+//! sending the request twice has the effect of sending it once: the request was never written, or the server reports that it
+//! did not process it (RFC 9113 §6.8, §8.7) or received none of it (RFC 9110 §15.5.9, `client::socket`), or it is idempotent
+//! (RFC 9110 §9.2.2, RFC 9112 §9.3.1). Its body, if any, must also have been buffered. Retries are bounded by the number of
+//! attempts and by the upstream's budget. Only refused connections and the replacement of one closed pooled connection are not
 //! counted. There is no retry after the response headers have been forwarded.
 
 #![expect(clippy::disallowed_methods, reason = "reads the clock and randomness")]
@@ -64,25 +64,25 @@ pub(crate) struct ForwardParams<'r> {
     pub(crate) options: SendOptions,
 }
 
-/// A request, and the state of its tries on the endpoints of an upstream.
+/// A request, and the state of the attempts to send it to the endpoints of an upstream.
 ///
 /// It owns the request to keep the futures below small, because each is copied as a whole before it runs.
 pub(crate) struct Attempts<'r> {
     upstream: &'r Upstream,
     params: ForwardParams<'r>,
-    /// Each try takes its body, and leaves the headers.
+    /// The request to send. Each attempt takes the body and leaves the headers.
     request: Request<RequestBody>,
     /// Whether the client sent a Host. Otherwise each endpoint adds its own.
     has_host: bool,
-    /// The body of the current try, if it may be sent again.
+    /// The body of the current attempt, if it may be sent again.
     retry_body: Option<RetryBody>,
     is_idempotent: bool,
-    /// Tries that remain, the next one included.
+    /// The number of attempts that remain, including the next one.
     remaining: u32,
     /// The number of retries so far, excluding those of connection attempts.
     retries: u32,
     tried: TriedEndpoints,
-    /// Whether a closed pooled connection was replaced. All further tries then need a new connection.
+    /// Whether a closed pooled connection was replaced. All further attempts then need a new connection.
     needs_new_conn: bool,
     /// The required HTTP version, if any.
     protocol: Option<HttpVersion>,
@@ -101,11 +101,11 @@ impl Drop for Attempts<'_> {
     }
 }
 
-/// The result of a try: the final result of the request, or the delay before the next try.
+/// The step after an attempt: the final result of the request, or the delay before the next attempt.
 type NextStep = ControlFlow<Result<UpstreamResponse, UpstreamError>, Duration>;
 
 impl<'r> Attempts<'r> {
-    /// Counts `request` as in flight to `upstream` from now on.
+    /// Prepares the attempts, and starts counting `request` as in flight to `upstream`.
     pub(crate) fn new(
         upstream: &'r Upstream,
         params: ForwardParams<'r>,
@@ -119,7 +119,7 @@ impl<'r> Attempts<'r> {
         }
         // HTTP/2 has no upgrades (RFC 9113 §8.6).
         let is_upgrade = has_header(request.headers(), &header::UPGRADE);
-        // It has no connection-based authentication either.
+        // HTTP/2 has no connection-based authentication either.
         let authenticates = has_connection_auth(request.headers());
         let is_auto_protocol = config.protocol == UpstreamProtocol::Auto;
         Self {
@@ -225,7 +225,7 @@ impl<'r> Attempts<'r> {
         lease
     }
 
-    /// Waits for the connection to which the client `is_pinned`, or for room in a pool.
+    /// Waits for the client's pinned connection if `is_pinned`, or else for capacity in a pool.
     async fn wait_for_lease(
         &mut self,
         is_pinned: bool,
@@ -276,7 +276,7 @@ impl<'r> Attempts<'r> {
         }
     }
 
-    /// Addresses the request to the endpoint of `lease`, sends it, and keeps the body for a retry.
+    /// Addresses the request to the endpoint of `lease`, sends it, and buffers the body for a retry.
     fn send(&mut self, lease: &Lease, now: Instant) -> impl Future<Output = SendResult> + use<> {
         if (lease.protocol() == HttpVersion::Http2 || lease.is_reused) && !self.params.options.is_memory_low {
             let bytes_max = self.config().retries.body_bytes_max;
@@ -302,7 +302,7 @@ impl<'r> Attempts<'r> {
         }
     }
 
-    /// Decides the next step from the result of a try.
+    /// Decides the next step from the result of an attempt.
     fn next_step(
         &mut self,
         outcome: Result<SendResult, UpstreamError>,
@@ -417,15 +417,15 @@ impl<'r> Attempts<'r> {
         NextStep::Break(Err(error))
     }
 
-    /// Restores the kept body for the next try. Returns false if there is none.
+    /// Restores the buffered body for the next attempt. Returns false if there is none.
     #[cold]
     fn restore_body(&mut self) -> bool {
         let body = self.retry_body.take().and_then(RetryBody::into_body);
         body.map(|body| self.prepare_retry(body)).is_some()
     }
 
-    /// Returns whether to retry over a new connection, after that of `pool` closed before the server processed the request.
-    /// The first replacement is not counted. Later ones have the same limit as failed connection attempts.
+    /// Returns whether to retry over a new connection, after a connection of `pool` closed before the server processed the
+    /// request. The first replacement is not counted. Later ones have the same limit as failed connection attempts.
     fn replace_connection(&mut self, pool: &Rc<Pool>) -> bool {
         if !self.needs_new_conn {
             self.needs_new_conn = true;
@@ -442,7 +442,7 @@ impl<'r> Attempts<'r> {
         self.config().retries.on_statuses.contains(&status)
     }
 
-    /// Whether there are tries left, and the budget allows one.
+    /// Returns whether attempts remain and the retry budget allows another.
     #[cold]
     fn may_retry(&mut self) -> bool {
         if self.remaining == 0 {
@@ -459,7 +459,7 @@ impl<'r> Attempts<'r> {
         self.permit.is_some()
     }
 
-    /// Records that `pool` has failed. Returns the delay before the next try.
+    /// Records a retry after a failure on `pool`. Returns the backoff before the next attempt.
     #[cold]
     fn begin_retry(&mut self, pool: &Rc<Pool>) -> Duration {
         self.upstream.counters().retries.add(1);
@@ -469,7 +469,7 @@ impl<'r> Attempts<'r> {
         self.upstream.jitter(delay_max)
     }
 
-    /// Whether to keep the body for a retry over another connection than `lease`, because a retry may be both safe and
+    /// Returns whether to buffer the body, which is useful if a retry after the attempt on `lease` may be both safe and
     /// allowed.
     fn should_buffer_body(&self, lease: &Lease) -> bool {
         let has_retries = self.remaining > 0 && retries_responses(self.config());
@@ -480,7 +480,7 @@ impl<'r> Attempts<'r> {
     }
 }
 
-/// Whether a response has the form in which servers report that they close an idle connection.
+/// Returns whether a response is a 408 with `Connection: close`, which servers send when they close an idle connection.
 fn is_idle_timeout(UpstreamResponse { response, lease }: &UpstreamResponse) -> bool {
     let waits_for_client = lease.upload_progress().is_some_and(BodyProgress::waits_for_client);
     response.status() == StatusCode::REQUEST_TIMEOUT && has_connection_close(response.headers()) && !waits_for_client

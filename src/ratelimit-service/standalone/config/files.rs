@@ -25,10 +25,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 const ENTRIES_MAX: usize = 16_384;
 
-/// The directory at one moment.
+/// The contents of the configuration directory at one poll.
 #[derive(Clone, PartialEq)]
 struct DirSnapshot {
-    /// Changes when `RUNTIME_ROOT` is replaced: its target and its inode.
+    /// The target and inode of `RUNTIME_ROOT`, which change when it is replaced.
     root: Option<(PathBuf, u64)>,
     files: Result<ConfigFiles, ConfigError>,
 }
@@ -123,7 +123,7 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
         let Err(cause) = visit() else { continue };
         let is_optional = !requires_directory || path != settings.directory;
         match cause.kind() {
-            // The original skips it too. It is transient while a key is being removed from a ConfigMap.
+            // envoyproxy/ratelimit skips it too. It is transient while a key is being removed from a ConfigMap.
             io::ErrorKind::NotFound if is_optional && path.is_symlink() => {
                 let path = path.display();
                 contents
@@ -131,7 +131,7 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
                     .push(format!("{path}: the target of the link is missing"));
             }
             io::ErrorKind::NotFound if is_optional => {}
-            // Such as `lost+found` on a volume. The original skips it too.
+            // Such as `lost+found` on a volume. envoyproxy/ratelimit skips it too.
             io::ErrorKind::PermissionDenied if is_optional && path.is_dir() => {
                 contents.warnings.push(format!("{}: {cause}", path.display()));
             }

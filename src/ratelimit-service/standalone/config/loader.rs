@@ -13,17 +13,17 @@ use crate::descriptors::tree::{ConfiguredLimit, Descriptor, DuplicateError, Node
 use crate::protocol::unit::Unit;
 use crate::validation::ENTRIES_MAX;
 
-/// Most descriptors in all domains: three of the largest Envoy Gateway policies.
+/// The maximum number of descriptors in all domains: enough for three of the largest Envoy Gateway policies.
 const DESCRIPTORS_MAX: usize = 1 << 20;
-/// Longer rule names end in a hash instead.
+/// The length at which a rule name is truncated and a hash is appended.
 const RULE_NAME_BYTES_MAX: usize = 512;
 
-/// A descriptor as it was written.
+/// A parsed descriptor that has not been validated yet.
 pub(crate) struct RawDescriptor<C> {
-    /// Has no policy yet.
+    /// The descriptor, with its `policy` still unset.
     pub(crate) descriptor: Descriptor,
     pub(crate) limit: Option<RawLimit>,
-    /// Converted one level at a time, so that nothing recurses.
+    /// The unconverted child descriptors. They are converted one level at a time to avoid recursion.
     pub(crate) children: Vec<C>,
 }
 
@@ -31,11 +31,11 @@ pub(crate) struct RawLimit {
     pub(crate) unit: String,
     pub(crate) requests_per_unit: u32,
     pub(crate) unlimited: bool,
-    /// Has no amount yet.
+    /// The options of the limit. The limit itself is filled in during validation.
     pub(crate) policy: LimitPolicy,
 }
 
-/// Collects domains.
+/// Validates domains and collects them in a [`Tree`].
 pub(crate) struct Loader {
     tree: Tree,
     merge_domains: bool,

@@ -26,10 +26,10 @@ use crate::standalone::{ConfigUpdate, grpc_client};
 
 const METHOD: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 const TYPE_URL: &str = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
-/// Largest response; envoyproxy/ratelimit accepts 4 MiB by default.
+/// The maximum size of an xDS response. envoyproxy/ratelimit accepts 4 MiB by default.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// First and longest pause before reconnecting. Short, because a new replica enforces nothing meanwhile.
+/// The initial and maximum delay before reconnecting. Both are short, because a new replica enforces nothing meanwhile.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
 /// go-control-plane answers a NACK with the same response at once, so a repeated NACK is delayed.
 const REPEATED_NACK_DELAY: Duration = Duration::from_secs(1);

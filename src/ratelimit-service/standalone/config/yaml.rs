@@ -10,7 +10,7 @@ use weir_config::yaml::{Bounds, Budget, serde_options};
 use super::loader::{Loader, RawDescriptor, RawLimit, error, file_origin};
 use crate::descriptors::tree::{Descriptor, LimitPolicy};
 
-/// One file may take all of its directory's size.
+/// The size limits of one YAML file, which may use the whole byte limit of the directory.
 const BOUNDS: Bounds = Bounds {
     bytes: BYTES_MAX,
     nodes: 4_000_000,
@@ -31,7 +31,8 @@ const DESCRIPTOR_KEYS: &[&str] = &[
 ];
 const LIMIT_KEYS: &[&str] = &["unit", "requests_per_unit", "unlimited", "name", "replaces"];
 
-/// Any mapping of a file. The original accepts each known key at every level, and ignores misplaced ones.
+/// A YAML mapping at any level of a file. envoyproxy/ratelimit accepts each known key at every level, and ignores misplaced
+/// ones.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Section {
@@ -165,5 +166,5 @@ impl Section {
     }
 }
 
-/// Bounds of one directory, far above the 1 MiB of a ConfigMap.
+/// The maximum total size of a configuration directory, far above the 1 MiB of a ConfigMap.
 pub(crate) const BYTES_MAX: usize = 64 << 20;

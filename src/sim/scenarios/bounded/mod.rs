@@ -1,6 +1,7 @@
-//! Random schedules of bounded mode: one seed makes a cluster, its clocks, its traffic and its misfortunes. Every
-//! admission is judged; in the end, when the network is whole, everybody has to have a share again, and the whole
-//! limit has to be admitted.
+//! Random schedules for bounded mode: one seed generates a cluster, its clocks, its traffic and its faults.
+//!
+//! Every admission is checked. After the network heals, every node must get a share again, and the whole limit must be
+//! admitted.
 
 mod random;
 
@@ -20,89 +21,88 @@ use crate::requests::request::{Request, WaitReport};
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
-/// A switch of mode is announced so long ahead.
+/// The time from the announcement of a mode switch until it takes effect.
 const SWITCH_NOTICE: Duration = Duration::from_secs(5);
-/// Membership has noticed by then who is gone and who is back, and everybody has heard of everybody.
+/// The time within which membership detects all stops and restarts, and every node learns of every other.
 const DETECTION_TIME: Duration = Duration::from_millis(1_200);
-/// The operator has given up all that stopped by then, as soon as he heard of it.
+/// The longest time that the operator takes to remove all stopped nodes from the roster.
 const FORGET_TIMEOUT: Duration = Duration::from_secs(10);
-/// Windows within which everybody has a share again.
+/// The number of windows within which every node must have a share again.
 const WINDOWS_TO_HEAL: u32 = 3;
-/// So much more than its limit is offered in the end.
+/// The multiple of the limit that is offered in the final phase.
 const OVERLOAD_FACTOR: u64 = 10;
-/// What reaches a node within the window by its own clock is answered within it, if it comes so long before its
-/// end.
+/// A request that arrives at least this long before a window ends, by the node's clock, is decided within that window.
 const WINDOW_END_MARGIN: Duration = Duration::from_millis(110);
 
-/// One request to come.
+/// A scheduled request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Arrival {
-    /// When.
+    /// The arrival time.
     pub at: Duration,
-    /// Whose.
+    /// The client's number.
     pub client: u64,
-    /// To which node, of those that take requests.
+    /// Selects the receiving node, modulo the number of serving nodes.
     pub choice: u64,
-    /// How much it costs.
+    /// The request's cost.
     pub hits: u32,
-    /// Its client goes away after so long.
+    /// The time after which the client disconnects.
     pub stays: Duration,
 }
 
-/// How requests spread over nodes and time.
+/// The distribution of requests over nodes and time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spread {
-    /// Over all nodes, at random times.
+    /// Requests go to all nodes, at random times.
     Even,
-    /// To one node.
+    /// All requests go to one node.
     OneNode,
-    /// Over all nodes, each window's at its beginning.
+    /// Requests go to all nodes, at the start of each window.
     Burst,
 }
 
-/// What one seed stands for.
+/// The cluster, faults and requests of one bounded mode run.
 #[derive(Clone, Debug)]
 pub struct BoundedSchedule {
-    /// The world.
+    /// The cluster's settings.
     pub world: WorldConfig,
-    /// What happens when.
+    /// The faults, with their times.
     pub faults: Vec<(Duration, Fault)>,
-    /// Requests, in order.
+    /// The requests, in order of arrival.
     pub requests: Vec<Arrival>,
-    /// How long requests wait for rights.
+    /// The longest wait of a request for tokens.
     pub wait: Duration,
-    /// When the faults are over.
+    /// The time at which the faults end.
     pub heals_at: Duration,
-    /// More keys live than a table holds.
+    /// Whether there are more keys than a table can store.
     pub overflows: bool,
-    /// How requests spread in the end.
+    /// The distribution of requests in the final overload phase.
     pub spread: Spread,
-    /// What each of them costs then.
+    /// The cost of each request in the final overload phase.
     pub hits: u32,
 }
 
-/// What a schedule that held came to.
+/// The results of a schedule that violated no invariant.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BoundedReport {
     /// Requests offered.
     pub offered: u64,
     /// Requests admitted.
     pub admitted: u64,
-    /// Admissions that were judged by the limit.
+    /// Admissions that were checked against the limit.
     pub judged: u64,
-    /// Rows that came to exactly their limit.
+    /// Rows that reached exactly their limit.
     pub filled: u64,
-    /// What became of the requests.
+    /// The outcomes of the requests.
     pub waits: WaitReport,
-    /// What went wrong on purpose.
+    /// The injected faults that occurred.
     pub faults: FaultReport,
-    /// Shares taken by those that live in the end.
+    /// Shares taken by the nodes that are serving at the end.
     pub shares: u64,
-    /// Hits granted by those that live in the end.
+    /// Tokens granted by the nodes that are serving at the end.
     pub granted: u64,
-    /// Hits admitted in the end, and what could be.
+    /// The hits admitted in the final overload phase, and the maximum possible.
     pub last: (u64, u64),
-    /// Where the end was not judged, since the limit could not be spent exactly.
+    /// Whether the final overload phase was not checked, because the limit could not be spent exactly.
     pub unjudged: bool,
 }
 
@@ -180,10 +180,10 @@ fn periods(world: &World) -> impl Iterator<Item = Period> {
     world.rule(0).windows.iter().map(|window| window.period)
 }
 
-/// The network is whole, and the operator gives up whoever has stopped: within three windows everybody has a share.
+/// Heals the network and removes stopped nodes from the roster. Checks that every node has a share within three windows.
 fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violation> {
     world.heal();
-    // One after the other, or so many that know of no group might found another.
+    // Restart one at a time, or enough nodes without a known group might found a second one.
     for node in 0..world.nodes.len() {
         if world.serving().len() < schedule.world.nodes && !world.nodes[node].alive {
             world.inject(&Fault::Restart { node });
@@ -198,7 +198,7 @@ fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violatio
         world.inject(&Fault::Switch { mode });
         world.run_until(world.now() + SWITCH_NOTICE)?;
     }
-    // Until no `weir roster` shows one.
+    // Repeat until no roster lists a stopped node.
     let deadline = world.now() + FORGET_TIMEOUT;
     while world.roster_has_stopped() && world.now() < deadline {
         world.forget_stopped()?;
@@ -211,7 +211,7 @@ fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violatio
         .as_ref()
         .map_or(Duration::ZERO, |b| b.roster.skew);
     world.run_until(world.now() + longest * WINDOWS_TO_HEAL + skew)?;
-    // Not just where a window begins.
+    // Check in the middle of a window, not at its start.
     let shortest = periods(world).min_by_key(|period| period.nominal());
     if let Some(period) = shortest {
         let window = period.window_at(world.true_wall());
@@ -229,7 +229,8 @@ fn gossip_delay(schedule: &BoundedSchedule) -> Duration {
         .map_or(Duration::ZERO, |b| b.news_delay)
 }
 
-/// On a healthy network, ten times the limit is offered to a new key within one window.
+/// Offers ten times the limit to a new key within one window, on a healthy network, and checks that the whole limit is
+/// admitted.
 fn exhaust_limit(
     world: &mut World,
     schedule: &BoundedSchedule,
@@ -301,7 +302,7 @@ fn exhaust_limit(
     } else {
         spendable * 99 / 100
     };
-    // Who lacks rights in one window gives away those of the other, so that two may swap.
+    // A node that lacks tokens in one window gives away those of the other, so two nodes may swap tokens.
     let may_swap = world.rule(0).windows.len() > 1 && schedule.spread == Spread::Burst;
     let is_checked = !may_swap && !schedule.overflows && world.all_have_shares() && (has_long_wait || is_large);
     if is_checked && admitted < needed {
@@ -317,12 +318,12 @@ fn exhaust_limit(
 }
 
 impl World {
-    /// What a right wall clock shows.
+    /// Returns the true wall-clock time.
     pub(crate) fn true_wall(&self) -> UnixMillis {
         self.config.starts_at.plus(self.now)
     }
 
-    /// Whether a node that takes requests counts one that has stopped.
+    /// Returns whether the roster of a serving node has a member that has stopped.
     fn roster_has_stopped(&self) -> bool {
         let mut states = self
             .serving()
@@ -345,7 +346,7 @@ impl World {
         modes.any(|bounded| bounded.mode().mode != SyncMode::Bounded)
     }
 
-    /// From now on every link is that of a quiet data centre.
+    /// Resets every link to the default: low delay and no loss.
     fn reset_links(&mut self) {
         self.network.set_link(Link::default());
     }
@@ -360,7 +361,7 @@ impl World {
             })
     }
 
-    /// Every node that takes requests has a share of every window in progress, unless too few have gathered.
+    /// Checks that every serving node has a share of every current window, unless too few nodes have joined.
     fn check_shares(&self) -> Result<(), Violation> {
         for node in self.serving() {
             let Some(bounded) = &self.nodes[node].bounded else {

@@ -16,7 +16,7 @@ use crate::scenarios::gossip::simulated_rule;
 use crate::world::config::{BoundedWorld, WorldConfig};
 
 impl BoundedSchedule {
-    /// The schedule of `seed`.
+    /// Generates the schedule for `seed`.
     #[must_use]
     pub fn random(seed: u64) -> Self {
         let rng = &mut SmallRng::seed_from_u64(seed ^ 0x626f_756e_6465_6400);
@@ -68,8 +68,8 @@ impl BoundedSchedule {
         schedule
     }
 
-    /// `nodes` nodes with right clocks, where nothing happens before the end: ten times the limit of
-    /// `window`, in requests of `hits`.
+    /// Returns a schedule for `nodes` nodes with exact clocks and no faults. Only the final phase has traffic: ten times the
+    /// limit of `window`, in requests that cost `hits`.
     #[must_use]
     pub fn quiet(nodes: usize, window: WindowLimit, spread: Spread, hits: u32) -> Self {
         let bounded = BoundedWorld {
@@ -95,7 +95,7 @@ impl BoundedSchedule {
         }
     }
 
-    /// The cluster starts in another mode, and is switched.
+    /// Makes the cluster start in another mode, and switch to bounded mode later.
     fn add_mode_switch(&mut self, rng: &mut SmallRng) {
         let modes = [SyncMode::Local, SyncMode::Gossip];
         self.world.mode = modes[rng.random_range(0..2)];
@@ -118,7 +118,7 @@ fn random_windows(rng: &mut SmallRng) -> Vec<WindowLimit> {
         1 => rng.random_range(100..=300_u64),
         _ => rng.random_range(5..=60),
     };
-    // A schedule takes as long as its windows do: long ones are few.
+    // The run time grows with the window length, so long windows are rare.
     let seconds = match rng.random_range(0..32) {
         0..12 => 1,
         12..22 => 2,
@@ -145,7 +145,7 @@ fn random_world(
         .map(|w| w.period.nominal())
         .min()
         .unwrap_or_default();
-    // Leaves most of a window to all nodes at once.
+    // All nodes are in the same window for most of its length.
     let skew = shortest.mul_f64(rng.random_range(0.02..0.3));
     let skew =
         Duration::from_millis(u64::try_from(skew.as_millis()).unwrap_or(0)).max(Duration::from_millis(30));
@@ -214,7 +214,7 @@ fn random_faults(
             }
             2 | 3 => {
                 faults.push((at, Fault::Leave { node }));
-                // Perhaps the heir.
+                // The crashed node may be the successor.
                 if rng.random_bool(0.4) {
                     let node = rng.random_range(0..nodes);
                     faults.push((soon(rng, 400), Fault::Crash { node }));
@@ -256,7 +256,7 @@ fn random_requests(
                     Spread::Burst => at - into + into / 100,
                     _ => at,
                 },
-                // The square favours low numbers: few clients ask most.
+                // Squaring favors low numbers, so a few clients send most requests.
                 client: (rng.random::<f64>().powi(2) * clients as f64) as u64,
                 choice: if spread == Spread::OneNode {
                     node

@@ -10,20 +10,20 @@ use regex_syntax::ast::parse::Parser;
 
 use super::PatternError;
 
-/// The largest compiled pattern. Matching takes time in proportion to this and to the text.
+/// The maximum size of a compiled pattern. Matching time is proportional to that size and to the length of the text.
 const BYTES_MAX: usize = 64 * 1024;
 
-/// The largest one that does not count as large. It fits a path of about 150 characters.
+/// The maximum compiled size of a pattern that does not count as large. It fits a path of about 150 characters.
 const SMALL_BYTES_MAX: usize = 8 * 1024;
 
-/// The largest cache of one pattern in one thread.
+/// The maximum size of the DFA cache, per pattern and thread.
 const CACHE_BYTES_MAX: usize = 256 * 1024;
 
 type Registry = BTreeMap<Arc<str>, Weak<CompiledPattern>>;
 
 /// A regular expression that is anchored at both ends.
 pub(super) struct CompiledPattern {
-    /// Without the anchors.
+    /// The source of the pattern, without the anchors.
     pub(super) text: Arc<str>,
     pub(super) regex: Regex,
     pub(super) is_large: bool,
@@ -88,7 +88,7 @@ fn registry() -> MutexGuard<'static, Registry> {
     REGISTRY.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The parser's message quotes the pattern, and names the problem in its last line.
+/// Extracts the problem from the last line of the parser's message, whose other lines quote the pattern.
 fn syntax_error(error: &impl ToString) -> PatternError {
     let text = error.to_string();
     let last = text.lines().last().unwrap_or_default();

@@ -11,17 +11,17 @@ use thiserror::Error;
 
 use cache::CompiledPattern;
 
-/// Longest pattern or replacement: far above any that a person writes.
+/// The maximum length of a pattern or replacement, far above any handwritten one.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// A regular expression that matches a text as a whole or not at all, in time linear in the text. Works on
-/// bytes: `.` and classes mean single bytes, `\d` and `\w` ASCII.
+/// A regular expression that is anchored at both ends, and matches in linear time. It works on bytes: `.` and classes match
+/// single bytes, and `\d` and `\w` match ASCII.
 ///
-/// Equal patterns share their compiled form, 6 to 20 KB. Each worker that matches with it keeps a cache of 2 to 14 KB there, and
-/// all but the first take a lock of the `regex` crate's, one of eight by thread, for 5 to 8 ns a match.
+/// Equal patterns share their compiled form, of 6 to 20 KB. Each worker that uses a pattern adds a cache of 2 to 14 KB. All
+/// workers but the first take one of eight locks in the `regex` crate, chosen by thread, which costs 5 to 8 ns per match.
 #[derive(Clone)]
 pub struct Pattern {
-    /// The start of every text that it matches, which rules out most texts.
+    /// The literal prefix of every matching text, which quickly rules out most texts.
     prefix: Box<str>,
     ignores_case: bool,
     compiled: Arc<CompiledPattern>,
@@ -33,10 +33,10 @@ pub struct Pattern {
 pub struct PatternError(pub(crate) String);
 
 impl Pattern {
-    /// Reads the syntax of the `regex` crate.
+    /// Compiles `text`, in the syntax of the `regex` crate.
     ///
     /// # Errors
-    /// When `text` is too long, no regular expression, or too large once compiled.
+    /// `text` is too long, is not a valid regular expression, or is too large once compiled.
     pub fn try_new(text: &str) -> Result<Self, PatternError> {
         check_length(text)?;
         let (prefix, ignores_case, _) = literal_prefix(text);
@@ -53,14 +53,15 @@ impl Pattern {
         &self.compiled.text
     }
 
-    /// Whether its compiled form is several times that of a usual path pattern. A configuration can have fewer of these.
+    /// Returns whether the compiled form is several times that of a typical path pattern. A configuration allows fewer large
+    /// patterns.
     #[doc(hidden)]
     #[must_use]
     pub fn is_large(&self) -> bool {
         self.compiled.is_large
     }
 
-    /// Whether it matches the whole of `text`.
+    /// Returns whether the pattern matches the whole of `text`.
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
         let prefix = self.prefix.as_bytes();
@@ -81,7 +82,7 @@ impl Pattern {
         text.get(found.range())
     }
 
-    /// The number of the group `name`, which is a name or a number; 0 is the whole.
+    /// Returns the index of the capture group `name`, which is a name or a number. Group 0 is the whole match.
     pub(crate) fn group_index(&self, name: &str) -> Option<usize> {
         let by_name = || {
             self.compiled
@@ -97,8 +98,8 @@ impl Pattern {
     }
 }
 
-/// The plain characters that every text begins with whose beginning the regular expression `pattern` matches, in this
-/// syntax or in Perl's. Empty where that is not certain.
+/// Returns the literal prefix that every match of `pattern` starts with, in the syntax of the `regex` crate or of Perl. Returns
+/// an empty string if no prefix is certain.
 #[doc(hidden)]
 #[must_use]
 pub fn required_prefix(pattern: &str) -> String {
@@ -117,7 +118,7 @@ pub fn required_prefix(pattern: &str) -> String {
         match literal {
             Some(literal) => plain.push(literal),
             None => {
-                // The last character need not be there, nor if its repetition is repeated: `/+*`.
+                // A quantifier can make the last character optional. So can `+`, if another quantifier follows it: `/+*`.
                 let repeats = |c| matches!(c, '*' | '?' | '{' | '+');
                 if repeats(c) && (c != '+' || chars.next().is_some_and(repeats)) {
                     plain.pop();
@@ -144,7 +145,7 @@ pub fn literal_prefix(pattern: &str) -> (String, bool, &str) {
     (required_prefix(inner), unflagged.is_some(), inner)
 }
 
-/// Whether `pattern` may be several, one of which is enough.
+/// Returns whether `pattern` may have a top-level alternation.
 fn has_alternatives(pattern: &str) -> bool {
     let (mut depth, mut is_in_class) = (0_usize, false);
     let mut chars = pattern.chars();
@@ -191,10 +192,10 @@ enum ReplacementPart {
 }
 
 impl Replacement {
-    /// Reads a replacement for what `pattern` matches.
+    /// Parses a replacement for the matches of `pattern`.
     ///
     /// # Errors
-    /// When it is too long, a reference is malformed, or `pattern` has no such group.
+    /// `text` is too long, a reference is malformed, or `pattern` has no such group.
     pub fn try_new(text: &str, pattern: &Pattern) -> Result<Self, PatternError> {
         check_length(text)?;
         let mut parts = Vec::new();
@@ -226,7 +227,7 @@ impl Replacement {
         self.expand_with(pattern, text, |group| text.get(group).unwrap_or_default())
     }
 
-    /// The same, with `written` providing the text for the range of each group.
+    /// Like [`Replacement::expand`], but `group_text` provides the text for the range of each group.
     #[must_use]
     pub fn expand_with<'w>(
         &self,
@@ -238,7 +239,7 @@ impl Replacement {
         let mut expanded = String::with_capacity(self.text.len() + text.len());
         for part in &self.parts {
             expanded.push_str(match part {
-                // One that took no part is empty.
+                // A group that did not participate in the match is empty.
                 ReplacementPart::Group(group) => captures.get(*group).map_or("", |found| group_text(found.range())),
                 ReplacementPart::Literal(literal) => literal,
             });

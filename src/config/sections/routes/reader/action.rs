@@ -19,7 +19,7 @@ use crate::sections::routes::values::{
 };
 use crate::text::scalars::{valid_name, fail};
 
-/// What only a route to an upstream has.
+/// The keys that are valid only on a route that forwards to an upstream.
 const FORWARDING_KEYS: [&str; 10] = [
     "strip_prefix",
     "forwarded_prefix",
@@ -32,7 +32,7 @@ const FORWARDING_KEYS: [&str; 10] = [
     "total_timeout",
     "mirror",
 ];
-/// The actions that exclude one another.
+/// The keys of the mutually exclusive actions.
 const ACTION_KEYS: [&str; 4] = ["upstream", "upstreams", "redirect", "respond"];
 
 impl RouteReader<'_> {
@@ -49,7 +49,7 @@ impl RouteReader<'_> {
             let remedy = "set `upstream`, `upstreams`, `redirect` or `respond`";
             section.require("upstream", remedy);
         }
-        // All are read whatever the route has, so that their keys are known.
+        // Read every action, whichever the route has, so that all their keys are marked as known.
         let upstream = section.value("upstream", valid_name);
         upstreams.extend(upstream.clone());
         let mirrors = self.mirrors(section, upstreams);
@@ -93,7 +93,7 @@ impl RouteReader<'_> {
         Some(action)
     }
 
-    /// How a request goes upstream, but for the name of the upstream and of those that get copies.
+    /// Reads the forwarding settings, except for the upstream name and the mirrors.
     fn forward(self, section: &mut Section<'_>, matches: &[RouteMatch], all: &RouteDefaults) -> Forward {
         let strip = section.find(&keys::STRIP_PREFIX).filter(|found| found.value);
         let preserve = section.find(&keys::PRESERVE_HOST);
@@ -152,7 +152,7 @@ impl RouteReader<'_> {
         }
     }
 
-    /// `prefix`, `path`, or `regex` with `replacement`.
+    /// Reads a path rewrite: `prefix`, `path`, or `regex` with `replacement`.
     fn path_change(self, section: &mut Section<'_>, matches: &[RouteMatch]) -> Option<PathChange> {
         let slashes = self.routing.escaped_slashes;
         let prefix = section.value("prefix", path_prefix(slashes));
@@ -175,7 +175,7 @@ impl RouteReader<'_> {
         if let Some(regex) = regex {
             section.require("replacement", "set the replacement for the `regex` match");
             let read = |text: &str| {
-                // A group that comes first gets a slash where it has none.
+                // A leading capture group gets a slash if it has none.
                 if !text.starts_with(['/', '$']) || text.contains(['?', '#']) {
                     return fail(
                         "the replacement must start with `/` and must not contain `?` or `#`",
@@ -194,7 +194,7 @@ impl RouteReader<'_> {
         None
     }
 
-    /// A prefix can only be replaced where one has matched.
+    /// Reports an error unless all `matches` are prefix matches, because only those have a prefix to replace.
     fn require_prefix(self, at: &Location, matches: &[RouteMatch]) {
         if matches
             .iter()
@@ -240,7 +240,7 @@ impl RouteReader<'_> {
             return None;
         }
         let mut section = section.section("respond");
-        // `traffic` reads it, because `FixedResponse` has no field for it.
+        // The module `traffic` reads this key, because `FixedResponse` has no field for it.
         section.allow_key("quota");
         let status = section.value_or("status", status, StatusCode::OK);
         let body = section.value("body", body);

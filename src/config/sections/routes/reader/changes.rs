@@ -11,11 +11,11 @@ use crate::sections::routes::values::{
 };
 use crate::text::scalars::BadValue;
 
-/// A name, how it is spelt, and the values under it.
+/// A header or parameter name, its original spelling, and its values.
 type NamedValues<N, V> = (Spanned<N>, String, Vec<Spanned<V>>);
 
 impl RouteReader<'_> {
-    /// `None` where nothing is said.
+    /// Reads the request header changes under `key`. Returns `None` if the key is absent.
     pub(super) fn header_changes(
         self,
         section: &mut Section<'_>,
@@ -27,7 +27,7 @@ impl RouteReader<'_> {
         Some(read)
     }
 
-    /// `None` where nothing is said.
+    /// Reads the query parameter changes under `key`. Returns `None` if the key is absent.
     pub(super) fn query_changes(self, section: &mut Section<'_>, key: &'static str) -> Option<QueryChanges> {
         let mut changes = self.open_section(section, key)?;
         let read = self.changes(&mut changes, field_text, query_template);
@@ -35,7 +35,7 @@ impl RouteReader<'_> {
         Some(read)
     }
 
-    /// `None` where nothing is said.
+    /// Reads the response header changes. Returns `None` if the key is absent.
     pub(super) fn response_changes(self, section: &mut Section<'_>) -> Option<ResponseChanges> {
         let mut changes = self.open_section(section, "response_headers")?;
         let always = changes.read(&MODIFY_ALWAYS);
@@ -44,7 +44,7 @@ impl RouteReader<'_> {
         Some(ResponseChanges { headers, always })
     }
 
-    /// The section under `key`, if there is one; an empty one where it is `off`.
+    /// Returns the section under `key`, an empty section if the value is `off`, or `None` if the key is absent.
     fn open_section<'a>(self, section: &mut Section<'a>, key: &'static str) -> Option<Section<'a>> {
         if section.is_section(key) {
             return Some(section.section(key));
@@ -92,7 +92,7 @@ impl RouteReader<'_> {
         }
     }
 
-    /// What stands under `key` by name, in the order of the names. Only `add` gives one name several values.
+    /// Reads the map of names to values under `key`, sorted by name. Only `add` allows several values per name.
     fn named_values<N: FieldName, V>(
         self,
         section: &mut Section<'_>,
@@ -119,14 +119,14 @@ impl RouteReader<'_> {
         changes
     }
 
-    /// What two changes of a name come to would be hard to see.
+    /// Reports names that two operations modify, because the combined effect would be unclear.
     fn report_conflicts<N: FieldName>(self, all: &[(&'static str, &Spanned<N>)]) {
         let mut seen = HashMap::new();
         for (kind, found) in all {
             let Some((first_kind, first)) = seen.insert(&found.value, (*kind, &found.at)) else {
                 continue;
             };
-            // Whatever there was, one of these two applies.
+            // This pair is allowed, because exactly one of the two applies to any message.
             if (first_kind, *kind) != ("replace", "default") {
                 let problem = format!("`{}` is also modified by {}", found.value.as_ref(), first.key);
                 self.report.error(&found.at, problem, "remove one of them");
@@ -135,7 +135,7 @@ impl RouteReader<'_> {
     }
 }
 
-/// Each name with each of its values.
+/// Returns one pair for each value of each name.
 fn flatten_pairs<N: Clone, V>(named: Vec<NamedValues<N, V>>) -> Vec<(N, V)> {
     let single = |(name, _, values): NamedValues<N, V>| {
         let values = values.into_iter().map(|found| found.value);

@@ -33,16 +33,16 @@ use crate::sections::names::NameRegistry;
 use crate::text::scalars::{BadValue, boolean, shown, on_off, fail};
 use crate::tree::{Node, Value};
 
-/// Most matches of one route, and most conditions of a match on headers or query: what Gateway API allows.
+/// The maximum number of matches per route, and of header or query conditions per match. Both are the limits of Gateway API.
 const MATCHES_MAX: usize = 64;
 const CONDITIONS_MAX: usize = 16;
 
-/// The ways to match a path, which exclude one another.
+/// The mutually exclusive keys that match a path.
 const PATH_KEYS: [&str; 4] = ["path", "path_prefix", "path_starts_with", "path_regex"];
-/// The other conditions of a match.
+/// The keys of the other conditions of a match.
 const CONDITION_KEYS: [&str; 5] = ["methods", "headers", "query", "scheme", "priority"];
 
-/// Reads how requests are compared with routes.
+/// Reads the section `routing`.
 pub(crate) fn routing(root: &mut Section<'_>) -> RoutingConfig {
     let mut section = root.section("routing");
     let routing = RoutingConfig {
@@ -52,7 +52,7 @@ pub(crate) fn routing(root: &mut Section<'_>) -> RoutingConfig {
     routing
 }
 
-/// What is said of all routes, and holds for each that says nothing of its own.
+/// The section `all_routes`: defaults that each route can override.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RouteDefaults {
     pub(crate) auth: Option<AuthConfig>,
@@ -62,7 +62,7 @@ pub(crate) struct RouteDefaults {
     pub(crate) response_headers: Option<ResponseChanges>,
 }
 
-/// Reads what is said of all routes.
+/// Reads the section `all_routes`.
 pub(crate) fn all_routes(
     root: &mut Section<'_>,
     names: &mut NameRegistry,
@@ -83,7 +83,7 @@ pub(crate) fn all_routes(
     all
 }
 
-/// Reads one route, whose name has been read. The upstreams that it names come to `upstreams`.
+/// Reads one route, whose `name` is already parsed. Adds its upstream references to `upstreams`.
 pub(crate) fn read(
     mut section: Section<'_>,
     name: Option<String>,
@@ -118,19 +118,19 @@ pub(crate) fn read(
     })
 }
 
-/// What the readers of a route's parts share.
+/// The shared context for reading the parts of a route.
 #[derive(Clone, Copy)]
 struct RouteReader<'r> {
     routing: RoutingConfig,
     report: &'r ErrorCollector,
 }
 
-/// A name that is read from a text.
+/// The parsed name of a header or query parameter.
 trait FieldName: AsRef<str> + Clone + Eq + Hash {}
 
 impl<N: AsRef<str> + Clone + Eq + Hash> FieldName for N {}
 
-/// Reads what turns off for one route what is said of all.
+/// Parses the value in `KEY: off`, which disables a default of `all_routes` for one route.
 fn parse_off(text: &str) -> Result<(), BadValue> {
     match on_off(text) {
         "off" => Ok(()),
@@ -142,7 +142,7 @@ fn parse_off(text: &str) -> Result<(), BadValue> {
 }
 
 impl RouteReader<'_> {
-    /// The conditions of the section itself, or those of its `matches`.
+    /// Reads the list `matches`, or else a single match from the keys of the route itself.
     fn matches(self, section: &mut Section<'_>) -> Vec<RouteMatch> {
         let has_own = PATH_KEYS.iter().chain(&CONDITION_KEYS).any(|key| section.has(key));
         let own = self.route_match(section);
@@ -205,7 +205,7 @@ impl RouteReader<'_> {
         }
     }
 
-    /// The conditions under `key` by name, in the order of the names.
+    /// Reads the header or query conditions under `key`, sorted by name.
     fn conditions<N: AsRef<str>>(
         self,
         section: &mut Section<'_>,
@@ -230,7 +230,7 @@ impl RouteReader<'_> {
         conditions
     }
 
-    /// The names that are the keys of a section, each with its key; what is no name or is one twice is reported.
+    /// Parses the keys of `fields` as names, and returns each name with its key. Reports invalid and duplicate names.
     fn parse_names<'a, N: AsRef<str>>(
         self,
         fields: &mut Section<'a>,
@@ -251,7 +251,7 @@ impl RouteReader<'_> {
         names
     }
 
-    /// A text to be equal to, or a section that says what else to compare with.
+    /// Reads the condition under `key`: a string for an exact match, or a section with `exact`, `regex` or `present`.
     fn value_match<'a>(self, fields: &mut Section<'a>, key: &'a str) -> Option<ValueMatch> {
         if !fields.is_section(key) {
             let text = fields.value(key, field_text)?;
@@ -289,7 +289,7 @@ impl RouteReader<'_> {
     }
 }
 
-/// Reports more of `what` than there may be.
+/// Reports an error if `count` exceeds `max`. `noun` names the counted items in the message.
 pub(crate) fn check_count(report: &ErrorCollector, at: &Location, count: usize, max: usize, noun: &str) {
     if count > max {
         report.error(
@@ -301,7 +301,7 @@ pub(crate) fn check_count(report: &ErrorCollector, at: &Location, count: usize, 
 }
 
 impl RouteConfig {
-    /// The route `default`, which leads every request to `upstream`, with what is said of all routes.
+    /// Creates the route `default`, which forwards every request to `upstream` with the settings of `all_routes`.
     pub(crate) fn catch_all(upstream: &str, all: &RouteDefaults) -> Self {
         Self {
             name: "default".to_owned(),

@@ -18,7 +18,7 @@ use crate::sections::routes::values::{
 use crate::sections::syntax::network;
 use crate::text::scalars::{BadValue, shown, fail};
 
-/// What a page may do unless its route says otherwise: every method that Weir forwards.
+/// The methods that CORS allows by default: every method that Weir forwards.
 const DEFAULT_CORS_METHODS: [Method; 7] = [
     Method::GET,
     Method::HEAD,
@@ -30,7 +30,7 @@ const DEFAULT_CORS_METHODS: [Method; 7] = [
 ];
 
 impl RouteReader<'_> {
-    /// What `section` says; what it does not say is as in `otherwise`.
+    /// Reads the policies in `section`, and takes absent ones from `defaults`.
     pub(super) fn policies(
         self,
         section: &mut Section<'_>,
@@ -64,7 +64,7 @@ impl RouteReader<'_> {
         }
     }
 
-    /// What `read` finds under `key`; `Some(None)` where it is `off`, `None` where nothing is said.
+    /// Reads the section under `key` with `read`. Returns `Some(None)` if the value is `off`, and `None` if the key is absent.
     fn read_unless_off<T>(
         self,
         section: &mut Section<'_>,
@@ -107,7 +107,7 @@ impl RouteReader<'_> {
         })
     }
 
-    /// `*` unless given.
+    /// Reads the allowed CORS origins, which default to `*`.
     fn origins(self, section: &mut Section<'_>) -> Origins {
         let Some(elements) = section.values_or_sections("origins", origin) else {
             return Origins::Any;
@@ -130,7 +130,8 @@ impl RouteReader<'_> {
         Origins::These(allowed)
     }
 
-    /// Returns `None` for an empty denylist. `inherited` is the restriction of `all_routes`, which this one replaces.
+    /// Reads an IP restriction, or returns `None` for an empty denylist. `inherited` is the restriction of `all_routes`, which
+    /// this one replaces.
     fn ip_restriction(
         self,
         section: &mut Section<'_>,

@@ -7,13 +7,14 @@ use crate::sections::routes::settings as keys;
 use crate::sections::routes::values::error_status;
 use crate::text::scalars::valid_name;
 
-/// Most upstreams that share the requests of a route: four times what Gateway API allows. Each is looked at for each request.
+/// The maximum number of upstreams in a traffic split, four times the limit of Gateway API. Each request scans all of them.
 pub(super) const SPLIT_MAX: usize = 64;
-/// Most upstreams that get copies of them: what Gateway API allows.
+/// The maximum number of mirrors per route, which is the limit of Gateway API.
 const MIRRORS_MAX: usize = 16;
 
 impl RouteReader<'_> {
-    /// What the key `upstreams` says, if it is there; requests go to each as `forward` says. The names come to `upstreams`.
+    /// Reads the traffic split under the key `upstreams`, if present. Each entry uses the settings in `forward`, and its name
+    /// is added to `upstreams`.
     pub(super) fn traffic_split(
         self,
         section: &mut Section<'_>,
@@ -28,7 +29,7 @@ impl RouteReader<'_> {
             .filter_map(|element| self.split_entry(element, forward, upstreams))
             .collect();
         Some(match parts.pop() {
-            // It has all to itself.
+            // A single upstream receives all traffic, so no split is needed.
             Some(WeightedAction {
                 weight: 1..,
                 action: SplitAction::Forward(forward),
@@ -85,7 +86,7 @@ impl RouteReader<'_> {
         Some(WeightedAction { weight, action })
     }
 
-    /// Who gets copies of the requests. The names come to `upstreams`.
+    /// Reads the upstreams that receive copies of requests, and adds their names to `upstreams`.
     pub(super) fn mirrors(
         self,
         section: &mut Section<'_>,

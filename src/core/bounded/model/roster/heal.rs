@@ -1,10 +1,10 @@
-//! What happens once faults end.
+//! Checks that the roster recovers once faults end.
 
 use super::{LIMITS, Scenario, State};
 
 impl Scenario {
-    /// The replicas that could share from now on; `None` where somebody who may hold a share is gone and has
-    /// not come back, or too few are left to begin.
+    /// Returns the replicas that could take shares from now on. Returns `None` if a replica that may hold a share is gone and
+    /// has not returned, or if too few remain to take a first share.
     pub(super) fn eligible(&self, state: &State) -> Option<Vec<usize>> {
         let booted = |replica: &usize| state.replicas[*replica].has_booted;
         let present = |replica: &usize| state.is_running(*replica) && !state.is_leaving(*replica);
@@ -23,8 +23,8 @@ impl Scenario {
         (resolved && eligible.len() >= self.min_roster).then_some(eligible)
     }
 
-    /// Windows until all who are able share one whole limit, when everybody hears everybody's newest record
-    /// twice a tick.
+    /// Returns the number of windows until the `eligible` replicas share the whole limit, if all exchange their newest records
+    /// twice per tick.
     pub(super) fn windows_to_share(&self, mut state: State, eligible: &[usize]) -> Option<u64> {
         let from = state.now;
         let slack = self.skew + 1;

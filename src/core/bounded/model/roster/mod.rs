@@ -1,5 +1,5 @@
-//! Who takes a share: the real [`Roster`] and [`Membership`](super::super::Membership) on clocks that
-//! differ by up to S, with joins, leaves, crashes, restarts and operators that forget.
+//! Model checks the real [`Roster`] and [`Membership`](super::super::Membership) under clock skew, with joins, departures,
+//! crashes, restarts and removals by operators.
 
 mod heal;
 mod state;
@@ -17,19 +17,19 @@ use crate::bounded::safety_rules::SafetyRules;
 use crate::replica::{Generation, ReplicaId};
 use state::{Replica, State};
 
-/// A tick of the model: as long as the roster remembers the departed beyond need, so that it forgets.
+/// The length of a model tick in milliseconds. It exceeds the retention of departed members, so that the roster forgets them.
 const TICK: u64 = 60 * 60 * 1000;
 
-/// What the shares of are added up: a limit with a remainder under two keys, and one without.
+/// The (limit, key) pairs whose shares are summed: a limit with a remainder under two keys, and one without.
 const LIMITS: [(u64, u128); 3] = [(7, 1), (7, 2), (60, 3)];
 
 const SAFE: &str = "shares never exceed the limit";
 
 #[derive(Clone, Debug)]
 struct Scenario {
-    /// The node of each replica; of two with one node the later is a restart of the earlier.
+    /// The node of each replica. A repeated node is a restart of its earlier replica.
     nodes: Vec<char>,
-    /// How many of them are active members from the start.
+    /// The number of replicas that start as active members.
     members: usize,
     skew: u64,
     window: u64,
@@ -40,13 +40,13 @@ struct Scenario {
     forgets: usize,
     /// Shares may be taken at any time within a window, not only at its start.
     takes_late: bool,
-    /// A restart may come while the former process still runs, and does not retire it.
+    /// A node may restart while its previous process still runs, and the restart does not retire that process.
     has_zombies: bool,
-    /// Joiners may boot without having heard of anybody.
+    /// New replicas may start without knowing any peer.
     boots_isolated: bool,
-    /// Of one owner's records only the newest may still arrive.
+    /// Only the newest record of each replica may still arrive.
     newest_only: bool,
-    /// How many must be able to share one window, at best.
+    /// The number of replicas that must share one window in at least one reachable state.
     sharers_min: usize,
     rules: SafetyRules,
 }
@@ -76,7 +76,7 @@ impl Default for Scenario {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Action {
     Tick,
-    /// Starts with a clock that much ahead.
+    /// Starts a replica with its clock `ahead` by that many ticks.
     Boot {
         replica: usize,
         ahead: u64,
@@ -132,7 +132,7 @@ impl Scenario {
 
     fn may_boot(&self, state: &State, replica: usize, ahead: u64) -> bool {
         let id = self.id(replica, state.now + ahead);
-        // The clock of one machine does not go back over a restart: generations rise.
+        // A machine's clock does not go back across a restart, so generations increase.
         let done = |former: usize| {
             let former = &state.replicas[former];
             former.has_booted && (self.has_zombies || former.roster.is_none()) && former.id.as_ref() < Some(&id)

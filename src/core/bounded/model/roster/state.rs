@@ -1,4 +1,4 @@
-//! The replicas of the model, and what a step does to one of them.
+//! The state of the roster model, and the effect of each step on a replica.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::replica::ReplicaId;
 pub(super) struct State {
     pub(super) now: u64,
     pub(super) replicas: Vec<Shared<Replica>>,
-    /// Per window start: how many took a share, and the sum of the shares of each of [`LIMITS`].
+    /// For each window start: the number of replicas that took a share, and the sum of their shares for each of [`LIMITS`].
     pub(super) taken: BTreeMap<u64, (usize, [u64; 3])>,
     pub(super) leaves: usize,
     pub(super) crashes: usize,
@@ -24,9 +24,9 @@ pub(super) struct State {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Replica {
     pub(super) has_booted: bool,
-    /// How far its clock is ahead.
+    /// The offset of its clock, in ticks.
     pub(super) ahead: u64,
-    /// While the process runs.
+    /// Its roster; `None` while the process is not running.
     pub(super) roster: Option<Roster>,
     pub(super) id: Option<ReplicaId>,
     pub(super) published: Vec<RosterRecord>,
@@ -36,7 +36,7 @@ impl State {
         UnixMillis((self.now + self.replicas[replica].ahead) * TICK)
     }
 
-    /// Lets a replica's roster change, and publishes what comes of it.
+    /// Applies `change` to a replica's roster, and publishes the resulting record.
     pub(super) fn update<R>(&mut self, replica: usize, change: impl FnOnce(&mut Roster, UnixMillis) -> R) -> R {
         let clock = self.clock(replica);
         self.replicas[replica].change(|state| {
@@ -94,7 +94,7 @@ impl State {
         held_version.unwrap_or(0)
     }
 
-    /// Drops what no step can see any more, so that states which differ only in it are one.
+    /// Drops data that no later step can observe, so that equivalent states compare equal.
     pub(super) fn canonicalize(&mut self, scenario: &Scenario) {
         let now = self.now;
         let length = if scenario.takes_late { scenario.window } else { 0 };

@@ -1,5 +1,5 @@
-//! A small cluster in memory: real limiters, waiting rooms and cores over a network that loses, repeats and
-//! reorders. Counts what was admitted apart from them, and holds it to the limit at every step.
+//! A small in-memory cluster: real limiters, wait queues and replication cores on a network that loses, duplicates and reorders
+//! frames. It counts admissions independently, and checks them against the limit at every step.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -17,23 +17,23 @@ use crate::decide::{Charge, Limiter, Outcome, WaitHandle, WakeReason};
 use crate::gossip::{Replication, ReplicationConfig};
 use crate::replica::{Generation, ReplicaId};
 
-/// A minute's beginning.
+/// The start of a minute.
 pub(crate) const START: UnixMillis = UnixMillis(1_767_614_400_000);
 pub(crate) const WINDOW: Window = Window {
     start: START,
     end: UnixMillis(START.0 + 60_000),
 };
-/// How long a request waits for rights.
+/// How long a request waits for tokens.
 const TOKEN_WAIT: Duration = Duration::from_millis(20);
 const STEP: Duration = Duration::from_millis(1);
 
-/// What goes wrong on the way.
+/// The faults of the network.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Faults {
-    /// Of a hundred frames, so many are lost, and so many come twice.
+    /// The percentages of frames that are lost and that are duplicated.
     pub(crate) loss_percent: u32,
     pub(crate) duplicate_percent: u32,
-    /// Longest way of a frame, in milliseconds; the shortest is one.
+    /// The longest delay of a frame, in milliseconds. The shortest is 1.
     pub(crate) delay_max_millis: u64,
 }
 
@@ -47,12 +47,12 @@ pub(crate) struct Node {
     pub(crate) id: ReplicaId,
     pub(crate) core: Replication,
     pub(crate) shares: Arc<ShareTable>,
-    /// Its wall clock is so many milliseconds ahead.
+    /// The milliseconds by which the node's wall clock is ahead.
     pub(crate) skew_millis: i64,
     pub(crate) is_alive: bool,
 }
 
-/// A request that waits.
+/// A waiting request.
 struct Waiter<'a> {
     node: usize,
     charge: Charge,
@@ -60,7 +60,7 @@ struct Waiter<'a> {
     waiting: Pin<Box<WaitHandle<'a>>>,
 }
 
-/// What became of requests.
+/// The number of requests with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RequestCounts {
     pub(crate) admitted: u64,
@@ -74,7 +74,7 @@ pub(crate) struct TestCluster<'a> {
     limiters: &'a [Limiter],
     pub(crate) nodes: Vec<Node>,
     pub(crate) faults: Faults,
-    /// Frames go from the first to the second and do not arrive.
+    /// The links (from, to) that drop all frames.
     pub(crate) cut_links: Vec<(usize, usize)>,
     pub(crate) elapsed: Duration,
     pub(crate) tally: RequestCounts,
@@ -85,7 +85,7 @@ pub(crate) struct TestCluster<'a> {
     admitted: BTreeMap<u128, u64>,
 }
 
-/// As many limiters with one rule of `limit` a minute.
+/// Returns `count` limiters, each with one rule of `limit` per minute.
 pub(crate) fn limiters(count: usize, limit: u64) -> Vec<Limiter> {
     let limiter = |_| {
         let rule = Rule::new("a", [format!("{limit}/minute").parse().unwrap()]);
@@ -99,7 +99,7 @@ fn address(index: usize) -> SocketAddr {
 }
 
 impl<'a> TestCluster<'a> {
-    /// Nodes that all live and know of each other, and no shares yet.
+    /// Creates live nodes that know each other and have no shares yet.
     pub(crate) fn new(limiters: &'a [Limiter], limit: u64, seed: u64) -> Self {
         let node = |(index, limiter): (usize, &Limiter)| {
             let id = ReplicaId {
@@ -136,7 +136,7 @@ impl<'a> TestCluster<'a> {
         cluster
     }
 
-    /// Everybody takes its share of the window among all who live.
+    /// Makes every node take its share of the window.
     pub(crate) fn take_all_shares(&mut self) {
         for index in 0..self.nodes.len() {
             self.take_share(index);
@@ -163,7 +163,7 @@ impl<'a> TestCluster<'a> {
         }
     }
 
-    /// Tells every node who lives.
+    /// Sends every node the list of live nodes.
     pub(crate) fn announce_members(&mut self) {
         for index in 0..self.nodes.len() {
             let live = self.nodes.iter().enumerate();
@@ -180,12 +180,12 @@ impl<'a> TestCluster<'a> {
         &self.limiters[node]
     }
 
-    /// Hits admitted of `key` so far.
+    /// Returns the hits admitted for `key` so far.
     pub(crate) fn admitted(&self, key: u128) -> u64 {
         self.admitted.get(&key).copied().unwrap_or(0)
     }
 
-    /// A request at `node`, which waits if it has to.
+    /// Sends a request to `node`. It waits for tokens if necessary.
     pub(crate) fn request(&mut self, node: usize, key: u128, hits: u32) {
         let charge = Charge {
             rule: 0,
@@ -215,7 +215,7 @@ impl<'a> TestCluster<'a> {
         }
     }
 
-    /// Counts what was admitted, apart from those who admit.
+    /// Counts admitted hits independently of the limiters.
     fn record_outcome(&mut self, charge: &Charge, outcome: Outcome) -> bool {
         let is_admitted = outcome == Outcome::Admitted;
         if is_admitted {
@@ -228,7 +228,7 @@ impl<'a> TestCluster<'a> {
         is_admitted
     }
 
-    /// Decides once more; gives the waiter back if it has to go on waiting.
+    /// Decides a waiting request again. Returns it if it must keep waiting.
     fn try_again(&mut self, waiter: Waiter<'a>) -> Option<Waiter<'a>> {
         let now = self.now(waiter.node);
         let decision = self.limiters[waiter.node].check(&[waiter.charge], now.wall);
@@ -259,7 +259,7 @@ impl<'a> TestCluster<'a> {
         }
     }
 
-    /// A millisecond passes: what is due arrives, cores and waiters have their turn.
+    /// Advances by one millisecond: delivers frames, and polls the cores and the waiting requests.
     pub(crate) fn step(&mut self) {
         self.elapsed += STEP;
         let due;
@@ -315,7 +315,7 @@ impl<'a> TestCluster<'a> {
         }
     }
 
-    /// Asks sent by all so far.
+    /// Returns the token requests that all nodes have sent.
     pub(crate) fn token_requests(&self) -> u64 {
         let token_requests = self.nodes.iter().map(|node| node.core.transfer_stats().asks);
         token_requests.sum()
@@ -326,7 +326,7 @@ impl<'a> TestCluster<'a> {
     }
 }
 
-/// The inverse of the odd number that keys are spread by, modulo 2^128 (Newton's iteration).
+/// Returns the inverse, modulo 2^128, of the odd multiplier that spreads keys (Newton's iteration).
 fn multiplier_inverse() -> u128 {
     let odd = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835_u128;
     (0..7).fold(odd, |x, _| {

@@ -11,7 +11,7 @@ use crate::gossip::codec::{self, Body, FRAME_VERSION_TOKENS, Frame, Version};
 use crate::replica::Generation;
 use cluster::{Faults, HEALTHY, START, TestCluster, WINDOW, limiters};
 
-/// Offers `requests` of `hits` at random nodes among `at`, so many a millisecond.
+/// Sends `requests` of `hits` each to random nodes among `at`, `per_step` in each millisecond.
 fn send_load(cluster: &mut TestCluster<'_>, at: &[usize], (requests, per_step): (u64, u64), hits: u32) {
     let mut left = requests;
     while left > 0 {
@@ -226,8 +226,8 @@ fn the_last_live_node_detects_exhaustion() {
     assert!(cluster.tally.denied >= 9, "{:?}", cluster.tally);
 }
 
-/// Node `leaver` leaves and `heir` inherits from it and from those `before`, of whom the final versions are given,
-/// in either order of the two calls. Gives the leaver's final version.
+/// Makes the node `leaver` leave. `successor` takes over from it and from the replicas in `before`, given with their final
+/// versions. `shares_first` selects the order of the two calls. Returns the final version of `leaver`.
 fn hand_off(
     cluster: &mut TestCluster<'_>,
     leaver: usize,
@@ -359,7 +359,7 @@ fn where_a_peer_speaks_no_version_that_moves_rights_each_spends_its_share() {
     assert_eq!(cluster.admitted(1), 30, "{:?}", cluster.tally);
 }
 
-/// The frame in which `asker` asks the first node for rights of a key.
+/// Returns a frame in which `requester` requests tokens for a key from the first node.
 fn request_frame(cluster: &TestCluster<'_>, requester: &ReplicaId, key: u128, window: Window) -> Vec<u8> {
     let rule = cluster.limiter(0).rules()[0].id(Period::Minute);
     let ask = TokenRequest {

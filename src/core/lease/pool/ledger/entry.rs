@@ -10,7 +10,7 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::{Balance, PoolShape};
 use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolReport};
 
-/// See the module.
+/// The state of one node in a pool's ledger: its last report, and the grants made since.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct LedgerEntry {
     pub(crate) node: OriginIndex,
@@ -22,18 +22,18 @@ pub(crate) struct LedgerEntry {
     pub(crate) refunded: u64,
     /// When the node last spent a token.
     pub(crate) spent_at: UnixMillis,
-    /// The unmet demand that preceded the current round, and the report that it was in.
+    /// The unmet demand from before the current recall round, and the serial number of the report that contained it.
     pub(crate) overdue: u64,
     pub(crate) overdue_serial: u64,
-    /// See `PoolGrant::denied_before`; zero once it has been sent.
+    /// The `PoolGrant::denied_before` of the next grant; zero once it has been sent.
     pub(crate) denied_before: u64,
     pub(crate) needs_reply: bool,
-    /// The node may have returned to its implicit lease.
+    /// Whether the node may have returned to its implicit lease.
     pub(crate) is_closed: bool,
-    /// The node may have used another arbiter since its report.
+    /// Whether the node may have used another arbiter since its report.
     pub(crate) is_stale: bool,
     pub(crate) reported_at: Duration,
-    /// Since its report, the node may have returned to an implicit lease that this ledger has not granted.
+    /// Whether, since its report, the node may have returned to an implicit lease that this ledger has not granted.
     pub(crate) is_quiet: bool,
 }
 
@@ -66,7 +66,7 @@ impl LedgerEntry {
         if !shape.is_bucket() {
             return;
         }
-        // A reset makes this negative.
+        // A reset makes `uncharged` negative.
         let (uncharged, refunds) = (
             self.report.spent().wrapping_sub(self.charged),
             self.report.refunds,
@@ -78,7 +78,7 @@ impl LedgerEntry {
         let ended = spent.saturating_add(refunds.refunded.saturating_sub(self.refunded));
         balance.hold(shape, holds.saturating_add(ended).saturating_sub(self.holds));
         balance.commit(shape, spent);
-        // A successor charges late. A node that did not learn of it would report the same costs to the next ledger.
+        // A new arbiter charges costs late. Without a reply, the node would report the same costs to the next ledger.
         self.needs_reply |= uncharged != 0 && self.report.term > 0;
         balance.charge(shape, uncharged.min(0));
         (self.charged, self.holds, self.refunded) = (self.report.spent(), holds, refunds.refunded);
@@ -89,11 +89,11 @@ impl LedgerEntry {
         self.granted - self.report.granted
     }
 
-    /// Returns the part of those that waiting requests will use.
+    /// Returns the part of the grants in transit that waiting requests will use.
     fn covered_demand(&self) -> u64 {
         let (in_transit, report) = (self.in_transit(), &self.report);
         if in_transit < report.next_cost {
-            // The node returns a part of a cost, so the next grant must be whole.
+            // The node returns a grant that covers only part of a request, so the next grant must cover the whole cost.
             0
         } else if in_transit >= report.demand || report.has_mixed_costs {
             in_transit.min(report.demand)
@@ -123,7 +123,7 @@ impl LedgerEntry {
         self.report.needs_decision && self.unmet_demand() > 0
     }
 
-    /// Returns the cost of its requests in the rule's queue.
+    /// Returns the unmet cost of the node's requests in the rule's queue.
     pub(crate) fn queued_cost(&self) -> u64 {
         self.unmet_demand() * u64::from(self.report.has_queued)
     }
@@ -132,8 +132,8 @@ impl LedgerEntry {
         self.report.next_cost.min(self.unmet_demand()).max(1)
     }
 
-    /// Returns the part of `wanted` to grant from `free`: whole requests if their costs are known. Otherwise the node returns a
-    /// remainder, so it gets a part only for its queue, or if no recall can add to it.
+    /// Returns how much of `wanted` to grant from `free`: whole requests if their costs are known. Otherwise the node would
+    /// return a remainder, so it gets a partial grant only for its queue, or if no recall can add to it (`is_final`).
     pub(crate) fn grant_size(&self, wanted: u64, free: u64, is_final: bool) -> u64 {
         let cost = self.smallest_grant();
         if wanted <= free {

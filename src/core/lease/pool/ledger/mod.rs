@@ -22,8 +22,8 @@ use crate::lease::window::size;
 use entry::LedgerEntry;
 use rounds::RecallRound;
 
-/// Nodes return unused slots and tokens for this long after a request last had to wait for them. A node that has not reported
-/// for as long counts with at least an implicit lease, to which it can have returned in a partition that this node has not noticed.
+/// How long nodes return unused slots and tokens after a request last had to wait. A node that has not reported for this long
+/// is assumed to hold at least an implicit lease, because it may have returned to one in an undetected partition.
 const CONTENTION_PERIOD: Duration = Duration::from_secs(1);
 /// Nodes with slots or holds are polled after this much silence, in case they have moved to another arbiter.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
@@ -31,27 +31,27 @@ const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 /// The messages to send.
 pub(crate) type Messages = Vec<(OriginIndex, LeaseMessage)>;
 
-/// See the module.
+/// The arbiter's state of one token bucket or concurrency limit: the leases and the demand of all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct PoolLedger {
-    /// Of a bucket, by the arbiter's own limits if it has that bucket. Otherwise by the reports.
+    /// The pool's parameters: from the arbiter's own limits if it has this bucket, and otherwise from the reports.
     pub(crate) shape: PoolShape,
-    /// Includes the leased tokens that are not known to be spent.
+    /// The bucket's balance, including leased tokens that are not known to be spent.
     pub(crate) balance: Balance,
-    /// When the bucket is full, by the last level that was pushed at once.
+    /// The time at which the bucket is full, according to the last level that was pushed urgently.
     pub(crate) pushed_full_at: UnixMillis,
-    /// Sorted by node.
+    /// The state of each node that has reported, sorted by node.
     entries: Vec<LedgerEntry>,
-    /// The nodes with waiting requests, which are served in turn.
+    /// The nodes with waiting requests, which are served round robin.
     queue: VecDeque<OriginIndex>,
     /// The cost of the requests that the last allocation left in the rule's queues.
     pub(crate) queued_cost: u64,
-    /// Another arbiter may have served this key recently.
+    /// Whether another arbiter may have served this key recently.
     is_successor: bool,
     round: Option<RecallRound>,
     next_round_at: Duration,
     contended_until: Duration,
-    /// A round has ended in this busy period.
+    /// Whether a recall round has ended in the current period of contention.
     has_recalled: bool,
 }
 
@@ -74,7 +74,7 @@ impl PoolLedger {
         }
     }
 
-    /// Another arbiter may have served this key since the last reports.
+    /// Marks all reports as stale, because another arbiter may have served this key since.
     pub(crate) fn take_over(&mut self) {
         self.is_successor = true;
         self.entries.iter_mut().for_each(|entry| entry.is_stale = true);
@@ -102,7 +102,7 @@ impl PoolLedger {
         entry.spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
         // The register can lack the last costs under the previous arbiter. Later reports only repeat this ledger's level.
         if std::mem::take(&mut entry.is_stale) && self.is_successor && report.shape == self.shape {
-            // That arbiter has used the refill since then for the costs of other nodes.
+            // The previous arbiter has used the refill since then for the costs of other nodes.
             entry.spent_at = now.wall;
             let uncharged = report.spent().wrapping_sub(report.charged).max(0).cast_unsigned();
             self.balance
@@ -113,13 +113,13 @@ impl PoolLedger {
         }
     }
 
-    /// `node` is gone, with its slots and holds.
+    /// Removes a departed `node`, with its slots and holds.
     pub(crate) fn forget(&mut self, node: OriginIndex) {
         self.entries.retain(|entry| entry.node != node);
         self.queue.retain(|queued| *queued != node);
     }
 
-    /// Grants, recalls and denies. Returns when it must run again.
+    /// Grants, recalls and denies leases. Returns when it must be called again.
     pub(crate) fn allocate(
         &mut self,
         mut view: PoolCluster<'_>,
@@ -161,8 +161,8 @@ impl PoolLedger {
         self.next_timeout(wants_round, view, now.monotonic)
     }
 
-    /// Brings a bucket up to `now`, with the costs and holds of the last reports. A successor first collects the levels of all
-    /// nodes, because a lower one would replace those costs.
+    /// Advances a bucket to `now`, with the costs and holds of the last reports. A new arbiter first collects the levels of all
+    /// nodes, because a lower level would replace those costs.
     fn update_balance(&mut self, cluster: Cluster<'_>, now: UnixMillis) {
         let (shape, queued) = (self.shape, self.queued_cost);
         if !self.has_unknown(cluster) {
@@ -177,7 +177,8 @@ impl PoolLedger {
         self.balance.refill(shape, queued, now);
     }
 
-    /// Marks only the nodes that the next round waits for, so that the assumed lease causes no denial.
+    /// Marks the nodes without a recent report, but only those that the next round waits for, so their assumed lease causes no
+    /// denial.
     fn mark_quiet_nodes(&mut self, cluster: Cluster<'_>, now: Duration) {
         if self.round.is_some() {
             return;
@@ -269,7 +270,7 @@ impl PoolLedger {
         }
     }
 
-    /// Serves the waiting requests from `unleased`: those that preceded the round first, and the nodes in turn.
+    /// Serves the waiting requests from `unleased`, round robin by node, starting with those from before the recall round.
     fn serve(&mut self, free: &mut u64, is_final: bool, cluster: Cluster<'_>) {
         for is_overdue in [true, false] {
             let mut skipped = 0;
@@ -298,7 +299,7 @@ impl PoolLedger {
         }
     }
 
-    /// Answers the reports, and tops up the leases of those nodes while the pool has plenty.
+    /// Replies to the reports, and tops up the leases of their nodes while the pool has headroom.
     fn send_grants(&mut self, mut free: u64, may_keep: bool, cluster: Cluster<'_>, messages: &mut Messages) {
         let (shape, available) = (self.shape, free);
         let implicit = size::implicit(shape.capacity, cluster.nodes);

@@ -76,13 +76,13 @@ impl PoolLedger {
         self.send_recalls(cluster, now, messages);
     }
 
-    /// Two rounds can start within a microsecond.
+    /// Returns the highest round ID that a node has reported. IDs are times, and two rounds can start in one microsecond.
     fn last_round(&self) -> u64 {
         let rounds = self.entries.iter().map(|entry| entry.report.round);
         rounds.max().unwrap_or(0).min(u64::MAX - 1)
     }
 
-    /// Repeats the recalls that are due. Returns whether the round has just ended.
+    /// Retransmits the recalls whose timer has expired. Returns whether the round has just ended.
     pub(super) fn continue_round(
         &mut self,
         cluster: Cluster<'_>,

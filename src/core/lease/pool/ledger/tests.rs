@@ -11,7 +11,7 @@ use crate::lease::pool::message::PoolGrant;
 use crate::lease::pool::state::{Pool, Sharing};
 
 const HOLDER: OriginIndex = OriginIndex(1);
-/// The holder lags. With more nodes than tokens, it has no implicit lease.
+/// The sharing state of a lagging holder. With more nodes than tokens, it has no implicit lease.
 const SHARING: Sharing = Sharing {
     nodes: 100,
     has_implicit: false,

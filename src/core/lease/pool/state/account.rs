@@ -11,10 +11,10 @@ use crate::lease::window::size;
 /// An idle node asks to return to its implicit lease at most this often while the pool stays exhausted.
 const CLOSE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// An explicit lease.
+/// The holder's state of an explicit lease from the arbiter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct PoolAccount {
-    /// The serial number of its first report; zero before that.
+    /// The serial number of the account's first report; zero before that.
     term: u64,
     unused: u64,
     granted: u64,
@@ -58,7 +58,7 @@ impl Pool {
         self.account.is_some()
     }
 
-    /// Returns whether the arbiter must hear of the pool now, or by the next tick if this `is_tick`.
+    /// Returns whether the pool must be reported to the arbiter now. Nonurgent reports count only if `is_tick`.
     pub(crate) fn needs_report(&self, is_tick: bool) -> bool {
         self.report_urgency >= if is_tick { ReportUrgency::NextTick } else { ReportUrgency::Now }
     }
@@ -68,7 +68,7 @@ impl Pool {
         self.waiters.len() > 0 || !self.is_acknowledged()
     }
 
-    /// Returns whether no decision depends on its report: the arbiter knows its queued requests, or none waits or has a slot.
+    /// Returns whether no decision depends on a report: the pool is idle, or all waiters are queued and known to the arbiter.
     pub(crate) fn can_back_off(&self) -> bool {
         let is_idle = !self.is_in_use() && self.account.as_ref().is_some_and(PoolAccount::may_keep);
         is_idle || self.is_acknowledged() && self.waiters.queued() == self.waiters.len()
@@ -76,7 +76,7 @@ impl Pool {
 
     /// Returns the slots that this node may be using, or the tokens that its running requests hold, if they exceed the implicit lease.
     pub(crate) fn slots_beyond_implicit(&self, sharing: Sharing) -> Option<u64> {
-        // A slow arbiter may also get no further turn to report the tokens that it has granted to itself.
+        // A slow arbiter may also stall before it reports the tokens that it has granted to itself.
         let is_at_risk = self.has_holds || self.refunds.pending > self.shape.report_threshold();
         let unused = self.account.as_ref()?.unused;
         let amount = if self.shape.is_bucket() {
@@ -97,13 +97,13 @@ impl Pool {
             .is_none_or(|account| account.acknowledged >= account.sent)
     }
 
-    /// Returns when to ask for the implicit lease again; `None` while it is in use.
+    /// Returns the delay before asking to return to the implicit lease, or `None` while the pool is in use.
     pub(crate) fn close_after(&self) -> Option<Duration> {
         let half_full = self.balance.wait_time(self.shape, self.shape.capacity.div_ceil(2));
         (!self.is_in_use()).then(|| half_full.max(CLOSE_INTERVAL))
     }
 
-    /// Returns the next report. If it `may_close`, it asks for the implicit lease where nothing speaks against it.
+    /// Returns the next report. If `may_close` is true and the pool is idle, it asks to return to the implicit lease.
     pub(crate) fn report(
         &mut self,
         serial: u64,
@@ -117,7 +117,7 @@ impl Pool {
         let implicit = size::implicit(self.shape.capacity, sharing.nodes);
         let account = self.open_account(sharing);
         if has_waiters {
-            // The rest is too small for the first of them.
+            // The unused remainder is too small for the first waiting request.
             account.unused = 0;
         } else if is_closing || is_bucket {
             account.unused = account.unused.min(implicit);
@@ -233,7 +233,7 @@ impl Pool {
         true
     }
 
-    /// Serves the requests. Outside the rule's queue, cheap requests pass one that does not fit.
+    /// Serves the waiting requests that fit. Outside the rule's queue, cheaper requests overtake one that does not fit.
     fn serve_fitting(&mut self, sharing: Sharing, now: UnixMillis) {
         self.serve(sharing, now);
         let unused = self.open_account(sharing).unused;
@@ -244,8 +244,8 @@ impl Pool {
         }
     }
 
-    /// Denies the queued requests that the bucket cannot serve in time. The last one also waits for the refill that goes to `others`,
-    /// and the earlier ones for their part of it, because nodes are served in turn.
+    /// Denies the queued requests that the bucket cannot serve in time. The last one also waits for the refill that goes to
+    /// `others`, and earlier ones for a proportional part of it, because nodes are served round robin.
     fn deny_late(&mut self, others: Duration, now: UnixMillis) -> bool {
         let (shape, total) = (self.shape, self.waiters.cost());
         let others = if self.has_holds { 0.0 } else { others.as_secs_f64() };
@@ -267,7 +267,8 @@ impl Pool {
         has_denied
     }
 
-    /// Returns all unused slots and tokens, now and until a grant says otherwise. `round` is that of this node's arbiter.
+    /// Returns all unused slots and tokens to the arbiter until a grant allows keeping them. `round` is set if the recall came
+    /// from this node's arbiter.
     pub(crate) fn handle_recall(&mut self, round: Option<u64>, sharing: Sharing) {
         let account = self.open_account(sharing);
         account.may_keep = false;
@@ -278,7 +279,7 @@ impl Pool {
         self.cap_unused(0);
     }
 
-    /// The arbiter has changed. Grants of the previous one no longer apply.
+    /// Resets the account after a change of arbiter. The grants of the previous arbiter no longer apply.
     pub(crate) fn restart(&mut self) {
         if let Some(account) = &mut self.account {
             *account = PoolAccount::new(0);
@@ -286,7 +287,7 @@ impl Pool {
         }
     }
 
-    /// The number of nodes or the limit has changed, and with it the implicit lease.
+    /// Adapts the pool to a new implicit lease, after the number of nodes or the limit has changed.
     pub(crate) fn handle_membership(&mut self, sharing: Sharing) {
         self.is_owner &= !sharing.is_shared();
         if !sharing.is_shared() {
@@ -300,7 +301,7 @@ impl Pool {
         }
     }
 
-    /// Returns the unused slots or tokens beyond `most` to the arbiter.
+    /// Gives the unused slots or tokens above `max` back to the arbiter.
     pub(super) fn cap_unused(&mut self, max: u64) {
         if let Some(account) = self.account.as_mut().filter(|account| account.unused > max) {
             account.unused = max;

@@ -16,18 +16,18 @@ use crate::lease::bucket::balance::{Balance, PoolShape};
 use crate::lease::window::size;
 use account::PoolAccount;
 
-/// A node denies requests by the arbiter's last word on a bucket for this long. Then it asks again, because other nodes
-/// may have returned tokens. Reports that no decision depends on are repeated no sooner.
+/// How long a node denies requests based on the arbiter's last reply for a bucket. It then asks again, because other nodes may
+/// have returned tokens. It is also the minimum retry interval of reports that no decision depends on.
 pub(crate) const REPLY_TTL: Duration = Duration::from_millis(250);
-/// Requests that wait for the arbiter of one key: as many as a node has connections.
+/// The maximum number of requests that wait for one key: as many as a node has connections.
 const WAITERS_MAX: usize = 1 << 16;
 
-/// How the nodes share a pool.
+/// The cluster parameters that determine how a pool is shared between nodes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Sharing {
-    /// Less than two if this node decides alone.
+    /// The number of nodes that share the pool; less than two if this node decides alone.
     pub(crate) nodes: u64,
-    /// False shortly after a change of membership, until the arbiter has accounted for the new implicit leases.
+    /// Whether implicit leases apply. False after a membership change, until the arbiter has accounted for the new ones.
     pub(crate) has_implicit: bool,
     pub(crate) round_trip: Duration,
 }
@@ -38,7 +38,7 @@ impl Sharing {
     }
 }
 
-/// The queue of a rule.
+/// The maximum wait time and length of a rule's request queue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QueueLimit {
     pub(crate) wait_max: Duration,
@@ -50,11 +50,11 @@ pub(crate) struct QueueLimit {
 pub(crate) enum RequestState {
     Granted,
     Denied,
-    /// It is woken when that changes, or must be polled again after the duration.
+    /// The request is woken when its state changes, or must be polled again after the given duration.
     Waiting(Option<Duration>),
 }
 
-/// When the arbiter must hear of a pool.
+/// How soon a pool must be reported to its arbiter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum ReportUrgency {
     #[default]
@@ -63,26 +63,26 @@ pub(crate) enum ReportUrgency {
     Now,
 }
 
-/// See the module.
+/// The local state of a token bucket or a concurrency limit for one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Pool {
     pub(crate) shape: PoolShape,
-    /// The costs of its requests are known only with their responses, so many holds are refunded.
+    /// Whether request costs are known only with the response, so that many holds are refunded.
     pub(crate) has_holds: bool,
     /// Slots in use, or tokens that have been spent or are held.
     used: i64,
-    /// The part of the final costs that no arbiter still has to learn of.
+    /// The part of the final costs that no longer needs to be reported to an arbiter.
     pub(crate) charged: i64,
     pub(crate) refunds: Refunds,
     pub(crate) spent_at: UnixMillis,
-    /// With peers, an estimate: the arbiter's last word or the register, less the tokens taken here since.
+    /// The bucket's balance. With peers, an estimate: the arbiter's last reply or the register, minus tokens taken since.
     pub(crate) balance: Balance,
-    /// This node decides alone, and `balance` has the level.
+    /// Whether this node decides alone, so that `balance` is the authoritative level.
     pub(crate) is_owner: bool,
-    /// The slots in use on other nodes, by the arbiter's last word.
+    /// The slots in use on other nodes, according to the arbiter's last reply.
     used_by_others: u64,
     replied_at: Option<UnixMillis>,
-    /// `None` under an implicit lease.
+    /// The explicit lease; `None` under an implicit lease.
     account: Option<PoolAccount>,
     waiters: Waiters,
     report_urgency: ReportUrgency,
@@ -106,7 +106,7 @@ impl Pool {
         self.waiters.cost() * u64::from(self.waiters.queued() > 0)
     }
 
-    /// Applies new parameters. The waiting requests are decided by them.
+    /// Applies new parameters, which also apply to the waiting requests.
     pub(crate) fn resize(&mut self, shape: PoolShape) {
         let old = std::mem::replace(&mut self.shape, shape);
         if old == shape {
@@ -127,7 +127,7 @@ impl Pool {
         }
     }
 
-    /// The limit is gone, or has a new ID: grants all waiting requests.
+    /// Grants all waiting requests, because the limit was removed or has a new ID.
     pub(crate) fn admit_all(&mut self, now: UnixMillis) {
         while let Some(&Waiter { ticket, cost, .. }) = self.waiters.first() {
             self.waiters.remove(ticket);
@@ -138,7 +138,7 @@ impl Pool {
         }
     }
 
-    /// Returns whether the level of the bucket is recent enough to deny by.
+    /// Returns whether the known level of the bucket is recent enough to deny requests.
     pub(crate) fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
         let is_recent = |at: UnixMillis| now.since(at).max(at.since(now)) < REPLY_TTL + sharing.round_trip;
         !sharing.is_shared() || self.replied_at.is_some_and(is_recent)
@@ -161,7 +161,7 @@ impl Pool {
         self.waiters.len() == 0 && self.take(cost, sharing, now)
     }
 
-    /// Takes `cost` if it fits by the last word of the arbiter, which learns of it afterwards.
+    /// Takes `cost` without a lease if it fits according to the arbiter's last reply, and reports it afterward.
     pub(crate) fn take_unleased(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
         let fits = sharing.is_shared() && cost <= self.available(sharing);
         if fits {
@@ -174,7 +174,7 @@ impl Pool {
         fits
     }
 
-    /// Lets a request wait, unless it is certain to be denied.
+    /// Adds a waiting request. Returns false if it is certain to be denied, or there is no space for it.
     pub(crate) fn enqueue(
         &mut self,
         (ticket, cost): (u64, u64),
@@ -196,7 +196,7 @@ impl Pool {
         let cannot_fit = cost > self.shape.capacity
             || self.shape.is_bucket() && self.knows_level(sharing, now) && wait() > wait_max;
         let has_room = match queue {
-            // Requests that the pool has room for only wait for the arbiter's answer.
+            // Requests that fit in the pool wait only for the arbiter's reply.
             Some(queue) => {
                 let is_covered = sharing.is_shared() && self.waiters.cost() + cost <= self.available(sharing);
                 is_covered || (self.waiters.queued() as u64) < queue.requests_max
@@ -235,7 +235,7 @@ impl Pool {
         RequestState::Waiting(first.map(|first| self.balance.wait_time(self.shape, first.cost)))
     }
 
-    /// The time of a request in the rule's queue is over.
+    /// Removes a request from the rule's queue after its wait time is over.
     pub(crate) fn leave_queue(&mut self, ticket: u64, sharing: Sharing) {
         self.waiters.unqueue(ticket);
         self.report_demand(sharing);

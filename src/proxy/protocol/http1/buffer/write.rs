@@ -13,18 +13,18 @@ use super::spare::OUTPUT;
 const COPIED_BYTES_MAX: usize = 4 * 1024;
 /// The size at which the buffer must be written before it accepts more.
 const BUFFERED_BYTES_MAX: usize = 16 * 1024;
-/// Room for a typical head and a small body.
+/// The initial capacity, which fits typical headers and a small body.
 const INITIAL_BYTES: usize = 1024;
 
 /// Bytes that have not been written. It holds no memory while it is empty.
 #[derive(Default)]
 pub(crate) struct WriteBuffer {
     buffer: Vec<u8>,
-    /// The written part of `buffer`.
+    /// The number of bytes of `buffer` that have been written.
     written: usize,
-    /// Follows `buffer`.
+    /// A large piece that is written without copying, after `buffer`.
     large: Bytes,
-    /// Follows `large`.
+    /// The framing bytes that are written after `large`.
     suffix: &'static [u8],
 }
 
@@ -62,7 +62,7 @@ impl WriteBuffer {
         }
     }
 
-    /// Writes everything.
+    /// Writes all buffered bytes, and flushes `stream`.
     pub(crate) fn poll_flush<T: AsyncWrite + Unpin>(
         &mut self,
         stream: &mut T,

@@ -1,4 +1,4 @@
-//! Tests of the scanners: what they say, and that it does not depend on how bytes are split.
+//! Tests the results of the scanners, and that they do not depend on how the input is split.
 
 use proptest::prelude::*;
 
@@ -11,7 +11,7 @@ const LIMITS: Limits = Limits {
     body_bytes_max: 1000,
 };
 
-/// What a scanner lets pass of `bytes` that come in `pieces`, and why it stopped at the end.
+/// Scans `pieces` in order. Returns the accepted bytes and the last stop reason.
 fn scan_pieces(mut scan: impl FnMut(&[u8]) -> ScanResult, pieces: &[&[u8]]) -> (Vec<u8>, StopReason) {
     let (mut held, mut scan_pieces, mut stop) = (Vec::new(), Vec::new(), StopReason::More);
     for piece in pieces {
@@ -102,7 +102,7 @@ fn kind(stop: StopReason) -> std::mem::Discriminant<StopReason> {
     std::mem::discriminant(&stop)
 }
 
-/// Pieces of requests, good and bad, that make up interesting streams.
+/// Generates valid and invalid request fragments to combine into streams.
 fn fragments() -> impl Strategy<Value = Vec<u8>> {
     let parts = prop::sample::select(vec![
         "GET / HTTP/1.1\r\n",

@@ -14,11 +14,11 @@ use crate::protocol::headers::writer::HeaderLines;
 use crate::protocol::http1::BodyReader;
 use crate::upstream::error::TransportError;
 
-/// The body of a response that comes over HTTP/1.
+/// The body of an HTTP/1 response.
 pub(crate) struct Http1Body {
     shared: Rc<RefCell<SharedIo>>,
     body: BodyReader,
-    /// Those of its head, where they were asked for.
+    /// The response's raw header lines, if they were requested.
     pub(crate) lines: Option<HeaderLines>,
 }
 

@@ -12,12 +12,12 @@ use crate::protocol::http1::{
 };
 use crate::upstream::client::message::RESPONSE_LIMITS;
 
-/// Fields that a response gets on its way to the client, so that its map need not grow.
+/// The spare capacity for headers that Weir adds to a response, so that its map need not grow.
 const ADDED_FIELDS: usize = 12;
 /// Bytes of a status line before the reason phrase: `HTTP/1.1 200 `.
 const REASON_OFFSET: usize = 13;
 
-/// Writes the head of `request`, but for its last line and fields of the name `unfit`.
+/// Writes the head of `request`, except for the final empty line and any headers named `unfit`.
 pub(super) fn write<B>(request: &Request<B>, omitted: &HeaderName, text: &mut Vec<u8>) {
     let (method, target) = (request.method().as_str(), request.uri());
     text.extend_from_slice(method.as_bytes());
@@ -35,8 +35,8 @@ pub(super) fn write<B>(request: &Request<B>, omitted: &HeaderName, text: &mut Ve
     }
 }
 
-/// Takes the head of a response off `unread`, and says how its body is delimited; `None` when it has not come to its end. It
-/// answers a HEAD if `is_head`. Where there are `lines`, fields that nobody looks at go there.
+/// Removes a response head from `unread`, and returns it with the reader for its body, or `None` if it is incomplete. `is_head`
+/// marks the response to a HEAD request. Headers that Weir does not inspect go to `lines`, if given.
 ///
 /// # Errors
 /// The head is invalid or too large.
@@ -72,7 +72,7 @@ pub(super) fn take(
     Ok(Some((response, body)))
 }
 
-/// Shares the fields of `head` out to `map` and `lines`. Of most responses, none is left for the map.
+/// Distributes the headers of `head` between `map` and the raw `lines`. For most responses the map stays empty.
 fn split_headers(
     head: &ParsedHead<'_>,
     is_bodiless: bool,
@@ -81,9 +81,9 @@ fn split_headers(
 ) -> Result<(), Violation> {
     *lines = take_lines(head.size() + ADDED_HEADER_BYTES);
     let is_split = head.partition(map, lines, |name, value| match name {
-        // The client's connection delimits the body anew.
+        // The client connection frames the body again.
         b"content-length" | b"transfer-encoding" if !is_bodiless => Some(FieldTarget::Discard),
-        // Any other word may name a field, which is to be removed then.
+        // Any other value may name a hop-by-hop header, which must then be removed.
         b"connection" => value.eq_ignore_ascii_case(b"keep-alive").then_some(FieldTarget::Discard),
         _ if is_inspected(name) => Some(FieldTarget::Map),
         _ => Some(FieldTarget::Line),
@@ -107,7 +107,7 @@ fn remove_keep_alive(headers: &mut HeaderMap) {
     }
 }
 
-/// Has the client told the `reason` as the server wrote it, where it is not that of the status.
+/// Preserves the server's `reason` phrase for the client, if it differs from the canonical one.
 fn keep_reason(response: &mut Response<()>, reason: &[u8]) {
     let usual = response.status().canonical_reason().map(str::as_bytes);
     if usual != Some(reason)
@@ -203,7 +203,7 @@ mod tests {
         "Retry-After: 1",
     ];
 
-    /// The fields that a client gets of `head`, by name.
+    /// Returns the headers of `head` that a client receives, by name.
     fn forwarded_headers(head: &str, mut lines: Option<HeaderLines>) -> Vec<String> {
         let (mut response, _) = take(
             &mut HeadScanner::for_responses(),

@@ -40,26 +40,27 @@ use upload::Upload;
 
 pub(crate) use body::Http1Body;
 
-/// A connection that carries one request at a time. Dropping it closes it, whoever still reads from it.
+/// An HTTP/1 connection, which carries one request at a time. Dropping it closes the connection, even if a body is still being
+/// read.
 pub(crate) struct Http1Connection(Rc<RefCell<SharedIo>>);
 
 impl Http1Connection {
-    /// Over `stream`, which counts as `open` for as long as it is.
+    /// Wraps `stream`. The guard counts the connection while it is open.
     pub(crate) fn new(stream: UpstreamStream, guard: Option<CountGuard>) -> Self {
         Self(Rc::new(RefCell::new(SharedIo::new(stream, guard))))
     }
 
-    /// Whether the last exchange is over in both directions.
+    /// Whether the last exchange has ended in both directions.
     pub(crate) fn is_ready(&self) -> bool {
         self.0.borrow().upload_task.is_none()
     }
 
-    /// Whether the server has said that it takes no further requests.
+    /// Whether the connection accepts no further requests after the current one.
     pub(crate) fn is_closing(&self) -> bool {
         self.0.borrow().is_closing
     }
 
-    /// Whether it is of no further use: the server has ended it, or has said something that nobody asked for.
+    /// Whether the connection cannot be reused: the server has closed it, or has sent unsolicited data.
     pub(crate) fn is_unusable(&self) -> bool {
         let mut shared = self.0.borrow_mut();
         shared.is_closing
@@ -69,11 +70,11 @@ impl Http1Connection {
                 .is_ready()
     }
 
-    /// Waits until the last exchange is over; false when the connection is.
+    /// Waits until the last exchange has ended. Returns whether the connection can be reused.
     pub(crate) async fn wait_ready(&self) -> bool {
         let uploading = self.0.borrow_mut().upload_task.take();
         if let Some(uploading) = uploading {
-            // Whatever came of it, the next look tells.
+            // The check below detects any failure.
             let _ = uploading.await;
         }
         !self.is_unusable()
@@ -93,7 +94,7 @@ impl Http1Connection {
         }
     }
 
-    /// Sends a request with this head and `body`. What this gives waits for the head of the response.
+    /// Starts a request with `head` and `body`. The returned future resolves to the response headers.
     pub(crate) fn exchange<B>(&self, head: &Request<B>, body: RequestBody, options: &SendOptions) -> Exchange {
         let mut shared = self.0.borrow_mut();
         shared.begin_request();
@@ -109,11 +110,11 @@ impl Http1Connection {
     /// Closes the connection.
     pub(crate) fn close(&self) {
         let closed = self.0.borrow_mut().close();
-        // With nothing borrowed: whoever waits for room may be woken by this.
+        // Dropped after the borrow ends, because this may wake a request that waits for a connection.
         drop(closed);
     }
 
-    /// What the server sends and takes, once it has switched protocols; `None` when the connection is closed.
+    /// Returns the raw stream after a protocol upgrade, or `None` if the connection is closed.
     pub(crate) fn into_tunnel(self) -> Option<TunnelStream> {
         let mut shared = self.0.borrow_mut();
         // A tunnel does not count toward `connections_max`, which limits requests. Its client connection is limited instead.
@@ -134,10 +135,10 @@ impl Drop for Http1Connection {
     }
 }
 
-/// One request, until the head of its response has come.
+/// A future that sends one request, and resolves when its response headers arrive.
 pub(crate) struct Exchange {
     shared: Rc<RefCell<SharedIo>>,
-    /// `None` once all of the request is sent.
+    /// The rest of the request; `None` once all of it is sent.
     upload: Option<Upload>,
     is_head: bool,
     hints: Option<Arc<Responder>>,
@@ -201,9 +202,9 @@ impl Exchange {
     }
 }
 
-/// The server's end of a connection that has switched protocols.
+/// The upstream connection after a protocol upgrade.
 pub(crate) struct TunnelStream {
-    /// What came with the switch.
+    /// The bytes that were read along with the 101 response.
     unread: Bytes,
     stream: UpstreamStream,
 }

@@ -13,23 +13,23 @@ use crate::protocol::http1::{BodyReader, HeadScanner, ReadBuffer, WriteBuffer};
 use crate::upstream::client::connection_count::CountGuard;
 use crate::upstream::client::socket::UpstreamStream;
 
-/// A connection that is open, and counted as long as it is.
+/// An open connection, with the guard that counts it.
 pub(super) type CountedStream = (UpstreamStream, Option<CountGuard>);
 
-/// Both directions of a connection.
+/// The stream, buffers and upload state of an HTTP/1 connection.
 pub(super) struct SharedIo {
-    /// `None` once it is closed.
+    /// The connection; `None` once it is closed.
     stream: Option<CountedStream>,
     pub(super) scanner: HeadScanner,
-    /// What the server has said, and nobody has taken.
+    /// The bytes received from the server and not yet consumed.
     pub(super) unread: ReadBuffer,
-    /// What the server is to get.
+    /// The bytes waiting to be written to the server.
     pub(super) unsent: WriteBuffer,
-    /// The rest of a request's body, while it goes up beside the response.
+    /// The task that sends the rest of the request body while the response is read.
     pub(super) upload_task: Option<JoinHandle<()>>,
-    /// The task that reads that response or waits for the upload.
+    /// The waker of the task that reads the response or waits for the upload.
     reader_waker: Option<Waker>,
-    /// No other request may follow.
+    /// Whether no further request may use the connection.
     pub(super) is_closing: bool,
     has_write_failed: bool,
 }
@@ -48,14 +48,14 @@ impl SharedIo {
         }
     }
 
-    /// A request is about to be sent.
+    /// Marks the start of a new request.
     pub(super) fn begin_request(&mut self) {
         if let Some((stream, _)) = &mut self.stream {
             stream.socket_mut().begin_request();
         }
     }
 
-    /// The head of the response has come.
+    /// Updates the connection's state from the response headers.
     pub(super) fn on_response(&mut self, response: &Response<()>, body: &BodyReader) {
         let is_http10 = response.version() < Version::HTTP_11;
         self.is_closing |= is_http10 || matches!(body, BodyReader::UntilClose) || has_connection_close(response.headers());
@@ -72,7 +72,7 @@ impl SharedIo {
         self.poll_fill(cx)
     }
 
-    /// Reads more of what the server says. Zero bytes: it has ended.
+    /// Reads more bytes from the server. Zero bytes mean the end of the stream.
     pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let (stream, _) = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let polled = self.unread.poll_fill(stream, cx);
@@ -115,17 +115,17 @@ impl SharedIo {
         Poll::Ready(Ok(()))
     }
 
-    /// Ends the connection. What this gives closes it, and is to be dropped when nothing is borrowed.
+    /// Shuts the connection down. Dropping the result closes it, and must happen after all borrows have ended.
     pub(super) fn close(&mut self) -> Option<CountedStream> {
         let mut opened = self.take();
         if let Some((stream, _)) = &mut opened {
-            // Over TLS the server is told, if there is room for that: nobody waits for more.
+            // Sends a TLS close_notify if that is possible without waiting.
             let _ = Pin::new(stream).poll_shutdown(&mut Context::from_waker(Waker::noop()));
         }
         opened
     }
 
-    /// The connection, for another use.
+    /// Aborts any upload, and takes the connection out for another use.
     pub(super) fn take(&mut self) -> Option<CountedStream> {
         if let Some(uploading) = self.upload_task.take() {
             uploading.abort();

@@ -17,7 +17,7 @@ use crate::protocol::headers::hop_by_hop::content_length;
 use crate::protocol::http1::{Encoder, WriteBuffer};
 use crate::upstream::error::TransportError;
 
-/// What is left to send of a request.
+/// The unsent remainder of a request.
 pub(super) struct Upload {
     body: RequestBody,
     encoder: Encoder,
@@ -46,17 +46,17 @@ impl Upload {
         if let Encoder::Length(length) = encoder
             && !headers.contains_key(header::CONTENT_LENGTH)
         {
-            // To write to memory never fails.
+            // Writing to memory never fails.
             let _ = write!(text, "content-length: {length}\r\n");
         }
         text.extend_from_slice(b"\r\n");
         Self { body, encoder }
     }
 
-    /// Sends what there is. Ready when that was all.
+    /// Sends the available body frames. Ready when the whole request is sent.
     ///
     /// # Errors
-    /// The body broke off, or has another length than its head says.
+    /// The body failed, or its length differs from the declared one.
     pub(super) fn poll(&mut self, shared: &mut SharedIo, cx: &mut Context<'_>) -> Poll<Result<(), TransportError>> {
         loop {
             let mut is_body_pending = false;
@@ -81,7 +81,7 @@ impl Upload {
     }
 }
 
-/// Sends the rest of a request whose response has begun. Where that fails, so does the connection.
+/// Sends the rest of a request whose response has begun. Closes the connection if that fails.
 pub(super) async fn finish(mut upload: Upload, shared: Rc<RefCell<SharedIo>>) {
     let sent = poll_fn(|cx| upload.poll(&mut shared.borrow_mut(), cx)).await;
     shared.borrow_mut().end_upload();

@@ -22,7 +22,7 @@ use crate::upstream::client::message::RESPONSE_HEAD_BYTES_MAX;
 
 /// Receive window of a stream: 256 MB/s at a round-trip time of 0.5 ms. A slow client makes Weir buffer this much.
 const STREAM_WINDOW: u32 = 128 << 10;
-/// Covers all streams, so that slow clients cannot block the others.
+/// The receive window of a connection. It covers all streams, so that slow clients cannot block the others.
 const CONNECTION_WINDOW: u32 = STREAM_WINDOW * STREAMS_MAX as u32;
 
 /// A server that has not raised the stream limit within this time is assumed to allow one stream.
@@ -31,7 +31,7 @@ const SETTINGS_TIMEOUT: Duration = Duration::from_millis(100);
 /// Silence after which a PING checks the connection. gRPC servers close connections that send them more often
 /// (`too_many_pings`).
 const PING_INTERVAL: Duration = Duration::from_secs(300);
-/// Any usable path answers sooner, even after a few lost packets.
+/// The time to wait for a reply to a PING. Any usable path answers sooner, even after a few lost packets.
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The I/O side of a connection.

@@ -12,32 +12,32 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::transport::write_through::write_through;
 
-/// Since when a server has owed a sign of life.
+/// The time of the first request since the server last sent any data.
 #[derive(Default)]
 pub(crate) struct SilenceTimer(Cell<Option<Instant>>);
 
 impl SilenceTimer {
-    /// The server is sent a request at `now`.
+    /// Records a request at `now`, unless the timer is already running.
     pub(crate) fn start(&self, now: Instant) {
         if self.0.get().is_none() {
             self.0.set(Some(now));
         }
     }
 
-    /// Whether it has said nothing for `longest` after it was asked.
+    /// Whether the server has sent nothing for `longest` since a request.
     pub(crate) fn exceeds(&self, limit: Duration) -> bool {
         self.0.get().is_some_and(|since| since.elapsed() >= limit)
     }
 }
 
-/// Ends a silence with whatever is read.
+/// A stream wrapper that clears a [`SilenceTimer`] on every completed read.
 pub(crate) struct ReadMonitor<T> {
     io: T,
     silence: Rc<SilenceTimer>,
 }
 
 impl<T> ReadMonitor<T> {
-    /// Around `io`, with the silence that it ends.
+    /// Wraps `io`, and returns the timer that its reads clear.
     pub(crate) fn new(io: T) -> (Self, Rc<SilenceTimer>) {
         let silence = Rc::<SilenceTimer>::default();
         let monitor = Self {

@@ -17,34 +17,35 @@ use crate::upstream::client::http2::liveness::SilenceTimer;
 use crate::upstream::client::message::SendResult;
 use crate::upstream::client::pending_queue::PendingQueue;
 
-/// Most requests that share one HTTP/2 connection, if the server allows as many: the least that RFC 9113 §6.5.2
-/// recommends. More would share one window, and one processor of the server.
+/// The maximum number of requests on one HTTP/2 connection, if the server allows as many: the minimum that RFC 9113 §6.5.2
+/// recommends. More would compete for one window, and one processor of the server.
 pub(crate) const STREAMS_MAX: usize = 100;
 
 pub(crate) fn is_past(until: Option<Instant>) -> bool {
     until.is_some_and(|until| until <= Instant::now())
 }
 
-/// An HTTP/2 connection.
+/// An HTTP/2 connection that several requests share.
 pub(crate) struct Http2Connection {
     pub(crate) sender: http2::Sender,
     pub(crate) active_streams: Cell<usize>,
-    /// Streams that the server allows; one until it has said.
+    /// The number of concurrent streams that the server allows; one until its SETTINGS arrive.
     pub(crate) streams_max: Cell<usize>,
-    /// The server has said how many, or took too long to.
+    /// Whether the server has announced its stream limit, or the wait for it has timed out.
     pub(crate) has_settings: Cell<bool>,
-    /// The server has said GOAWAY.
+    /// Whether the server has sent GOAWAY.
     pub(crate) has_goaway: Cell<bool>,
-    /// A server that is silent for as long as a response may take gets no further requests, until it says anything.
+    /// Tracks the server's silence. If it lasts for the response timeout, the connection gets no requests until the server
+    /// sends data.
     pub(crate) silence: Rc<SilenceTimer>,
     pub(crate) silence_max: Duration,
     pub(crate) idle_since_tick: Cell<u32>,
-    /// When it is over, once it is idle, before that is too long ago.
+    /// The time at which the connection expires if it stays idle.
     pub(crate) idle_deadline: Cell<Option<Instant>>,
 }
 
 impl Http2Connection {
-    /// Whether it is known how many streams the server allows.
+    /// Whether the server's stream limit is known.
     pub(crate) fn has_settings(&self) -> bool {
         self.has_settings.get()
     }
@@ -58,7 +59,7 @@ impl Http2Connection {
         self.active_streams.get() < self.streams_max.get() && !self.is_closing()
     }
 
-    /// Whether it takes no further requests, as far as is known.
+    /// Whether the connection is known to accept no further requests.
     fn is_closing(&self) -> bool {
         self.sender.is_closed()
             || self.has_goaway.get()
@@ -66,12 +67,12 @@ impl Http2Connection {
             || self.is_idle_expired()
     }
 
-    /// Whether it has been idle for as long as the configuration allows.
+    /// Whether the connection has exceeded the configured idle timeout.
     pub(crate) fn is_idle_expired(&self) -> bool {
         self.active_streams.get() == 0 && is_past(self.idle_deadline.get())
     }
 
-    /// Whether it is of no use to anybody.
+    /// Whether the connection is closed, or is idle and accepts no further requests.
     pub(crate) fn is_unusable(&self) -> bool {
         self.sender.is_closed() || self.active_streams.get() == 0 && self.is_closing()
     }

@@ -1,4 +1,4 @@
-//! How endpoints come, go, and stand.
+//! Tests of adding, removing and ejecting endpoints.
 
 #![expect(clippy::disallowed_methods, reason = "tests need some instant to begin with")]
 
@@ -16,7 +16,7 @@ fn endpoints(upstream: &str) -> EndpointSet {
     EndpointSet::new(&Arc::new(config.upstreams[0].clone()))
 }
 
-/// Addresses at the port that targets have unless they say another.
+/// Parses IP addresses, and adds the default port of targets.
 fn ips(texts: &[&str]) -> Vec<SocketAddr> {
     let address = |text: &&str| SocketAddr::new(text.parse().unwrap(), 80);
     texts.iter().map(address).collect()
@@ -118,7 +118,7 @@ fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
     assert_eq!(endpoints.snapshot().weights(slow, back + slow).values, [20, 1, 20]);
 }
 
-/// Addresses of one name, with these priorities.
+/// Returns the endpoints of one name, with these priorities.
 fn ranked(priorities: &[u32], more: &str) -> EndpointSet {
     let mut endpoints = endpoints(&format!("targets: ['http://a.test'], {more}"));
     let address = |(host, &priority)| Address {
