@@ -28,7 +28,8 @@ use governor::{Quota, RateLimiter};
 use weir_core::bounded::Shares;
 use weir_core::decide::{Charge, Limiter, Outcome};
 use weir_core::{
-    Hits, Identity, IdentityHasher, KeyHash, Period, RowKey, Rule, SendThresholds, SyncMode, UnixMillis, Window,
+    Hits, Identity, IdentityHasher, KeyHash, Period, RowKey, Rule, SendThresholds, SyncMode, UnixMillis,
+    Window,
 };
 
 #[path = "support/cpu_time.rs"]

@@ -35,19 +35,22 @@ pub mod config {
     pub use weir_config::header_change_error as refused_header;
     pub use weir_config::{
         AccessLogConfig, AccessLogFormat, AccessLogPath, AdminConfig, AgentPattern, Argument, ArgumentValues,
-        Balance, BasicAuth, BoundedConfig, CONSUMERS_FILE_BYTES_MAX, CertificateConfig, Changes,
-        TemplateContext as Circumstances, ClientAuth, ClientAuthConfig, ClientIpHeader, ClusterConfig, ConfigError,
-        ConfigErrors, CorrelationId, CorsConfig, DescriptorConfig, DescriptorLimit, DescriptorOptions,
-        DnsConfig, DomainConfig, EjectionConfig, ExternalAuth, FILE_BYTES_MAX, FixedResponse, Forward,
-        GatewayServiceConfig, HashBy, HeaderCase, HeaderChanges, HeaderMatch, HealthConfig, HostMatch,
-        IdGenerator, IpRestriction, SNAPSHOT_WINDOW_MIN as KEPT_WINDOW_MIN, KubernetesConfig, LONG_WINDOW, Layer, ListenerConfig,
-        LogConfig, Mirror, InvalidBalance as NoBalance, Origin, OriginMatch, Origins, SplitAction as PartAction, PathChange, PathMatch,
-        Pattern, PatternError, PemSource, ProxyConfig, QueryChanges, QueryMatch, RatelimitConfig, Redirect,
-        ReloadConfig, Replacement, ResponseChanges, RetryConfig, RouteAction, RouteConfig, RouteMatch,
-        WeightedAction as RoutePart, RoutePolicies as RouteTerms, RoutingConfig, SessionCookie, SnapshotConfig, StatusRange, HostInfo as Surroundings,
-        SyncConfig, Target, Template, TlsConfig, TlsVersion, TracingConfig, UpstreamConfig, UpstreamHost,
-        UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents, ValueMatch, NoSharePolicy as WithoutShare, arguments, addresses_conflict as clash,
-        identity_keys_differ as has_other_identities, json_schema, nearest, required_prefix as plain_beginning, rule_object_schema, rule_from_object as rule_of_object,
+        Balance, BasicAuth, BoundedConfig, CONSUMERS_FILE_BYTES_MAX, CertificateConfig, Changes, ClientAuth,
+        ClientAuthConfig, ClientIpHeader, ClusterConfig, ConfigError, ConfigErrors, CorrelationId,
+        CorsConfig, DescriptorConfig, DescriptorLimit, DescriptorOptions, DnsConfig, DomainConfig,
+        EjectionConfig, ExternalAuth, FILE_BYTES_MAX, FixedResponse, Forward, GatewayServiceConfig, HashBy,
+        HeaderCase, HeaderChanges, HeaderMatch, HealthConfig, HostInfo as Surroundings, HostMatch,
+        IdGenerator, InvalidBalance as NoBalance, IpRestriction, KubernetesConfig, LONG_WINDOW, Layer,
+        ListenerConfig, LogConfig, Mirror, NoSharePolicy as WithoutShare, Origin, OriginMatch, Origins,
+        PathChange, PathMatch, Pattern, PatternError, PemSource, ProxyConfig, QueryChanges, QueryMatch,
+        RatelimitConfig, Redirect, ReloadConfig, Replacement, ResponseChanges, RetryConfig, RouteAction,
+        RouteConfig, RouteMatch, RoutePolicies as RouteTerms, RoutingConfig,
+        SNAPSHOT_WINDOW_MIN as KEPT_WINDOW_MIN, SessionCookie, SnapshotConfig, SplitAction as PartAction,
+        StatusRange, SyncConfig, Target, Template, TemplateContext as Circumstances, TlsConfig, TlsVersion,
+        TracingConfig, UpstreamConfig, UpstreamHost, UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents,
+        ValueMatch, WeightedAction as RoutePart, addresses_conflict as clash, arguments,
+        identity_keys_differ as has_other_identities, json_schema, nearest,
+        required_prefix as plain_beginning, rule_from_object as rule_of_object, rule_object_schema,
     };
 }
 
@@ -64,18 +67,24 @@ pub mod gateway {
     pub use crate::compat::manifests::{ManifestOptions, Manifests};
     #[doc(hidden)]
     pub use weir_gateway::ExplicitSettings as Placement;
-    pub use weir_gateway::{Addresses, ShutdownOutcome as Ending, ControlSignals as Hangups, FileDigests as Look};
+    pub use weir_gateway::{
+        Addresses, ControlSignals as Hangups, FileDigests as Look, ShutdownOutcome as Ending,
+    };
     #[cfg(feature = "kubernetes")]
     #[doc(hidden)]
-    pub use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, CheckResult as Verdict};
+    pub use weir_gateway::{CheckResult as Verdict, MANIFEST_BYTES_MAX, ManifestReport};
 }
 
 #[doc(hidden)]
 pub mod admin {
-    pub use weir_admin::{Admin, AdminListener, CONNECTIONS_MAX, LimitsChange, Node, AdminError as Refused, TIMEOUT};
+    pub use weir_admin::{
+        Admin, AdminError as Refused, AdminListener, CONNECTIONS_MAX, LimitsChange, Node, TIMEOUT,
+    };
 
     pub mod audit {
-        pub use weir_admin::audit::{PeakUsage as Fullest, peak_usage as fullest, window_samples as readings, excess_samples as totals};
+        pub use weir_admin::audit::{
+            PeakUsage as Fullest, excess_samples as totals, peak_usage as fullest, window_samples as readings,
+        };
     }
 
     pub mod burst_protection {
@@ -84,13 +93,17 @@ pub mod admin {
 
     pub mod metrics {
         pub use weir_admin::metrics::{
-            AuditedExcess, AuditedWindow, CONTENT_TYPE, DecisionCount, DiscoveryStats as DiscoveryReading, GossipStats as GossipReading,
-            HistogramSnapshot as HistogramReading, Metrics, RouteStats as RouteReading, Scrape, UpstreamStats as UpstreamReading, TokenWaitStats as WaitReading,
+            AuditedExcess, AuditedWindow, CONTENT_TYPE, DecisionCount, DiscoveryStats as DiscoveryReading,
+            GossipStats as GossipReading, HistogramSnapshot as HistogramReading, Metrics,
+            RouteStats as RouteReading, Scrape, TokenWaitStats as WaitReading,
+            UpstreamStats as UpstreamReading,
         };
     }
 
     pub mod status {
-        pub use weir_admin::status::{StatusInputs as Insight, format_duration as lasting, join_names as listed, status};
+        pub use weir_admin::status::{
+            StatusInputs as Insight, format_duration as lasting, join_names as listed, status,
+        };
     }
 
     pub mod troubles {
@@ -100,11 +113,12 @@ pub mod admin {
     pub mod views {
         pub use crate::compat::admin::{ClientView, RankingView};
         pub use weir_admin::views::{
-            AuditView, BanView, BansView, ChangeView, ClientWindowView, ErrorView, ExcessView, FindingView,
-            ForgetView, LimitView, LimitsView, MemberView, ModeView, DnsNameView as NameView, NodeState, NodeStatusView,
-            NodeView, PeersView, PreviewView, PreviewWindowView, RankedView, ReadinessView, ReplicaView,
-            ResetRequest, ResetView, ResetWindowView, RosterView, RuleSource, RuleView, SelfView, ShareView,
-            StatusView, UnbanView, Urgency, HandoffView as WillView, WindowAuditView, WindowsRequest, rfc3339,
+            AuditView, BanView, BansView, ChangeView, ClientWindowView, DnsNameView as NameView, ErrorView,
+            ExcessView, FindingView, ForgetView, HandoffView as WillView, LimitView, LimitsView, MemberView,
+            ModeView, NodeState, NodeStatusView, NodeView, PeersView, PreviewView, PreviewWindowView,
+            RankedView, ReadinessView, ReplicaView, ResetRequest, ResetView, ResetWindowView, RosterView,
+            RuleSource, RuleView, SelfView, ShareView, StatusView, UnbanView, Urgency, WindowAuditView,
+            WindowsRequest, rfc3339,
         };
     }
 }
@@ -112,7 +126,8 @@ pub mod admin {
 #[doc(hidden)]
 pub mod admission {
     pub use weir_node::admission::{
-        ANNOUNCE_MAX, FlushFuture as Announced, LeaseWaits as ConfirmationWaits, LATENCY_BUCKETS, GossipWaker as OnDue, AdmissionDriver as Rights, Slots, WaitOutcome as WaitEnd, WaitLog,
+        ANNOUNCE_MAX, AdmissionDriver as Rights, FlushFuture as Announced, GossipWaker as OnDue,
+        LATENCY_BUCKETS, LeaseWaits as ConfirmationWaits, Slots, WaitLog, WaitOutcome as WaitEnd,
         bucket_index as bucket_of, get_in_touch, micros, wall_clock,
     };
 }
@@ -120,10 +135,13 @@ pub mod admission {
 #[doc(hidden)]
 pub mod bounded {
     pub use weir_core::bounded::{
-        TokenAccount as Account, AnnouncedMode, TokenReply as Answer, TokenRequest as Ask, HandoffEntry as Bequest, NoShareReason as Blocked, Escrow, EscrowStats as EscrowReading, EscrowStatus, HandoffState as Estate,
-        HandoffError as EstateError, HandoffRecord as EstateRecord, ForgetError, LogProgress as Logs, MemberStatus, Membership, EscrowChanges as Outcome, PeriodStatus,
-        RecordError, TokenExchange as Rights, Roster, RosterConfig, RosterRecord, ShareTable, MemberInfo as Sight, Handoff as Will, HandoffStatus as WillStatus,
-        allowance, grace, choose_successor as heir, priority, replica_hash,
+        AnnouncedMode, Escrow, EscrowChanges as Outcome, EscrowStats as EscrowReading, EscrowStatus,
+        ForgetError, Handoff as Will, HandoffEntry as Bequest, HandoffError as EstateError,
+        HandoffRecord as EstateRecord, HandoffState as Estate, HandoffStatus as WillStatus,
+        LogProgress as Logs, MemberInfo as Sight, MemberStatus, Membership, NoShareReason as Blocked,
+        PeriodStatus, RecordError, Roster, RosterConfig, RosterRecord, ShareTable, TokenAccount as Account,
+        TokenExchange as Rights, TokenReply as Answer, TokenRequest as Ask, allowance,
+        choose_successor as heir, grace, priority, replica_hash,
     };
 }
 
@@ -226,16 +244,16 @@ pub mod cli {
 pub mod cluster {
     pub use crate::compat::cluster::{Cluster, find_advertise};
     pub use weir_cluster::{
-        ModeAnnouncement as Announcement, Attributes, ChangeError, ClusterError, ClusterHandle, ClusterStatus,
-        DATAGRAM_BYTES_MIN, DiscoveryStatus, DynamicSeeds, Flusher, LeaveOutcome, LimitChange, LimitChanges,
-        Member, ModeVersion, DnsNameStatus as NameStatus, Presence, RowCount, RowCounts, Signals, WindowRange as Span, TransportStats,
-        check_keys,
+        Attributes, ChangeError, ClusterError, ClusterHandle, ClusterStatus, DATAGRAM_BYTES_MIN,
+        DiscoveryStatus, DnsNameStatus as NameStatus, DynamicSeeds, Flusher, LeaveOutcome, LimitChange,
+        LimitChanges, Member, ModeAnnouncement as Announcement, ModeVersion, Presence, RowCount, RowCounts,
+        Signals, TransportStats, WindowRange as Span, check_keys,
     };
 
     pub mod fragment {
         pub use weir_cluster::transport::fragment::{
-            Content, ContentError, FRAME_HEADER, Fragment, HEADER_BYTES_MAX, PlaintextHeader as Header, MESSAGE_BYTES_MAX,
-            Reassembly, MessageTooLong as TooLong, parse, split,
+            Content, ContentError, FRAME_HEADER, Fragment, HEADER_BYTES_MAX, MESSAGE_BYTES_MAX,
+            MessageTooLong as TooLong, PlaintextHeader as Header, Reassembly, parse, split,
         };
     }
 
@@ -244,31 +262,38 @@ pub mod cluster {
     }
 
     pub mod seal {
-        pub use weir_cluster::crypto::seal::{Envelope, DecryptError as OpenError};
+        pub use weir_cluster::crypto::seal::{DecryptError as OpenError, Envelope};
     }
 
     pub mod snapshot {
         pub use crate::compat::cluster::{Keeper, Place};
-        pub use weir_cluster::snapshot::{SnapshotHeader as Head, Reader, SnapshotError, SnapshotStats as SnapshotReading, WriteSummary as Written};
+        pub use weir_cluster::snapshot::{
+            Reader, SnapshotError, SnapshotHeader as Head, SnapshotStats as SnapshotReading,
+            WriteSummary as Written,
+        };
     }
 }
 
 #[doc(hidden)]
 pub mod consumers {
     pub use weir_auth::{
-        AccessList as Access, AuthConfig, CREDENTIAL_BYTES_MAX, Caller, ConsumerSet as Callers, Claims, Consumer, Credential,
-        CredentialHash, CredentialKind, ConsumerIndex as Directory, DiscoveryError, CONSUMER_HEADERS as FIELDS, FetchOptions, HtpasswdError,
-        HtpasswdUser, Issuer, JwksUrl as KeysUrl, ConsumerEntry as Known, InvalidHash as NoHash, NoKey, EmptyJwks as NoKeys, InvalidJwksUrl as NoKeysUrl, InvalidSource as NoSource, AuthRequest as Presentation,
-        FoundCredential as Presented, JwksCache as PublishedKeys, AuthRejection as Rejection, RequiredClaim, CredentialSource as Source, TOKEN_BYTES_MAX, TokenKey, TokenLocation as TokenPlace,
-        TokenRejection, TokenPolicy as TokenTerms, TimeChecks as TokenTimes, AuthFailure as Unproven,
+        AccessList as Access, AuthConfig, AuthFailure as Unproven, AuthRejection as Rejection,
+        AuthRequest as Presentation, CONSUMER_HEADERS as FIELDS, CREDENTIAL_BYTES_MAX, Caller, Claims,
+        Consumer, ConsumerEntry as Known, ConsumerIndex as Directory, ConsumerSet as Callers, Credential,
+        CredentialHash, CredentialKind, CredentialSource as Source, DiscoveryError, EmptyJwks as NoKeys,
+        FetchOptions, FoundCredential as Presented, HtpasswdError, HtpasswdUser, InvalidHash as NoHash,
+        InvalidJwksUrl as NoKeysUrl, InvalidSource as NoSource, Issuer, JwksCache as PublishedKeys,
+        JwksUrl as KeysUrl, NoKey, RequiredClaim, TOKEN_BYTES_MAX, TimeChecks as TokenTimes, TokenKey,
+        TokenLocation as TokenPlace, TokenPolicy as TokenTerms, TokenRejection,
     };
 }
 
 #[doc(hidden)]
 pub mod kong {
     pub use weir_kong::{
-        Conversion, TreeConversion as Converted, KONG_FILE_BYTES_MAX, LIMIT_PLUGINS as LIMITING, PolicyMapping as Policies, KongFile as Source, Summary, Variables,
-        prefix_regex as beginning, convert, convert_all, convert_tree, redirect_to,
+        Conversion, KONG_FILE_BYTES_MAX, KongFile as Source, LIMIT_PLUGINS as LIMITING,
+        PolicyMapping as Policies, Summary, TreeConversion as Converted, Variables, convert, convert_all,
+        convert_tree, prefix_regex as beginning, redirect_to,
     };
 }
 
@@ -279,23 +304,27 @@ pub mod limit {
     pub use weir_core::clients::{DeniedKey, DeniedKeys, KeyNames};
     pub use weir_core::counters::Counters;
     pub use weir_core::decide::{
-        Adjustment, Admission, AdmissionEnd, Amendment, Ban, BanStats, Charge, Decision, DenialReason, SyncAction as Due,
+        Adjustment, Admission, AdmissionEnd, Amendment, Ban, BanStats, Charge, Decision, DenialReason,
         HeaderNames, KeyLoad, KeyUsage, Limiter, Networks, Outcome, Reservation, ResetError, Rules,
-        WaitLimits, WaitHandle as Waiting, WaitQueues as WaitingRoom, WaitingStats, WindowState, WakeReason as Woken,
+        SyncAction as Due, WaitHandle as Waiting, WaitLimits, WaitQueues as WaitingRoom, WaitingStats,
+        WakeReason as Woken, WindowState,
     };
     pub use weir_core::gossip::Heartbeat as Pulse;
     pub use weir_core::lease::{LeaseScope as Lead, Permit};
     pub use weir_core::table::{CounterStats, Policy, RowRef, RowView, Shortfall as Short, TableFull};
     pub use weir_core::{
-        Algorithm, CompositeKey as Combination, CountBy, DenialResponse as DeniedAnswer, FailPolicy, FormEncoded as FormText, HeaderSettings, HeaderStyle,
-        Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Limit, LimitKind, MissingPolicy as Missing, Now, OverflowPolicy as Overflow,
-        Period, RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions, RuleScope, RuleSet, StatusRange as Statuses,
-        SyncMode, UnixMillis, Selector as Who, Window, WindowLimit, Windows, without_parameter,
+        Algorithm, CompositeKey as Combination, CountBy, DenialResponse as DeniedAnswer, FailPolicy,
+        FormEncoded as FormText, HeaderSettings, HeaderStyle, Hits, Identity, IdentityHasher, IpPrefixes,
+        KeyHash, Limit, LimitKind, MissingPolicy as Missing, Now, OverflowPolicy as Overflow, Period,
+        RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions, RuleScope, RuleSet, Selector as Who,
+        StatusRange as Statuses, SyncMode, UnixMillis, Window, WindowLimit, Windows, without_parameter,
     };
 
     pub mod headers {
         pub use weir_core::decide::HeaderNames;
-        pub use weir_core::decide::headers::{HeaderSink as FieldSink, X_WEIR_DENIED, apply, explanation, write_headers as tell};
+        pub use weir_core::decide::headers::{
+            HeaderSink as FieldSink, X_WEIR_DENIED, apply, explanation, write_headers as tell,
+        };
         pub use weir_core::{HeaderSettings, HeaderStyle};
     }
 
@@ -307,7 +336,8 @@ pub mod limit {
 #[doc(hidden)]
 pub mod path {
     pub use weir_config::request::path::{
-        EscapedSlashes, PathError, RequestPath, RawPath as Written, join_base_path as below, normalize, with_leading_slash as rooted,
+        EscapedSlashes, PathError, RawPath as Written, RequestPath, join_base_path as below, normalize,
+        with_leading_slash as rooted,
     };
 }
 
@@ -317,10 +347,11 @@ pub mod proxy {
         Preparation, Proxy, ProxyShared, RequestTracer, Successor, inspect_files,
     };
     pub use weir_proxy::{
-        AccessLog, FlushFuture as Announced, CertificateInfo as CertificateReading, DenialStats as DenialReading, EndpointStats as EndpointReading, FileFinding,
-        LATENCY_BUCKETS, GossipWaker as OnDue, ProxyMetrics, ProxySnapshot, RefusalReason, ReloadError, ReloadOutcome,
-        RouteStats as RouteReading, ServiceAddresses, TlsError, TransportFailure, UpstreamFailure, UpstreamStats as UpstreamReading,
-        WaitOutcome as WaitEnd,
+        AccessLog, CertificateInfo as CertificateReading, DenialStats as DenialReading,
+        EndpointStats as EndpointReading, FileFinding, FlushFuture as Announced, GossipWaker as OnDue,
+        LATENCY_BUCKETS, ProxyMetrics, ProxySnapshot, RefusalReason, ReloadError, ReloadOutcome,
+        RouteStats as RouteReading, ServiceAddresses, TlsError, TransportFailure, UpstreamFailure,
+        UpstreamStats as UpstreamReading, WaitOutcome as WaitEnd,
     };
 
     pub mod client_ip {
@@ -329,17 +360,21 @@ pub mod proxy {
 
     pub mod http1 {
         pub use weir_proxy::http1::{
-            Decoder, Limits, FieldSpan as Place, FieldSpans as Places, RequestScanner, ResponseScanner, ScanResult as Step, StopReason as Stop, ParsedHead as TakenHead, Violation,
+            Decoder, FieldSpan as Place, FieldSpans as Places, Limits, ParsedHead as TakenHead,
+            RequestScanner, ResponseScanner, ScanResult as Step, StopReason as Stop, Violation,
         };
     }
 
     pub mod proxy_protocol {
-        pub use weir_proxy::proxy_protocol::{HEADER_BYTES_MAX, ParseStatus as Progress, ProxyHeaderError, parse};
+        pub use weir_proxy::proxy_protocol::{
+            HEADER_BYTES_MAX, ParseStatus as Progress, ProxyHeaderError, parse,
+        };
     }
 
     pub mod strict {
         pub use weir_proxy::http1::{
-            Decoder, Limits, FieldSpan as Place, FieldSpans as Places, RequestScanner, ResponseScanner, ScanResult as Step, StopReason as Stop, ParsedHead as TakenHead, Violation,
+            Decoder, FieldSpan as Place, FieldSpans as Places, Limits, ParsedHead as TakenHead,
+            RequestScanner, ResponseScanner, ScanResult as Step, StopReason as Stop, Violation,
         };
     }
 }
@@ -348,37 +383,39 @@ pub mod proxy {
 pub mod ratelimit {
     pub use crate::compat::ratelimit::{Clients, RatelimitService};
     pub use weir_ratelimit_service::{
-        Api, CheckRequest, ReadinessCheck as IsReady, LEASE_WAIT_MAX, CheckParseError as Malformed, ClientLookupError as NoClient, CallOutcome as Outcome, RatelimitMetrics,
-        RatelimitSnapshot, parse_identity as identity_of,
+        Api, CallOutcome as Outcome, CheckParseError as Malformed, CheckRequest,
+        ClientLookupError as NoClient, LEASE_WAIT_MAX, RatelimitMetrics, RatelimitSnapshot,
+        ReadinessCheck as IsReady, parse_identity as identity_of,
     };
 
     pub mod messages {
         pub use weir_ratelimit_service::messages::{
             Code, DescriptorStatus, Duration, Entry, HeaderValue, HealthCheckRequest, HealthCheckResponse,
-            RateLimit, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, ServingStatus as Serving,
-            UInt64Value, Unit,
+            RateLimit, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse,
+            ServingStatus as Serving, UInt64Value, Unit,
         };
     }
 
     pub mod standalone {
         pub use weir_ratelimit_service::standalone::{
-            Environment, PeerList, Problem, Problems, Replica, Sockets, Standalone, Tree, ConfigUpdate as Update,
-            parse_for_fuzzing,
+            ConfigUpdate as Update, Environment, PeerList, Problem, Problems, Replica, Sockets, Standalone,
+            Tree, parse_for_fuzzing,
         };
     }
 }
 
 #[doc(hidden)]
 pub mod replica {
-    pub use weir_core::replica::{Generation, NodeIdError as IdError, NodeId, ReplicaId};
+    pub use weir_core::replica::{Generation, NodeId, NodeIdError as IdError, ReplicaId};
 }
 
 #[doc(hidden)]
 pub mod replication {
     pub use weir_core::bounded::TransferStats;
     pub use weir_core::gossip::{
-        AuditReport as AuditReading, LogClaim as Claim, KeyExcess as Excess, ExcessTotal, FrameError, StateSizes as Kept, LinkHealth, LinkState, PeerStatus,
-        Replication, ReplicationConfig, ReplicationStats, TimeNotice, Transmit, WindowAudit, sort_snapshot as sort_kept,
+        AuditReport as AuditReading, ExcessTotal, FrameError, KeyExcess as Excess, LinkHealth, LinkState,
+        LogClaim as Claim, PeerStatus, Replication, ReplicationConfig, ReplicationStats, StateSizes as Kept,
+        TimeNotice, Transmit, WindowAudit, sort_snapshot as sort_kept,
     };
     pub use weir_core::lease::LeaseHealth;
 
@@ -388,10 +425,11 @@ pub mod replication {
             Body, CONFIRMATION_BYTES_MAX, COUNT_MAX, Confirmation, ConfirmationFrame, Delta, DeltaRow,
             Digest, DigestEntry, FRAME_BYTES_MAX, FRAME_BYTES_SENT_MAX, FRAME_VERSION,
             FRAME_VERSION_CONFIRMATIONS, FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST,
-            FRAME_VERSION_TOKENS as FRAME_VERSION_RIGHTS, Frame, GRANTS_MAX, Grant, Interval, ReceivedInterval as Received, Transfer, TransferKind,
-            VERSION_MAX, Version, WINDOW_MILLIS_MAX, decode, decode_confirmations, delta_bytes, digest_bytes,
-            encode, encode_as, encode_confirmations, entry_bytes, frame_bytes, grants_bytes, group_bytes,
-            has_confirmations, has_leases, row_bytes, transfer_bytes,
+            FRAME_VERSION_TOKENS as FRAME_VERSION_RIGHTS, Frame, GRANTS_MAX, Grant, Interval,
+            ReceivedInterval as Received, Transfer, TransferKind, VERSION_MAX, Version, WINDOW_MILLIS_MAX,
+            decode, decode_confirmations, delta_bytes, digest_bytes, encode, encode_as, encode_confirmations,
+            entry_bytes, frame_bytes, grants_bytes, group_bytes, has_confirmations, has_leases, row_bytes,
+            transfer_bytes,
         };
     }
 }
@@ -410,7 +448,7 @@ pub mod sim {
 #[doc(hidden)]
 pub mod sockets {
     pub use weir_io::sockets::{
-        EXHAUSTED_PAUSE, bind, bind_shared, is_connection_error as is_of_one_connection, is_local_exhaustion as is_of_this_machine, probe, probe_host,
-        raise_descriptor_limit,
+        EXHAUSTED_PAUSE, bind, bind_shared, is_connection_error as is_of_one_connection,
+        is_local_exhaustion as is_of_this_machine, probe, probe_host, raise_descriptor_limit,
     };
 }

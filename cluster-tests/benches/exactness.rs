@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster_tests::cluster::builder::ClusterBuilder;
 use cluster_tests::gossip::proxy::Impairment;
-use cluster_tests::{HttpResponse, Burst, Client, Cluster, Node};
+use cluster_tests::{Burst, Client, Cluster, HttpResponse, Node};
 use hyper::StatusCode;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -93,7 +93,13 @@ async fn main() {
 /// Starts nodes whose links have a round-trip time of `millis`, or are plain loopback.
 async fn start(builder: ClusterBuilder, nodes: usize, millis: u64) -> Cluster {
     let builder = builder.nodes(nodes).workers(1);
-    let mut cluster = if millis > 0 { builder.with_proxy(1) } else { builder }.launch().await;
+    let mut cluster = if millis > 0 {
+        builder.with_proxy(1)
+    } else {
+        builder
+    }
+    .launch()
+    .await;
     if millis > 0 {
         let distance = Duration::from_micros(500 * millis);
         cluster.proxy().set_impairment(Impairment {

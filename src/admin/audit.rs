@@ -2,7 +2,7 @@
 
 use weir_core::RuleId;
 use weir_core::decide::Limiter;
-use weir_core::gossip::{AuditReport, KeyExcess, ExcessTotal, WindowAudit};
+use weir_core::gossip::{AuditReport, ExcessTotal, KeyExcess, WindowAudit};
 use weir_node::periods_by_id;
 
 use super::metrics::{AuditedExcess, AuditedWindow};

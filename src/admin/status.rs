@@ -306,7 +306,10 @@ mod tests {
 
     #[test]
     fn a_cluster_where_all_is_well_has_nothing_to_tell() {
-        let status = status(&cluster(vec![node("b", NodeState::Live)]), &StatusInputs::default());
+        let status = status(
+            &cluster(vec![node("b", NodeState::Live)]),
+            &StatusInputs::default(),
+        );
         assert_eq!((status.urgency, status.findings), (Urgency::None, Vec::new()));
         // A node that does not say whether it is ready, as the first release, is no reason to look.
         assert_eq!(status.nodes[1].ready, None);

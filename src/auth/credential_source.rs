@@ -120,7 +120,10 @@ pub(super) struct DuplicateHeader;
 
 /// Returns the value of a header that may occur only once. Duplicates are an error, because an upstream could use the other
 /// value.
-pub(super) fn single_header<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Result<Option<&'h [u8]>, DuplicateHeader> {
+pub(super) fn single_header<'h>(
+    headers: &'h HeaderMap,
+    name: &HeaderName,
+) -> Result<Option<&'h [u8]>, DuplicateHeader> {
     let mut lines = headers.get_all(name).iter();
     match (lines.next(), lines.next()) {
         (_, Some(_)) => Err(DuplicateHeader),
@@ -129,7 +132,11 @@ pub(super) fn single_header<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Re
 }
 
 /// Parses the `Authorization` value after the case-insensitive `scheme` (RFC 9110 §11.1) with `read`.
-fn authorization(headers: &HeaderMap, scheme: &[u8], read: impl Fn(&[u8]) -> FoundCredential) -> FoundCredential {
+fn authorization(
+    headers: &HeaderMap,
+    scheme: &[u8],
+    read: impl Fn(&[u8]) -> FoundCredential,
+) -> FoundCredential {
     let value = match single_header(headers, &AUTHORIZATION) {
         Ok(Some(value)) => value,
         Ok(None) => return FoundCredential::Nothing,
@@ -223,7 +230,11 @@ mod tests {
         assert_eq!(key(CREDENTIAL_BYTES_MAX + 1), FoundCredential::Unusable);
         let basic = |length: usize| {
             let encoded = BASE64.encode("p".repeat(length));
-            presented(CredentialSource::Basic, "authorization", &format!("Basic {encoded}"))
+            presented(
+                CredentialSource::Basic,
+                "authorization",
+                &format!("Basic {encoded}"),
+            )
         };
         assert!(matches!(basic(CREDENTIAL_BYTES_MAX), FoundCredential::Basic(_)));
         for length in [0, CREDENTIAL_BYTES_MAX + 1, 9000] {

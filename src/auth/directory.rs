@@ -11,9 +11,9 @@ use smallvec::SmallVec;
 use weir_rules::UnixMillis;
 
 use super::credential::{CredentialKind, KeyExpiries};
-use super::{Consumer, CredentialHash, AuthRejection, TokenRejection};
+use super::{AuthRejection, Consumer, CredentialHash, TokenRejection};
 use crate::credential::StoredCredential;
-use crate::credential_source::{FoundCredential, CredentialSource};
+use crate::credential_source::{CredentialSource, FoundCredential};
 use crate::jwt::claims::Claims;
 use crate::jwt::issuers::Issuers;
 use crate::jwt::jwks::JwksCache;
@@ -201,7 +201,11 @@ impl ConsumerIndex {
     ///
     /// # Errors
     /// The credential is missing or invalid.
-    pub fn prove(&self, sources: &[CredentialSource], request: AuthRequest<'_>) -> Result<Caller<'_>, AuthFailure> {
+    pub fn prove(
+        &self,
+        sources: &[CredentialSource],
+        request: AuthRequest<'_>,
+    ) -> Result<Caller<'_>, AuthFailure> {
         self.authenticate(sources, request)
             .map_err(|rejection| rejection.unproven)
     }
@@ -258,7 +262,10 @@ impl ConsumerIndex {
             match found.filter(is_current) {
                 Some(caller) => return Ok(caller),
                 // The bearer value may instead be a JWT, which a later source checks.
-                None if *source == CredentialSource::Bearer && tokens.is_none() && sources.iter().any(is_token) => {
+                None if *source == CredentialSource::Bearer
+                    && tokens.is_none()
+                    && sources.iter().any(is_token) =>
+                {
                     rejection.unproven = rejection.unproven.max(AuthFailure::Wrong);
                 }
                 None => {
@@ -488,7 +495,11 @@ mod tests {
         };
         let headers = asked(&[("authorization", "Basic YWxpY2U6czM=")]);
         assert_eq!(
-            told(directory.identify(&[CredentialSource::Basic], &headers, "").unwrap()),
+            told(
+                directory
+                    .identify(&[CredentialSource::Basic], &headers, "")
+                    .unwrap()
+            ),
             [
                 "x-consumer-custom-id: c-alice",
                 "x-consumer-groups: paid, beta",
@@ -506,7 +517,11 @@ mod tests {
         );
         let headers = asked(&[("authorization", "Bearer abc")]);
         assert_eq!(
-            told(directory.identify(&[CredentialSource::Bearer], &headers, "").unwrap()),
+            told(
+                directory
+                    .identify(&[CredentialSource::Bearer], &headers, "")
+                    .unwrap()
+            ),
             [
                 "x-consumer-groups: paid",
                 "x-consumer-id: 7",

@@ -31,16 +31,18 @@ mod rejection;
 
 pub use access::{AccessList, ConsumerSet};
 pub use consumer::{Consumer, Issuer};
-pub use credential::{CREDENTIAL_BYTES_MAX, Credential, CredentialHash, CredentialKind, KeyExpiries, InvalidHash};
-pub use credential_source::{InvalidSource, FoundCredential, CredentialSource};
-pub use directory::{Caller, ConsumerIndex, CONSUMER_HEADERS, ConsumerEntry, AuthRequest};
+pub use credential::{
+    CREDENTIAL_BYTES_MAX, Credential, CredentialHash, CredentialKind, InvalidHash, KeyExpiries,
+};
+pub use credential_source::{CredentialSource, FoundCredential, InvalidSource};
+pub use directory::{AuthRequest, CONSUMER_HEADERS, Caller, ConsumerEntry, ConsumerIndex};
 pub use htpasswd::{HtpasswdError, HtpasswdUser};
 pub use jwt::claims::{Claims, RequiredClaim};
 pub use jwt::discovery::{DiscoveryError, discovery_url};
-pub use jwt::jwks::{FetchOptions, JwksUrl, EmptyJwks, InvalidJwksUrl, JwksCache};
+pub use jwt::jwks::{EmptyJwks, FetchOptions, InvalidJwksUrl, JwksCache, JwksUrl};
 pub use jwt::key::{NoKey, TokenKey};
 pub use jwt::location::TokenLocation;
-pub use jwt::tenant::TENANT_PLACEHOLDER as TENANT_PLACEHOLDER;
-pub use jwt::token::{TOKEN_BYTES_MAX, TokenPolicy, TimeChecks};
+pub use jwt::tenant::TENANT_PLACEHOLDER;
+pub use jwt::token::{TOKEN_BYTES_MAX, TimeChecks, TokenPolicy};
 pub use policy::AuthConfig;
-pub use rejection::{AuthRejection, TokenRejection, AuthFailure};
+pub use rejection::{AuthFailure, AuthRejection, TokenRejection};

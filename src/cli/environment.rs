@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use weir_config::{SecretSources, HostInfo};
+use weir_config::{HostInfo, SecretSources};
 
 pub(crate) fn host_info() -> HostInfo {
     HostInfo {

@@ -44,7 +44,8 @@ pub use status::ClusterStatus;
 pub use thread::Signals;
 pub use transport::stats::TransportStats;
 pub use weir_core::membership::{
-    ModeAnnouncement, Attributes, ChangeError, LimitChange, LimitChanges, Member, ModeVersion, Presence, WindowRange,
+    Attributes, ChangeError, LimitChange, LimitChanges, Member, ModeAnnouncement, ModeVersion, Presence,
+    WindowRange,
 };
 pub use weir_core::readings::{RowCount, RowCounts};
 

@@ -16,7 +16,7 @@ use weir_core::decide::Limiter;
 use weir_core::gossip::codec::FRAME_BYTES_SENT_MAX;
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::lease::LeaseHealth;
-use weir_core::membership::{ModeAnnouncement, Attributes, LimitChanges, ModeVersion, Presence, ClusterView};
+use weir_core::membership::{Attributes, ClusterView, LimitChanges, ModeAnnouncement, ModeVersion, Presence};
 use weir_core::replica::ReplicaId;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::log::{error, info};
@@ -24,14 +24,14 @@ use weir_telemetry::log::{error, info};
 use super::clock::Clock;
 use super::handle::{ClusterHandle, GossipResult};
 use super::history::History;
-use super::snapshot::{VerifiedSnapshot, PREVIOUS_SUFFIX, Reader, SnapshotError, SnapshotStore};
+use super::snapshot::{PREVIOUS_SUFFIX, Reader, SnapshotError, SnapshotStore, VerifiedSnapshot};
 use super::status::ClusterStatus;
 use crate::crypto::key_file;
 use crate::crypto::keyring::Keyring;
 use crate::crypto::seal::Envelope;
 use crate::discovery::task::{Discovery, DiscoveryConfig};
 use crate::driver::bounded::{EscrowDriver, roster_config};
-use crate::driver::clients::{ClientDriver, QUERIES_MAX, PeerQuery};
+use crate::driver::clients::{ClientDriver, PeerQuery, QUERIES_MAX};
 use crate::driver::event_loop::{Driver, DriverCommand};
 use crate::driver::readiness::Readiness;
 use crate::error::ClusterError;
@@ -39,7 +39,7 @@ use crate::flusher::Flusher;
 use crate::membership::chitchat_transport::{GossipTransport, INBOX_MESSAGES_MAX};
 use crate::membership::handshake_filter::{FilterBypass, HandshakeFilter};
 use crate::membership::task::{
-    Membership, MembershipCommand, MembershipConfig, MembershipChannels, LegacyReplicas,
+    LegacyReplicas, Membership, MembershipChannels, MembershipCommand, MembershipConfig,
 };
 use crate::transport::fragment;
 use crate::transport::socket::{BoundSocket, Receiver, Sender, Transport};
@@ -143,7 +143,8 @@ impl GossipThread {
         }
         let written_at = snapshot.as_ref().map(|(_, reader)| reader.head().written_at);
         self.history = store.resume_history(&self.membership.me, written_at.unwrap_or_default(), now);
-        self.snapshots.extend(snapshot.into_iter().chain(load(PREVIOUS_SUFFIX)));
+        self.snapshots
+            .extend(snapshot.into_iter().chain(load(PREVIOUS_SUFFIX)));
         store.restore_clients(limiter, now);
         self.store = Some(Arc::new(store));
     }
@@ -319,7 +320,11 @@ impl GossipThread {
 }
 
 /// Restores the rows of a snapshot, up to the first error.
-fn restore_rows(mut reader: VerifiedSnapshot, replication: &mut Replication, clock: Clock) -> Result<(), SnapshotError> {
+fn restore_rows(
+    mut reader: VerifiedSnapshot,
+    replication: &mut Replication,
+    clock: Clock,
+) -> Result<(), SnapshotError> {
     let written_at = reader.head().written_at;
     let (mut rows, mut restored) = (0, 0);
     while let Some(batch) = reader.next_rows()? {

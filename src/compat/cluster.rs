@@ -11,7 +11,7 @@ use weir_cluster as current;
 use weir_core::UnixMillis;
 use weir_core::decide::Limiter;
 
-use crate::cluster::snapshot::{SnapshotHeader, Reader, SnapshotError, SnapshotStats};
+use crate::cluster::snapshot::{Reader, SnapshotError, SnapshotHeader, SnapshotStats};
 use crate::cluster::{ClusterError, ClusterHandle, DynamicSeeds, Signals};
 use crate::config::Config;
 use crate::replica::{NodeId, ReplicaId};

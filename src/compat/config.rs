@@ -6,13 +6,13 @@ use std::sync::Arc;
 use serde_json::Value;
 use weir_config as current;
 use weir_core::replica::NodeId;
-use weir_core::{HeaderSettings, IpPrefixes, OverflowPolicy, Rule, SyncMode, Selector, Windows};
+use weir_core::{HeaderSettings, IpPrefixes, OverflowPolicy, Rule, Selector, SyncMode, Windows};
 
 use super::Convert;
 use crate::config::{
     AccessLogConfig, AdminConfig, BoundedConfig, ClusterConfig, ConfigError, ConfigErrors, DnsConfig,
-    KubernetesConfig, Layer, ListenerConfig, LogConfig, ProxyConfig, RatelimitConfig, ReloadConfig,
-    RouteConfig, RoutingConfig, SnapshotConfig, HostInfo, SyncConfig, TracingConfig, UpstreamConfig,
+    HostInfo, KubernetesConfig, Layer, ListenerConfig, LogConfig, ProxyConfig, RatelimitConfig, ReloadConfig,
+    RouteConfig, RoutingConfig, SnapshotConfig, SyncConfig, TracingConfig, UpstreamConfig,
 };
 use crate::consumers::Consumer;
 

@@ -7,7 +7,7 @@ use weir_gateway as current;
 
 use super::Convert as _;
 use crate::config::{Config, ConfigErrors, Settings};
-use crate::gateway::{Addresses, ShutdownOutcome, ControlSignals, FileDigests, ExplicitSettings};
+use crate::gateway::{Addresses, ControlSignals, ExplicitSettings, FileDigests, ShutdownOutcome};
 use crate::proxy::FileFinding;
 use crate::ratelimit::standalone::Standalone;
 
@@ -36,7 +36,9 @@ impl Source {
     }
 }
 
-fn current_load(load: impl Fn() -> Result<Settings, ConfigErrors> + Send + Sync + 'static) -> current::ConfigLoader {
+fn current_load(
+    load: impl Fn() -> Result<Settings, ConfigErrors> + Send + Sync + 'static,
+) -> current::ConfigLoader {
     Arc::new(move || load().map(|settings| settings.0))
 }
 
@@ -89,7 +91,11 @@ impl Gateway {
     ///
     /// # Errors
     /// Those of [`Gateway::run`].
-    pub fn run_heeding(config: Config, source: &Source, hangups: ControlSignals) -> anyhow::Result<ShutdownOutcome> {
+    pub fn run_heeding(
+        config: Config,
+        source: &Source,
+        hangups: ControlSignals,
+    ) -> anyhow::Result<ShutdownOutcome> {
         current::Gateway::run_with_signals(config.convert(), &source.current(), hangups)
     }
 
@@ -139,6 +145,10 @@ pub fn check_manifests(manifests: Manifests, config: &Config) -> ManifestReport 
 }
 
 #[doc(hidden)]
-pub fn run_ratelimit(service: Standalone, config: Config, placement: &ExplicitSettings) -> anyhow::Result<ShutdownOutcome> {
+pub fn run_ratelimit(
+    service: Standalone,
+    config: Config,
+    placement: &ExplicitSettings,
+) -> anyhow::Result<ShutdownOutcome> {
     current::run_ratelimit(service, config.convert(), placement)
 }

@@ -24,7 +24,12 @@ pub struct ProxyShared(Arc<current::ProxyShared>);
 
 impl ProxyShared {
     #[must_use]
-    pub fn new(config: Arc<Config>, limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: GossipWaker) -> Self {
+    pub fn new(
+        config: Arc<Config>,
+        limiter: Arc<Limiter>,
+        hasher: IdentityHasher,
+        on_due: GossipWaker,
+    ) -> Self {
         let config = Arc::new(Arc::unwrap_or_clone(config).convert());
         Self(Arc::new(current::ProxyShared::new(
             config, limiter, hasher, on_due,

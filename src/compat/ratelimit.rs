@@ -10,7 +10,7 @@ use weir_ratelimit_service as current;
 
 use crate::admission::GossipWaker;
 use crate::config::Config;
-use crate::ratelimit::{ReadinessCheck, ClientLookupError, RatelimitMetrics};
+use crate::ratelimit::{ClientLookupError, RatelimitMetrics, ReadinessCheck};
 
 /// The running rate limit service.
 pub struct RatelimitService(current::RatelimitService);

@@ -4,7 +4,7 @@ use serde_json::Value;
 use weir_config as current;
 
 use super::Convert as _;
-use crate::config::{Config, ConfigError, ConfigErrors, Layer, HostInfo};
+use crate::config::{Config, ConfigError, ConfigErrors, HostInfo, Layer};
 
 /// A validated configuration with any setting of this release. Start a node from it with
 /// [`Gateway::start_with`](crate::gateway::Gateway::start_with).

@@ -389,8 +389,9 @@ impl Item {
                 format!("[{}]", parts?.join(", "))
             }
             ItemKind::Section(entries) => {
-                let part =
-                    |(key, item): &(String, Self)| Some(format!("{}: {}", scalar(key), item.to_nested_inline()?));
+                let part = |(key, item): &(String, Self)| {
+                    Some(format!("{}: {}", scalar(key), item.to_nested_inline()?))
+                };
                 let parts: Option<Vec<_>> = entries.iter().map(part).collect();
                 format!("{{{}}}", parts?.join(", "))
             }

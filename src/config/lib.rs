@@ -49,7 +49,9 @@ mod tree;
 mod warnings;
 pub mod yaml;
 
-pub use diagnostics::error::{Location, ConfigError, ConfigErrors, Origin, ErrorCollector, did_you_mean, nearest};
+pub use diagnostics::error::{
+    ConfigError, ConfigErrors, ErrorCollector, Location, Origin, did_you_mean, nearest,
+};
 pub use diagnostics::key_path::{KeyPath, PathStep};
 pub use load::arguments::{Argument, ArgumentValues, arguments};
 pub use load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
@@ -57,9 +59,10 @@ pub use load::layer::Layer;
 pub use load::yaml_parser::{Document, FILE_BYTES_MAX, parse, parse_documents};
 pub use model::config::Config;
 pub use model::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
-pub use model::limits::{SNAPSHOT_WINDOW_MIN, LimitsConfig, SnapshotConfig, TableSizeOrigin};
+pub use model::limits::{LimitsConfig, SNAPSHOT_WINDOW_MIN, SnapshotConfig, TableSizeOrigin};
 pub use model::listeners::{
-    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, addresses_conflict,
+    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion,
+    addresses_conflict,
 };
 pub use model::observability::{AccessLogConfig, AccessLogFormat, AccessLogPath, LogConfig, TracingConfig};
 pub use model::proxy::{ClientIpHeader, DownstreamConfig, HeaderCase, ProxyConfig};
@@ -76,11 +79,11 @@ pub use model::routes::policies::{
     CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RoutePolicies, SessionCookie,
 };
 pub use model::routes::route::{
-    FixedResponse, Forward, HeaderMatch, HostMatch, Mirror, SplitAction, PathChange, PathMatch, QueryMatch,
-    Redirect, RouteAction, RouteConfig, RouteMatch, WeightedAction, RoutingConfig, UpstreamHost, UrlScheme,
-    ValueMatch,
+    FixedResponse, Forward, HeaderMatch, HostMatch, Mirror, PathChange, PathMatch, QueryMatch, Redirect,
+    RouteAction, RouteConfig, RouteMatch, RoutingConfig, SplitAction, UpstreamHost, UrlScheme, ValueMatch,
+    WeightedAction,
 };
-pub use model::routes::template::{TemplateContext, Template};
+pub use model::routes::template::{Template, TemplateContext};
 pub use model::routes::user_agents::{AgentPattern, UserAgents};
 pub use model::server::{AdminConfig, DnsConfig, ReloadConfig};
 pub use model::surroundings::HostInfo;
@@ -92,7 +95,7 @@ pub use model::upstreams::upstream::{
 pub use operations::cluster_digest::identity_keys_differ;
 pub use operations::quota::{CredentialType, QuotaOmission, QuotaRule};
 pub use reference::json_schema::json_schema;
-pub use reference::rule_object::{rule_object_schema, rule_from_object};
+pub use reference::rule_object::{rule_from_object, rule_object_schema};
 pub use sections::rules::bounded_mode::LONG_WINDOW;
 pub use text::scalars::shown;
 pub use tree::{MapEntry, Node, Value};
@@ -109,9 +112,11 @@ pub use model::extensions::Extensions;
 #[doc(hidden)]
 pub use model::rules::definition::RuleDefinition;
 #[doc(hidden)]
-pub use model::rules::headers::{selector_headers, rule_headers};
+pub use model::rules::headers::{rule_headers, selector_headers};
 #[doc(hidden)]
-pub use model::rules::selection::{DenyReason, SelectableRule, KnownClient, OnMissingKey, RuleMatch, RuleSelection, select};
+pub use model::rules::selection::{
+    DenyReason, KnownClient, OnMissingKey, RuleMatch, RuleSelection, SelectableRule, select,
+};
 #[doc(hidden)]
 pub use model::rules::selector::RuleSelector;
 #[doc(hidden)]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::diagnostics::error::{Location, ConfigError, Origin};
+use crate::diagnostics::error::{ConfigError, Location, Origin};
 use crate::diagnostics::key_path::KeyPath;
 
 /// A YAML value and its source position.

@@ -11,18 +11,19 @@ use thiserror::Error;
 use tokio::runtime::Builder;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::timeout;
-use weir_kubernetes::{Translation, Kind, Name, Objects};
+use weir_kubernetes::{Kind, Name, Objects, Translation};
 use weir_telemetry::log::{error, warn};
 
-use crate::client::{ClientError, Api};
+use crate::client::{Api, ClientError};
 use crate::leader_election::Elector;
 use crate::metrics::ApiserverMetrics;
 use crate::options::Options;
 use crate::reconciler::{Reconciled, TranslateFn, reconcile};
 use crate::reflector::{
-    ObjectCache, Fetcher, Watcher, Snapshot, ReferenceLoader, Store, EVENTS_MAX, ReferencesFn, WatchSource, SyncState, publisher,
+    EVENTS_MAX, Fetcher, ObjectCache, ReferenceLoader, ReferencesFn, Snapshot, Store, SyncState, WatchSource,
+    Watcher, publisher,
 };
-use crate::status_writer::{Ownership, WriteHistory, StatusWriter};
+use crate::status_writer::{Ownership, StatusWriter, WriteHistory};
 
 /// The maximum time that shutdown waits for the Lease to be released.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -202,7 +203,14 @@ impl Controller {
         let mut lease = leader.map(|leader| {
             let lease_name = (namespace.as_str(), leader.lease.as_str());
             let (api, metrics) = (self.api.clone(), Arc::clone(&self.metrics));
-            Elector::new(api, lease_name, leader.identity.clone(), timing, metrics, until_sender)
+            Elector::new(
+                api,
+                lease_name,
+                leader.identity.clone(),
+                timing,
+                metrics,
+                until_sender,
+            )
         });
 
         let electing = async {

@@ -26,7 +26,7 @@ mod status_writer;
 mod tests;
 
 pub use client::{ClientConfig, ClientError};
-pub use controller::{StartError, Handle, start_controller};
+pub use controller::{Handle, StartError, start_controller};
 pub use metrics::ApiserverMetrics;
-pub use options::{Options, Timing, LeaderOptions};
+pub use options::{LeaderOptions, Options, Timing};
 pub use reflector::SyncState;

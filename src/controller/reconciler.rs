@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
-use weir_kubernetes::{Translation, Objects};
+use weir_kubernetes::{Objects, Translation};
 use weir_telemetry::log::error;
 
 use crate::metrics::ApiserverMetrics;

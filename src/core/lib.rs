@@ -30,14 +30,14 @@ pub mod table;
 
 pub use weir_rules::text;
 pub use weir_rules::{
-    Algorithm, CompositeKey, CompanionKind, CountBy, DenialResponse, FailPolicy, FormEncoded, HeaderSettings,
-    HeaderStyle, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Limit, LimitKind, MissingPolicy,
-    Money, Now, OverflowPolicy, Period, Price, RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions,
-    RuleScope, RuleSet, SendThresholds, StatusRange, SyncMode, TokenCost, LlmTokens, UnixMillis, Selector, Window,
-    WindowLimit, Windows, NoSharePolicy, is_model_match, without_parameter,
+    Algorithm, CompanionKind, CompositeKey, CountBy, DenialResponse, FailPolicy, FormEncoded, HeaderSettings,
+    HeaderStyle, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Limit, LimitKind, LlmTokens,
+    MissingPolicy, Money, NoSharePolicy, Now, OverflowPolicy, Period, Price, RequestHits, RowKey, Rule,
+    RuleError, RuleId, RuleOptions, RuleScope, RuleSet, Selector, SendThresholds, StatusRange, SyncMode,
+    TokenCost, UnixMillis, Window, WindowLimit, Windows, is_model_match, without_parameter,
 };
 
 /// Node IDs, and the generations that distinguish restarts of a node.
 pub mod replica {
-    pub use weir_rules::{Generation, NodeIdError, NodeId, ReplicaId};
+    pub use weir_rules::{Generation, NodeId, NodeIdError, ReplicaId};
 }

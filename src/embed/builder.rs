@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use weir_config::{Config, Layer, Origin, SecretSources, HostInfo};
+use weir_config::{Config, HostInfo, Layer, Origin, SecretSources};
 
 use crate::node::{Node, Topology};
 use crate::{Error, RateLimiter};

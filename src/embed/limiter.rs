@@ -67,7 +67,10 @@ impl RateLimiter {
     /// # Errors
     /// [`Error::UnknownRule`] or [`Error::UnsupportedRule`].
     pub fn counts_of(&self, rule: &str) -> Result<Counts, Error> {
-        let (rule, stats) = (self.node.rules.get(rule)?, self.node.member.monitor().rule_stats());
+        let (rule, stats) = (
+            self.node.rules.get(rule)?,
+            self.node.member.monitor().rule_stats(),
+        );
         let tiers = rule.tiers.values().chain([&rule.base]);
         let mut counts = Counts::default();
         for rule_stats in tiers.filter_map(|tier| stats.get(&tier.rule.name)) {

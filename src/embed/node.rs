@@ -10,7 +10,9 @@ use weir_config::Config;
 use weir_core::decide::{Charge, Decision, Limiter, Outcome, Reservation, Rules, WindowState};
 use weir_core::{Hits, Rule, SyncMode, UnixMillis};
 use weir_node::admission::Slots;
-use weir_node::{Announcement, Decider, DecisionCounts, PendingDecision, RuleCounters, MonitorSources, Startup, WaitBudget};
+use weir_node::{
+    Announcement, Decider, DecisionCounts, MonitorSources, PendingDecision, RuleCounters, Startup, WaitBudget,
+};
 use weir_telemetry::clock::wall_clock;
 
 use crate::Error;
@@ -114,7 +116,9 @@ impl Node {
             Arc::clone(member.gossip_waker()),
             Arc::clone(&counts),
         );
-        let has_holds = indexed_rules.iter().any(|(_, rule)| rule.options.hits.is_known_later());
+        let has_holds = indexed_rules
+            .iter()
+            .any(|(_, rule)| rule.options.hits.is_known_later());
         Ok(Self {
             is_used_without_slots: indexed_rules.iter().map(|_| AtomicBool::new(false)).collect(),
             counters: decider.rule_counters(),
@@ -155,10 +159,12 @@ impl Node {
             Some(decision) => (decision, Slots::default()),
             None => match self.decider.attempt(charges, now) {
                 weir_node::AttemptResult::Decided(decision) => (decision, Slots::default()),
-                weir_node::AttemptResult::Pending(pending) => match self.decider.try_finish(charges, pending, now) {
-                    Ok(decided) => decided,
-                    Err(pending) => return Ok(Attempt::Pending(Box::new(Wait::Decision(pending)))),
-                },
+                weir_node::AttemptResult::Pending(pending) => {
+                    match self.decider.try_finish(charges, pending, now) {
+                        Ok(decided) => decided,
+                        Err(pending) => return Ok(Attempt::Pending(Box::new(Wait::Decision(pending)))),
+                    }
+                }
             },
         };
         // Announced here, because the caller may drop the request before it polls `finish`.
@@ -219,7 +225,8 @@ impl Node {
                 }
             }
         } else {
-            self.counters.record_denied_charges(decision, charges, thread_index());
+            self.counters
+                .record_denied_charges(decision, charges, thread_index());
         }
         (hold, self.decider.announce(decision.due))
     }
@@ -245,7 +252,9 @@ impl Node {
     /// Returns the configured rule or tier with the `index` that a charge names.
     #[inline]
     pub(crate) fn rule_at(&self, index: usize) -> &Rule {
-        self.indexed_rules.get(index).expect("charges are made from these rules")
+        self.indexed_rules
+            .get(index)
+            .expect("charges are made from these rules")
     }
 
     pub(crate) fn limiter(&self) -> &Limiter {

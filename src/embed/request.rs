@@ -6,7 +6,7 @@ use weir_core::Hits;
 use weir_core::decide::{Charge, WindowState};
 use weir_telemetry::clock::wall_clock;
 
-use crate::node::{Hold, FinalDecision};
+use crate::node::{FinalDecision, Hold};
 use crate::rule::Tier;
 use crate::{Decision, Error, RateLimiter};
 

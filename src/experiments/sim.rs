@@ -95,7 +95,12 @@ fn table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
             format!("{:.2}", report.datagrams_per_request),
         ),
     ];
-    for (label, value) in rows.into_iter().chain(peak).chain(overhead).chain(wait_rows(report)) {
+    for (label, value) in rows
+        .into_iter()
+        .chain(peak)
+        .chain(overhead)
+        .chain(wait_rows(report))
+    {
         table.add_row([label.to_owned(), value]);
     }
     if let Some(column) = table.column_mut(1) {

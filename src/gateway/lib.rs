@@ -33,14 +33,14 @@ pub use self::config::source::{ConfigLoader, ConfigSource};
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
 pub use self::kubernetes::manifests::check_manifests;
-pub use self::lifecycle::{ShutdownOutcome, Gateway};
+pub use self::lifecycle::{Gateway, ShutdownOutcome};
 pub use self::preflight::preflight_check;
 pub use self::signals::ControlSignals;
 #[doc(hidden)]
 pub use self::standalone::{ExplicitSettings, run_ratelimit};
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
-pub use weir_kubernetes::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, CheckResult};
+pub use weir_kubernetes::{CheckResult, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
 
 #[cfg(test)]
 mod tests;

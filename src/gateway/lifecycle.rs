@@ -11,7 +11,7 @@ use arc_swap::ArcSwap;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weir_admin::{Admin, AdminListener};
-use weir_cluster::snapshot::{SnapshotWriter, SnapshotFile};
+use weir_cluster::snapshot::{SnapshotFile, SnapshotWriter};
 use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
 use weir_config::Config;
 use weir_core::{IdentityHasher, UnixMillis, Window};
@@ -85,7 +85,11 @@ impl Gateway {
     ///
     /// # Errors
     /// An address cannot be bound, or a part of the node failed.
-    pub fn run_with_signals(config: Config, source: &ConfigSource, control: ControlSignals) -> anyhow::Result<ShutdownOutcome> {
+    pub fn run_with_signals(
+        config: Config,
+        source: &ConfigSource,
+        control: ControlSignals,
+    ) -> anyhow::Result<ShutdownOutcome> {
         block_on(Self::run_until_signal(config, source, control))
     }
 
@@ -135,7 +139,10 @@ impl Gateway {
     }
 
     /// Like [`Self::start`]. With `attachment`, the caller starts the rate limit service.
-    pub(crate) async fn start_with(config: Config, attachment: Option<StandaloneParts>) -> anyhow::Result<Self> {
+    pub(crate) async fn start_with(
+        config: Config,
+        attachment: Option<StandaloneParts>,
+    ) -> anyhow::Result<Self> {
         check_clock()?;
         if config.limits.rules.is_empty() && attachment.is_none() {
             weir_telemetry::log::warn!(
@@ -214,7 +221,8 @@ impl Gateway {
 
         let config = Arc::new(ArcSwap::from_pointee(BoundConfig::from(config)));
         reloads.record_load();
-        let writer = SnapshotFile::from_config(&config.load()).map(|file| SnapshotWriter::new(file, Arc::clone(&cluster)));
+        let writer = SnapshotFile::from_config(&config.load())
+            .map(|file| SnapshotWriter::new(file, Arc::clone(&cluster)));
         let observed = NodeParts {
             snapshot_writer: writer.map(Arc::new),
             ratelimit_metrics,
@@ -342,7 +350,9 @@ impl Gateway {
 }
 
 /// Runs `node` on a new single-threaded runtime.
-pub(crate) fn block_on(node: impl Future<Output = anyhow::Result<ShutdownOutcome>>) -> anyhow::Result<ShutdownOutcome> {
+pub(crate) fn block_on(
+    node: impl Future<Output = anyhow::Result<ShutdownOutcome>>,
+) -> anyhow::Result<ShutdownOutcome> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("failed to start the async runtime")?;
     let outcome = runtime.block_on(node);

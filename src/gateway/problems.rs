@@ -61,7 +61,11 @@ impl ProblemSources {
             proxy.problems().raise_event(Problem::ProxyNotTrusted { address });
         }
         let mut problems = Vec::clone(&self.reloads.problems.load());
-        problems.extend(self.reloads.last_error().map(|why| Problem::ReloadRefused { why }));
+        problems.extend(
+            self.reloads
+                .last_error()
+                .map(|why| Problem::ReloadRefused { why }),
+        );
         problems.extend(
             proxy
                 .refuses_certificates()

@@ -15,11 +15,11 @@ use thiserror::Error;
 use tokio::signal::unix::Signal;
 use tokio::time::MissedTickBehavior;
 use weir_config::ConfigErrors;
-use weir_proxy::{Reloader, ReloadError, NextGeneration};
+use weir_proxy::{NextGeneration, ReloadError, Reloader};
 use weir_ratelimit_service::RatelimitService;
 
 use crate::config::addresses::{Addresses, BoundConfig};
-use crate::config::file_watch::{FileWatcher, FileDigests};
+use crate::config::file_watch::{FileDigests, FileWatcher};
 use crate::config::source::{ConfigLoader, ConfigSource};
 use crate::kubernetes::{KubernetesState, KubernetesWatcher};
 use crate::lifecycle::Gateway;
@@ -133,7 +133,12 @@ impl Gateway {
 
     /// Returns a watcher for the files of the last load. `before` has digests from before that load.
     async fn watch_files(&self, source: &ConfigSource, before: FileDigests) -> FileWatcher {
-        let paths = source.file.paths().chain(&self.referenced_files).cloned().collect();
+        let paths = source
+            .file
+            .paths()
+            .chain(&self.referenced_files)
+            .cloned()
+            .collect();
         run_blocking(move || FileWatcher::new(&before, paths)).await
     }
 
@@ -160,7 +165,11 @@ impl Gateway {
             }
         };
         count.fetch_add(1, Relaxed);
-        let reasons = outcome.as_ref().err().into_iter().flat_map(ReloadFailure::reasons);
+        let reasons = outcome
+            .as_ref()
+            .err()
+            .into_iter()
+            .flat_map(ReloadFailure::reasons);
         self.parts.reloads.last_error.store(reasons.map(Arc::new).next());
     }
 

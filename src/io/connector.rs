@@ -99,7 +99,11 @@ impl Connector {
             return self.connect_direct(host, port).await;
         };
         let failed = |error: &dyn std::fmt::Display| proxy_error("HTTPS_PROXY", &proxy, error);
-        let mut stream = Some(self.connect_to_proxy(&proxy).await.map_err(|error| failed(&error))?);
+        let mut stream = Some(
+            self.connect_to_proxy(&proxy)
+                .await
+                .map_err(|error| failed(&error))?,
+        );
         let connected = tower::service_fn(move |_| {
             let stream = stream.take().map(TokioIo::new);
             std::future::ready(stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)))
@@ -247,7 +251,11 @@ mod tests {
         // Linux ignores further SYNs once the backlog is full.
         let _queued = TcpStream::connect(addresses[1]).await.unwrap();
         assert_eq!(
-            connect_first(addresses.into_iter()).await.unwrap().peer_addr().unwrap(),
+            connect_first(addresses.into_iter())
+                .await
+                .unwrap()
+                .peer_addr()
+                .unwrap(),
             addresses[2]
         );
         let error = connect_first(addresses.into_iter().take(1)).await.unwrap_err();

@@ -9,7 +9,7 @@ mod lookup;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-pub use lookup::{ResolvedAddresses, CacheBypassFlags, RetryPolicy, SrvTarget, SrvTargets, ResolveError};
+pub use lookup::{CacheBypassFlags, ResolveError, ResolvedAddresses, RetryPolicy, SrvTarget, SrvTargets};
 
 /// Creates resolvers.
 #[derive(Debug)]
@@ -35,7 +35,11 @@ impl NameServers {
 ///
 /// # Errors
 /// Always [`ResolveError::Failed`], because the standard library does not distinguish a missing name from a failed query.
-pub async fn look_up(_resolver: &Resolver, name: &str, _known: &[IpAddr]) -> Result<ResolvedAddresses, ResolveError> {
+pub async fn look_up(
+    _resolver: &Resolver,
+    name: &str,
+    _known: &[IpAddr],
+) -> Result<ResolvedAddresses, ResolveError> {
     let found = tokio::net::lookup_host((name, 0)).await;
     let found = found.map_err(|error| ResolveError::Failed(error.to_string()))?;
     Ok(ResolvedAddresses {

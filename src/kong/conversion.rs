@@ -2,7 +2,7 @@
 
 use weir_auth::CredentialHash;
 use weir_config::document::Item;
-use weir_config::{Config, ConfigError, ConfigErrors, Layer, Node, HostInfo};
+use weir_config::{Config, ConfigError, ConfigErrors, HostInfo, Layer, Node};
 
 use crate::converter::Converter;
 use crate::input::{self, Diagnostics, KongFile, Substitutions, Variables};
@@ -110,7 +110,12 @@ pub fn convert_tree(tree: &Item, policies: PolicyMapping) -> Result<TreeConversi
     convert_root("", &root, policies, Diagnostics::default(), &|_| None).map(|(result, _)| result)
 }
 
-fn translate(name: &str, root: &Node, policies: PolicyMapping, notes: &Diagnostics) -> (Item, Vec<RouteOutline>) {
+fn translate(
+    name: &str,
+    root: &Node,
+    policies: PolicyMapping,
+    notes: &Diagnostics,
+) -> (Item, Vec<RouteOutline>) {
     let model = Model::read(root, notes);
     let converter = Converter::new(&model, notes);
     let document = converter.document(name, &root.origin, policies);
@@ -129,7 +134,10 @@ fn convert_root(
         .substitutions
         .finish(variables, |at, problem, remedy| notes.error(at, problem, remedy));
     let (mut findings, affects_requests) = notes.finish()?;
-    let relevant = findings.iter().zip(affects_requests).filter(|(_, concerns)| *concerns);
+    let relevant = findings
+        .iter()
+        .zip(affects_requests)
+        .filter(|(_, concerns)| *concerns);
     let summary = Summary::new(
         &outlines,
         &relevant.map(|(finding, _)| finding).collect::<Vec<_>>(),

@@ -28,8 +28,12 @@ impl Summary {
     pub(super) fn new(routes: &[RouteOutline], findings: &[&ConfigError]) -> Self {
         let mut summary = Self::default();
         for route in routes {
-            let concerns =
-                |finding: &&&ConfigError| route.key_paths.iter().any(|parent| is_within(&finding.key, parent));
+            let concerns = |finding: &&&ConfigError| {
+                route
+                    .key_paths
+                    .iter()
+                    .any(|parent| is_within(&finding.key, parent))
+            };
             match &route.closed_by {
                 Some(cause) => *summary.closed.entry(cause.clone()).or_default() += 1,
                 None if findings.iter().any(|finding| concerns(&finding)) => summary.different += 1,

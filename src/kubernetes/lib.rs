@@ -40,7 +40,7 @@ mod translate;
 mod validation;
 
 pub use backend::endpoints_with;
-pub use check::{CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests, CheckResult};
+pub use check::{CheckResult, CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests};
 pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedNames};
 pub use references::references;
 pub use report::{Event, Status, Unenforced};

@@ -9,7 +9,7 @@ use crate::options::Options;
 use crate::report::Diagnostics;
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, GatewaySpec, Listener};
 use crate::resources::spec::kong::{Consumer, Plugin};
-use crate::resources::{Grants, Kind, Name, Objects, Lenient, Reference, has_name_characters};
+use crate::resources::{Grants, Kind, Lenient, Name, Objects, Reference, has_name_characters};
 
 /// The maximum length of an object name (RFC 1123 subdomain).
 const NAME_BYTES_MAX: usize = 253;
@@ -71,7 +71,11 @@ pub fn references(objects: &Objects, options: &Options) -> BTreeSet<(Kind, Name)
     found
 }
 
-fn gateway_references(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> BTreeSet<(Kind, Name)> {
+fn gateway_references(
+    objects: &Objects,
+    options: &Options,
+    notes: &mut Vec<String>,
+) -> BTreeSet<(Kind, Name)> {
     let grants = Grants::read(objects, notes);
     let classes = gateways::classes(objects, options, notes);
     let sets = listener_sets::by_parent(objects, notes);

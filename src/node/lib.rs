@@ -32,7 +32,7 @@ pub use self::monitor::{
     AuditedLimit, CapacityStats, ClusterState, LeaseStats, Monitor, MonitorSources, periods_by_id,
 };
 pub use counts::rules::RuleCounters;
-pub use counts::sharded::{ShardedMap, Sharded};
+pub use counts::sharded::{Sharded, ShardedMap};
 pub use lifecycle::{Node, Startup};
 
 /// The building blocks of the decision sequence.
@@ -40,7 +40,7 @@ pub mod admission {
     pub use weir_telemetry::clock::wall_clock;
     pub use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_index, micros};
 
-    pub use crate::counts::waits::{LeaseWaits, WaitOutcome, WaitLog};
+    pub use crate::counts::waits::{LeaseWaits, WaitLog, WaitOutcome};
     pub use crate::decision::announce::{ANNOUNCE_MAX, FlushFuture, GossipWaker};
     pub use crate::decision::pause::resync_after_pause as get_in_touch;
     pub use crate::decision::slots::Slots;

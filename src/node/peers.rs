@@ -130,7 +130,9 @@ fn node_view(member: &Member, link: Option<&PeerStatus>, local_digest: Option<&s
         last_row_age_ms: silence.map(|silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)),
         clock_offset_ms: link.and_then(|link| link.clock_offset_ms),
         config_digest: digest.cloned(),
-        config_matches: digest.zip(local_digest).is_none_or(|(digest, local)| digest == local),
+        config_matches: digest
+            .zip(local_digest)
+            .is_none_or(|(digest, local)| digest == local),
         version: Some(attributes.version.clone()).filter(|version| !version.is_empty()),
         mode: attributes.mode.map(|announced| announced.set.mode),
     }

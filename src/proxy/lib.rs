@@ -47,7 +47,7 @@ pub use downstream::proxy_protocol;
 pub use protocol::http1;
 pub use rate_limit::usage;
 pub use server::proxy::Proxy;
-pub use server::reload::{Reloader, ReloadError, NextGeneration};
+pub use server::reload::{NextGeneration, ReloadError, Reloader};
 pub use state::shared::ProxyShared;
 pub use telemetry::access_log::AccessLog;
 pub use telemetry::metrics::labels::{RefusalReason, ReloadOutcome, TransportFailure, UpstreamFailure};

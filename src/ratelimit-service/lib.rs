@@ -28,7 +28,7 @@ pub mod standalone;
 mod tests;
 mod validation;
 
-pub use self::api::check::{CheckRequest, CheckParseError};
+pub use self::api::check::{CheckParseError, CheckRequest};
 pub use self::api::router::ReadinessCheck;
 pub use self::client_lookup::{ClientLookup, ClientLookupError, parse_identity};
 pub use self::metrics::{Api, CallOutcome, RatelimitMetrics, RatelimitSnapshot};

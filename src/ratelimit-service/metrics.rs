@@ -8,7 +8,7 @@ use std::time::Duration;
 use weir_core::UnixMillis;
 use weir_core::decide::Rules;
 use weir_node::DecisionCounts;
-use weir_node::admission::{LeaseWaits, LATENCY_BUCKETS, WaitOutcome, WaitLog};
+use weir_node::admission::{LATENCY_BUCKETS, LeaseWaits, WaitLog, WaitOutcome};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, counter, histogram};
 use weir_telemetry::problem::{Problem, Problems};

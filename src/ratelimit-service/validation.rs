@@ -82,7 +82,10 @@ pub(super) fn validate_call(domain: &str, descriptors: usize) -> Result<(), Requ
 }
 
 /// Validates the domain and descriptors of a check: all counts are within bounds, and every entry has a key.
-pub(super) fn validate_descriptors(domain: &str, descriptors: &[CheckDescriptor]) -> Result<(), RequestError> {
+pub(super) fn validate_descriptors(
+    domain: &str,
+    descriptors: &[CheckDescriptor],
+) -> Result<(), RequestError> {
     validate_call(domain, descriptors.len())?;
     for CheckDescriptor { entries, .. } in descriptors {
         if !(1..=ENTRIES_MAX).contains(&entries.len()) {

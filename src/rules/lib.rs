@@ -18,18 +18,18 @@ pub mod text;
 mod time;
 
 pub use cluster::{
-    FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Generation, NodeIdError, LinkHealth,
-    LinkState, NodeId, OverflowPolicy, ReplicaId, SendThresholds, SyncMode, WAIT_MAX, WINDOW_MILLIS_MAX,
-    NoSharePolicy, token_wait,
+    FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Generation, LinkHealth, LinkState,
+    NoSharePolicy, NodeId, NodeIdError, OverflowPolicy, ReplicaId, SendThresholds, SyncMode, WAIT_MAX,
+    WINDOW_MILLIS_MAX, token_wait,
 };
 pub use key::{
-    CompanionKind, FormEncoded, Identity, IdentityHasher, IpPrefixes, KeyHash, NAME_BYTES_MAX, RowKey, RuleId,
-    table_salt, without_parameter,
+    CompanionKind, FormEncoded, Identity, IdentityHasher, IpPrefixes, KeyHash, NAME_BYTES_MAX, RowKey,
+    RuleId, table_salt, without_parameter,
 };
 pub use rule::{
     Algorithm, CompositeKey, CountBy, DenialResponse, FailPolicy, HeaderSettings, HeaderStyle, Hits, KeyPart,
-    Limit, LimitKind, MissingPolicy, Money, Price, RequestHits, Rule, RuleError, RuleIds, RuleOptions, RuleScope,
-    RuleSet, RuleProperties, StatusRange, TokenCost, LlmTokens, PropertiesByRule, Selector, WindowLimit, Windows,
-    has_service_key, family_name, is_model_match,
+    Limit, LimitKind, LlmTokens, MissingPolicy, Money, Price, PropertiesByRule, RequestHits, Rule, RuleError,
+    RuleIds, RuleOptions, RuleProperties, RuleScope, RuleSet, Selector, StatusRange, TokenCost, WindowLimit,
+    Windows, family_name, has_service_key, is_model_match,
 };
 pub use time::{Now, Period, UnixMillis, Window};

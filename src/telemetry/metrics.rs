@@ -61,12 +61,22 @@ pub enum MetricKind {
 }
 
 /// Declares a gauge.
-pub const fn gauge<S>(name: &'static str, labels: Labels, help: &'static str, read: ReadSamples<S>) -> Metric<S> {
+pub const fn gauge<S>(
+    name: &'static str,
+    labels: Labels,
+    help: &'static str,
+    read: ReadSamples<S>,
+) -> Metric<S> {
     Metric::new(MetricKind::Gauge, name, labels, help, read)
 }
 
 /// Declares a counter.
-pub const fn counter<S>(name: &'static str, labels: Labels, help: &'static str, read: ReadSamples<S>) -> Metric<S> {
+pub const fn counter<S>(
+    name: &'static str,
+    labels: Labels,
+    help: &'static str,
+    read: ReadSamples<S>,
+) -> Metric<S> {
     Metric::new(MetricKind::Counter, name, labels, help, read)
 }
 
@@ -262,7 +272,10 @@ mod tests {
         );
         let silent = Door { bell: None, ..door };
         assert_eq!(
-            DOOR_METRICS.iter().map(|it| it.is_there(&silent)).collect::<Vec<_>>(),
+            DOOR_METRICS
+                .iter()
+                .map(|it| it.is_there(&silent))
+                .collect::<Vec<_>>(),
             [true, true, false]
         );
     }

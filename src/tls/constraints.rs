@@ -7,7 +7,7 @@ use x509_cert::der::DateTime;
 use x509_cert::der::asn1::ObjectIdentifier as Oid;
 
 use crate::errors::rejection;
-use crate::x509_fields::{DIRECTORY, DNS, EMAIL, CertFields, Subtree};
+use crate::x509_fields::{CertFields, DIRECTORY, DNS, EMAIL, Subtree};
 
 const COMMON_NAME: Oid = Oid::new_unwrap("2.5.4.3");
 const EMAIL_ADDRESS: Oid = Oid::new_unwrap("1.2.840.113549.1.9.1");
@@ -111,7 +111,11 @@ pub(crate) fn check_issuer(issuer: &CertFields, purpose: Purpose, now: UnixTime)
     Err(reason.to_owned())
 }
 
-pub(crate) fn check_leaf(leaf: &CertFields, purpose: Purpose, time: UnixTime) -> Result<(), CertificateError> {
+pub(crate) fn check_leaf(
+    leaf: &CertFields,
+    purpose: Purpose,
+    time: UnixTime,
+) -> Result<(), CertificateError> {
     let (not_before, not_after) = leaf.validity.clone().into_inner();
     let (key_usages, netscape_type) = match purpose {
         Purpose::Server => (DIGITAL_SIGNATURE | KEY_AGREEMENT | KEY_ENCIPHERMENT, SSL_SERVER),

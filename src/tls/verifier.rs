@@ -7,8 +7,8 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, SignatureScheme};
 
 use crate::provider;
-use crate::public_key::{public_key, verify, parse_version_1};
-use crate::trust_anchors::{Anchors, PeerRole, AnchorSource};
+use crate::public_key::{parse_version_1, public_key, verify};
+use crate::trust_anchors::{AnchorSource, Anchors, PeerRole};
 
 /// Verifies servers.
 #[derive(Debug)]

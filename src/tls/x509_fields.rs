@@ -143,13 +143,15 @@ impl Extensions {
         } else if is(&NETSCAPE_TYPE) {
             self.netscape_type = Some(bits()?);
         } else if is(&EXTENDED_KEY_USAGE) {
-            self.extended_key_usage = Some(elements(value()?)?.iter().map(|id| id.value().to_vec()).collect());
+            self.extended_key_usage =
+                Some(elements(value()?)?.iter().map(|id| id.value().to_vec()).collect());
         } else if is(&SUBJECT_ALT_NAME) {
             self.san_types = Some(elements(value()?)?.into_iter().map(tag_number).collect());
         } else if is(&NAME_CONSTRAINTS) {
             self.name_constraints = Some(subtrees(value()?)?);
         } else {
-            self.has_unsupported |= is(&PROXY_CERTIFICATE) || has_true(&parts) && !IGNORED_EXTENSIONS.iter().any(is);
+            self.has_unsupported |=
+                is(&PROXY_CERTIFICATE) || has_true(&parts) && !IGNORED_EXTENSIONS.iter().any(is);
         }
         Some(())
     }

@@ -25,18 +25,20 @@ pub(crate) async fn propagation(cluster: &Cluster) -> Column {
             connections.push(connection);
         }
         let began = Instant::now();
-        let denials = connections.into_iter().map(async |mut connection: RawConnection| {
-            while connection
-                .get("ban", &identity, "")
-                .await
-                .expect("the node responds")
-                != 429
-            {
-                assert!(began.elapsed() < DEADLINE, "a node never enforces the ban");
-                sleep(PROBE_INTERVAL).await;
-            }
-            began.elapsed()
-        });
+        let denials = connections
+            .into_iter()
+            .map(async |mut connection: RawConnection| {
+                while connection
+                    .get("ban", &identity, "")
+                    .await
+                    .expect("the node responds")
+                    != 429
+                {
+                    assert!(began.elapsed() < DEADLINE, "a node never enforces the ban");
+                    sleep(PROBE_INTERVAL).await;
+                }
+                began.elapsed()
+            });
         let ban = probes::ban(nodes[number % nodes.len()], "ban", &identity);
         let (banned, denials) = join(ban, join_all(denials)).await;
         banned.expect("the client is banned");

@@ -94,9 +94,13 @@ async fn start(nodes: usize, latency: u64) -> Cluster {
         .config(&config)
         .nodes(nodes)
         .workers(1);
-    let mut cluster = if latency > 0 { builder.with_proxy(1) } else { builder }
-        .launch()
-        .await;
+    let mut cluster = if latency > 0 {
+        builder.with_proxy(1)
+    } else {
+        builder
+    }
+    .launch()
+    .await;
     if latency > 0 {
         cluster.proxy().set_impairment(Impairment {
             latency: Duration::from_millis(latency),

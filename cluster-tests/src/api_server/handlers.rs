@@ -9,7 +9,7 @@ use hyper::body::{Frame, Incoming};
 use serde_json::{Value, json};
 
 use super::resource::Name;
-use crate::api_server::responses::{ApiResponse, json_response, code, is_selected, representation, text};
+use crate::api_server::responses::{ApiResponse, code, is_selected, json_response, representation, text};
 use crate::api_server::store::{Call, Fault};
 use crate::api_server::watch::Watch;
 use crate::api_server::{Server, resource};
@@ -54,7 +54,10 @@ impl Server {
             let mut store = self.store();
             store.calls.push(call.clone());
             let fault = store.faults.get(&plural).copied();
-            if matches!(fault, Some(Fault::Status(_) | Fault::Throttled | Fault::NotInstalled)) {
+            if matches!(
+                fault,
+                Some(Fault::Status(_) | Fault::Throttled | Fault::NotInstalled)
+            ) {
                 store.record_fault(&plural);
             }
             fault
@@ -183,7 +186,13 @@ impl Server {
         Response::new(StreamBody::new(lines).boxed_unsync())
     }
 
-    fn handle_object(&self, call: &Call, subresource: Option<&str>, body: &Bytes, namespace: &str) -> ApiResponse {
+    fn handle_object(
+        &self,
+        call: &Call,
+        subresource: Option<&str>,
+        body: &Bytes,
+        namespace: &str,
+    ) -> ApiResponse {
         let plural = &call.plural;
         let mut store = self.store();
         if let Some(failure) = store.write_fault.filter(|_| plural == "httproutes") {
@@ -195,7 +204,10 @@ impl Server {
             if store.objects.contains_key(&(plural.clone(), name.clone())) {
                 return code(StatusCode::CONFLICT);
             }
-            return json_response(StatusCode::CREATED, &store.write("ADDED", plural, &name, submitted));
+            return json_response(
+                StatusCode::CREATED,
+                &store.write("ADDED", plural, &name, submitted),
+            );
         };
         let stored = store.objects.get(&(plural.clone(), name.clone())).cloned();
         let Some(mut stored) = stored else {
@@ -204,7 +216,10 @@ impl Server {
                 return code(StatusCode::NOT_FOUND);
             }
             submitted["metadata"]["uid"] = json!(format!("uid {}", store.revision));
-            return json_response(StatusCode::CREATED, &store.write("ADDED", plural, name, submitted));
+            return json_response(
+                StatusCode::CREATED,
+                &store.write("ADDED", plural, name, submitted),
+            );
         };
         let version = stored["metadata"]["resourceVersion"].clone();
         match (&call.method, subresource) {

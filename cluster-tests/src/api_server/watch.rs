@@ -39,7 +39,9 @@ impl Watch {
             if let Some(line) = self.next_line(false) {
                 return Some(Ok(line));
             }
-            if timeout(BOOKMARK_INTERVAL, self.revisions.changed()).await.is_err()
+            if timeout(BOOKMARK_INTERVAL, self.revisions.changed())
+                .await
+                .is_err()
                 && let Some(line) = self.next_line(true)
             {
                 return Some(Ok(line));

@@ -11,7 +11,7 @@ use hyper::client::conn::http1::SendRequest;
 use hyper::header::HOST;
 
 use super::tally::Tally;
-use crate::http_client::{HttpResponse, CLIENT_HEADER, TIMEOUT, connect, read};
+use crate::http_client::{CLIENT_HEADER, HttpResponse, TIMEOUT, connect, read};
 use crate::{Cluster, Node};
 
 /// A client with its own identity. It keeps one connection to each node and sends one request at a time, so every request

@@ -97,7 +97,11 @@ impl Tally {
     }
 
     fn single_window(&self) -> WindowCount {
-        assert!(self.unexpected.is_empty(), "unexpected statuses: {:?}", self.unexpected);
+        assert!(
+            self.unexpected.is_empty(),
+            "unexpected statuses: {:?}",
+            self.unexpected
+        );
         assert_eq!(
             self.windows.len(),
             1,

@@ -188,7 +188,10 @@ impl Connection {
         }
     }
 
-    async fn send(&mut self, request: EmptyRequest) -> Result<Response<Incoming>, TrySendError<EmptyRequest>> {
+    async fn send(
+        &mut self,
+        request: EmptyRequest,
+    ) -> Result<Response<Incoming>, TrySendError<EmptyRequest>> {
         match self {
             Self::Http1(sender) => sender.try_send_request(request).await,
             Self::Http2(sender) => sender.try_send_request(request).await,

@@ -62,7 +62,9 @@ async fn serve(socket: &UdpSocket, server: SocketAddr) {
             continue;
         };
         let query = &buffer[..length];
-        let Some(key) = CacheKey::parse(query) else { continue };
+        let Some(key) = CacheKey::parse(query) else {
+            continue;
+        };
         let fresh = cache.get(&key).filter(|(since, _)| since.elapsed() < CACHE_TTL);
         let mut response = match fresh {
             Some((_, response)) => response.clone(),

@@ -150,7 +150,10 @@ impl Pods {
         let keys = self.directory.path().join("gossip.key");
         fs::write(&keys, gossip_key()).expect("the temporary directory is writable");
         let keys = keys.display().to_string();
-        for (text, by) in replacements.iter().chain([&("/etc/weir/gossip.key", keys.as_str())]) {
+        for (text, by) in replacements
+            .iter()
+            .chain([&("/etc/weir/gossip.key", keys.as_str())])
+        {
             assert!(yaml.contains(text), "{example} has no `{text}`");
             yaml = yaml.replace(text, by);
         }

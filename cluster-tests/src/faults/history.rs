@@ -52,14 +52,7 @@ impl History {
         let window = rule.window_start(admission.sent);
         if window == rule.window_start(admission.arrived) {
             let client = client.to_owned();
-            self.record(
-                WindowKey {
-                    rule,
-                    client,
-                    window,
-                },
-                admission,
-            );
+            self.record(WindowKey { rule, client, window }, admission);
         } else {
             self.unknown_window += 1;
         }

@@ -71,7 +71,9 @@ impl FaultInjector {
                 let island: Vec<_> = cluster.nodes[..=node].iter().map(Node::gossip).collect();
                 cluster.proxy().partition(&island);
             }
-            FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => self.set_impairment(kind, amount, cluster),
+            FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => {
+                self.set_impairment(kind, amount, cluster)
+            }
             FaultKind::Replay => cluster.proxy().replay(size(amount)),
             FaultKind::Pause => cluster.nodes[node].pause(),
             FaultKind::Kill => {
@@ -96,7 +98,9 @@ impl FaultInjector {
         let Fault { kind, node, amount } = fault;
         match kind {
             FaultKind::Partition => cluster.proxy().partition(&[]),
-            FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => self.set_impairment(kind, 0, cluster),
+            FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => {
+                self.set_impairment(kind, 0, cluster)
+            }
             FaultKind::Replay => cluster.proxy().replay(size(amount)),
             FaultKind::Pause => {
                 if cluster.nodes[node].process().is_stopped() {

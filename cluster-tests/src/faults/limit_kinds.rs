@@ -103,7 +103,8 @@ impl RoundClients {
         let client = identity("slots", self.round);
         let slots = match &self.held_slots {
             Ok(_) => {
-                eventually(async || probes::take_exactly(&nodes, "slots", &client, SLOTS - HELD_SLOTS).await).await
+                eventually(async || probes::take_exactly(&nodes, "slots", &client, SLOTS - HELD_SLOTS).await)
+                    .await
             }
             Err(why) => Err(why.clone()),
         };
@@ -130,7 +131,12 @@ fn identity(route: &str, round: usize) -> String {
 /// A second burst allows for stalls of the machine. A fault can start a new bucket when it begins and when it ends. While
 /// nodes miss each other's messages, a second arbiter refills its own bucket.
 fn max_admitted(round: &Round, seconds: f64) -> f64 {
-    let splits = |kind| matches!(kind, FaultKind::Partition | FaultKind::Loss | FaultKind::Delay | FaultKind::Pause);
+    let splits = |kind| {
+        matches!(
+            kind,
+            FaultKind::Partition | FaultKind::Loss | FaultKind::Delay | FaultKind::Pause
+        )
+    };
     let is_split = round.faults.iter().any(|one| splits(one.fault.kind));
     let sides = if is_split { 2.0 } else { 1.0 };
     sides * (RATE * seconds + 2.0 * BURST) + 2.0 * BURST * round.faults.len() as f64

@@ -18,7 +18,7 @@ use super::history::{Admission, History, WindowKey};
 use super::oracle::Stall;
 use super::rules::TestRule;
 use crate::host::clock::now;
-use crate::http_client::{HttpResponse, CLIENT_HEADER, connect, fetch, read};
+use crate::http_client::{CLIENT_HEADER, HttpResponse, connect, fetch, read};
 use crate::upstream::{Arrivals, NUMBER_HEADER};
 use crate::{Node, Upstream};
 
@@ -194,16 +194,13 @@ impl Shared {
             (Some(StatusCode::TOO_MANY_REQUESTS), None, _) => history.denied += 1,
             (Some(StatusCode::OK), None, _) | (Some(StatusCode::TOO_MANY_REQUESTS), Some(_), _) => {
                 let what = format!("{} of {client} was answered with {status:?}", rule.name());
-                history.contradictions.push(format!("{what}; the upstream: {admission:?}"));
+                history
+                    .contradictions
+                    .push(format!("{what}; the upstream: {admission:?}"));
             }
-            (_, Some(admission), Some(window)) => history.record(
-                WindowKey {
-                    rule,
-                    client,
-                    window,
-                },
-                admission,
-            ),
+            (_, Some(admission), Some(window)) => {
+                history.record(WindowKey { rule, client, window }, admission)
+            }
             (_, Some(admission), None) => history.record_unanswered(rule, &client, admission),
             (_, None, _) => history.failed += 1,
         }

@@ -89,7 +89,12 @@ pub fn guarantee(rule: TestRule, kind: Option<FaultKind>) -> Guarantee {
 
 /// Checks the sorted `admissions` of a window against its limit, allowing for the overlapping faults and stalls.
 #[must_use]
-pub fn check_window(key: &WindowKey, admissions: &[Admission], faults: &[FaultSpan], stalls: &[Stall]) -> WindowResult {
+pub fn check_window(
+    key: &WindowKey,
+    admissions: &[Admission],
+    faults: &[FaultSpan],
+    stalls: &[Stall],
+) -> WindowResult {
     let used = admissions.first().zip(admissions.last());
     let used = used.map_or(0..=0, |(first, last)| first.sent..=last.arrived);
     let touches = |span: &&FaultSpan| span.from <= *used.end() && *used.start() <= span.until;
@@ -100,9 +105,7 @@ pub fn check_window(key: &WindowKey, admissions: &[Admission], faults: &[FaultSp
         faults: &faults,
         stalls,
     };
-    let guarantees = faults
-        .iter()
-        .map(|span| guarantee(key.rule, Some(span.kind)));
+    let guarantees = faults.iter().map(|span| guarantee(key.rule, Some(span.kind)));
     let allowed = guarantees
         .chain([guarantee(key.rule, None)])
         .map(|guarantee| window.max_admitted(guarantee));
@@ -126,8 +129,12 @@ impl WindowHistory<'_> {
         match guarantee {
             Guarantee::Strict => self.limit,
             Guarantee::DoubleLimit => 2 * self.limit,
-            Guarantee::ClusterWide => self.limit + self.propagation_excess() + self.unreplicated_hits() + self.rebalance_excess(),
-            Guarantee::PerPartition => 2 * self.limit + self.propagation_excess() + self.restarts(|_| true) * self.limit,
+            Guarantee::ClusterWide => {
+                self.limit + self.propagation_excess() + self.unreplicated_hits() + self.rebalance_excess()
+            }
+            Guarantee::PerPartition => {
+                2 * self.limit + self.propagation_excess() + self.restarts(|_| true) * self.limit
+            }
             Guarantee::PerNode => self.per_node_max(),
         }
     }

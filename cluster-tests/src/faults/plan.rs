@@ -140,7 +140,12 @@ impl FaultPlan {
             FaultKind::Replay => rng.random_range(100..=1_000),
             FaultKind::SmallSkew => rng.random_range(100..=200) * [-1, 1][rng.random_range(0..2)],
             FaultKind::LargeSkew => rng.random_range(1_500..=8_000) * [-1, 1][rng.random_range(0..2)],
-            FaultKind::Partition | FaultKind::Pause | FaultKind::Kill | FaultKind::Restart | FaultKind::DiskFull | FaultKind::FileLimit => 0,
+            FaultKind::Partition
+            | FaultKind::Pause
+            | FaultKind::Kill
+            | FaultKind::Restart
+            | FaultKind::DiskFull
+            | FaultKind::FileLimit => 0,
         };
         let node = match kind {
             FaultKind::Partition => rng.random_range(0..self.nodes - 1),
@@ -167,7 +172,9 @@ impl Iterator for FaultPlan {
         // Each process has at most one fault at a time.
         let mut nodes: Vec<usize> = (1..self.nodes).collect();
         nodes.shuffle(&mut self.rng);
-        let kinds = self.unused_kinds.split_off(self.unused_kinds.len().saturating_sub(count));
+        let kinds = self
+            .unused_kinds
+            .split_off(self.unused_kinds.len().saturating_sub(count));
         let faults = kinds.into_iter().zip(nodes).map(|(kind, node)| {
             let from = self.rng.random_range(300..3_000);
             let lasts = match kind {

@@ -131,7 +131,9 @@ impl fmt::Display for Report {
             "| Fault | Mode | Guarantee | Windows | Worst/limit | Recovery |\n|---|---|---|---|---|---|"
         )?;
         let rows = [FaultRow::NoFault].into_iter();
-        let rows = rows.chain(FaultKind::ALL.map(FaultRow::One)).chain([FaultRow::Several]);
+        let rows = rows
+            .chain(FaultKind::ALL.map(FaultRow::One))
+            .chain([FaultRow::Several]);
         for row in rows {
             for mode in MODES {
                 let Some(cell) = self.cells.get(&(row, mode)) else {

@@ -22,7 +22,7 @@ use super::report::Report;
 use super::rules::TestRule;
 use crate::admin::{json, metric};
 use crate::cluster::builder::DISK_MARKER;
-use crate::host::clock::{wait_until_ms, now};
+use crate::host::clock::{now, wait_until_ms};
 use crate::{Cluster, binary};
 
 pub use super::plan::NODES;
@@ -192,11 +192,15 @@ impl FaultRun {
             }
         }
         // The current window is checked after the next round.
-        self.stalls.retain(|stall| stall.until + STALL_RETENTION_MS > now());
+        self.stalls
+            .retain(|stall| stall.until + STALL_RETENTION_MS > now());
         self.stalls.extend(self.load.take_stalls());
         let (closed, contradictions) = {
             let mut history = self.load.history();
-            (history.take_completed(now()), std::mem::take(&mut history.contradictions))
+            (
+                history.take_completed(now()),
+                std::mem::take(&mut history.contradictions),
+            )
         };
         for message in contradictions {
             self.add_violation(&message, round);
@@ -216,11 +220,7 @@ impl FaultRun {
         let result = check_window(key, admissions, &self.fault_spans, &self.stalls);
         self.report.record_window(key.rule, &result);
         let limit = key.rule.limit();
-        let WindowKey {
-            rule,
-            client,
-            window,
-        } = key;
+        let WindowKey { rule, client, window } = key;
         if !result.is_valid() {
             let (admitted, promised) = (result.admitted, result.allowed);
             let (name, by_node) = (rule.name(), node_summary(admissions));
@@ -266,12 +266,16 @@ impl FaultRun {
         };
         wait_until_ms(last + TestRule::Gossip.window_ms() + AUDIT_DELAY_MS + 1_000).await;
         for (window, excess) in std::mem::take(&mut self.expected_excess) {
-            let reported = self.reported_excess.lock().map(|reported| reported.get(&window).copied());
+            let reported = self
+                .reported_excess
+                .lock()
+                .map(|reported| reported.get(&window).copied());
             let reported = reported.expect("no holder of this lock panics");
             // The node may report more, because some counted hits may not have reached the upstream.
             if reported.is_none_or(|reported| reported + 0.001 < excess) {
-                let message =
-                    format!("weir_window_excess_ratio was {reported:?} for the window at {window}, not {excess}");
+                let message = format!(
+                    "weir_window_excess_ratio was {reported:?} for the window at {window}, not {excess}"
+                );
                 self.add_violation(&message, &Round::default());
             }
         }

@@ -122,7 +122,10 @@ impl SettableClock {
     pub fn environment(&self) -> Vec<(String, String)> {
         faketime_env([
             ("FAKETIME_TIMESTAMP_FILE", self.file.display().to_string()),
-            ("FAKETIME_CACHE_DURATION", Self::UPDATE_DELAY.as_secs().to_string()),
+            (
+                "FAKETIME_CACHE_DURATION",
+                Self::UPDATE_DELAY.as_secs().to_string(),
+            ),
         ])
     }
 }

@@ -15,7 +15,7 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use cluster_tests::faults::run::NODES;
-use cluster_tests::faults::{FaultKind, FaultPlan, Round, FaultRun};
+use cluster_tests::faults::{FaultKind, FaultPlan, FaultRun, Round};
 
 /// How long it takes if nobody says so: a little longer than it takes until each kind of fault has happened.
 const MINUTES: f64 = 2.0;
@@ -79,7 +79,8 @@ async fn no_random_fault_breaks_a_promise() {
 
     let (rounds, took) = (report.rounds, began.elapsed());
     say(&format!("{rounds} rounds in {took:.0?}\n\n{report}"));
-    if let Some(([memory, files], [memory_last, files_last])) = report.resource_usage.first().zip(report.resource_usage.last())
+    if let Some(([memory, files], [memory_last, files_last])) =
+        report.resource_usage.first().zip(report.resource_usage.last())
     {
         say(&format!(
             "The first node had {memory} kB of memory and {files} open files after the first round, and {memory_last} kB and \
@@ -126,7 +127,10 @@ async fn the_judge_sees_nodes_that_count_apart() {
         assert!(is_found, "{over}: {report}\n{:?}", report.violations);
     }
     assert!(
-        !report.violations.iter().any(|found| found.contains("over: bounded")),
+        !report
+            .violations
+            .iter()
+            .any(|found| found.contains("over: bounded")),
         "{:?}",
         report.violations
     );

@@ -2,7 +2,7 @@
 
 use cluster_tests::faults::FaultKind;
 use cluster_tests::faults::history::{Admission, WindowKey};
-use cluster_tests::faults::oracle::{PROPAGATION_MS, FaultSpan, check_window};
+use cluster_tests::faults::oracle::{FaultSpan, PROPAGATION_MS, check_window};
 use cluster_tests::faults::rules::TestRule;
 
 /// A window that starts at 0, with so many admissions through each node: the first node's first, and each some
@@ -82,7 +82,12 @@ fn gossiping_nodes_may_exceed_the_limit_by_what_arrives_while_a_count_is_on_its_
 fn each_side_of_a_cut_may_admit_the_limit_and_a_node_that_stands_still_may_not() {
     let limit = TestRule::Gossip.limit();
     let both = [limit, limit];
-    assert!(is_kept(TestRule::Gossip, &both, 100, &[wrong(FaultKind::Partition)]));
+    assert!(is_kept(
+        TestRule::Gossip,
+        &both,
+        100,
+        &[wrong(FaultKind::Partition)]
+    ));
     assert!(!is_kept(
         TestRule::Gossip,
         &[limit, limit + 4],

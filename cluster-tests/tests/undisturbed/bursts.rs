@@ -48,7 +48,12 @@ async fn a_burst_on_twelve_nodes_admits_the_limit_as_the_simulator_predicts() {
 #[tokio::test]
 async fn remaining_counts_down_across_nodes_that_ask_for_every_hit() {
     let _alone = ALONE.lock().await;
-    let cluster = Cluster::with_limit(5).nodes(7).with_proxy(1).workers(1).start().await;
+    let cluster = Cluster::with_limit(5)
+        .nodes(7)
+        .with_proxy(1)
+        .workers(1)
+        .start()
+        .await;
     set_round_trip(&cluster, Duration::from_millis(20)).await;
     // Shortly after nodes join, arbiters still recall the implicit leases of the smaller cluster.
     let mut burst = Burst::connect(&cluster.addresses(), cluster.nodes.len()).await;
@@ -115,7 +120,10 @@ async fn requests_are_served_exactly_while_the_arbiter_is_dead_and_not_yet_decla
 #[tokio::test]
 async fn bounded_mode_waits_for_tokens_over_slow_links() {
     let _alone = ALONE.lock().await;
-    let builder = Cluster::with_limit(10).mode("bounded").limit(10, "3s").with_proxy(1);
+    let builder = Cluster::with_limit(10)
+        .mode("bounded")
+        .limit(10, "3s")
+        .with_proxy(1);
     let cluster = builder
         .config("bounded: {skew: 200ms, min_roster: 3}")
         .start()

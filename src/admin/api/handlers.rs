@@ -13,10 +13,10 @@ use weir_core::replica::NodeId;
 
 use super::auth::TokenDigest;
 use super::request::{
-    EndpointCall, LIMITS_MAX, read_client_query, read_ranking_query, read_body, read_change, read_client, read_count,
-    read_json, read_mode,
+    EndpointCall, LIMITS_MAX, read_body, read_change, read_client, read_client_query, read_count, read_json,
+    read_mode, read_ranking_query,
 };
-use super::response::{AdminResponse, ApiError, ApiResult, respond, json, ok, error_response};
+use super::response::{AdminResponse, ApiError, ApiResult, error_response, json, ok, respond};
 use crate::audit;
 use crate::limits::client_overrides::{self, ClientChange, apply, lift_ban};
 use crate::limits::counter_rows::TableScanner;
@@ -26,7 +26,7 @@ use crate::limits::ranking::{money_rules, most_used};
 use crate::limits::usage_report::ReportCache;
 use crate::limits::{bans, client_lookup};
 use crate::metrics::scrape::{CONTENT_TYPE, Scrape, encode_text};
-use crate::node::{LimitsChange, Node, AdminError, require_client_admin};
+use crate::node::{AdminError, LimitsChange, Node, require_client_admin};
 use crate::views::{ReadinessView, UnbanView, UnitsView};
 
 /// Handles the admin API requests for a [`Node`].
@@ -90,9 +90,9 @@ impl Api {
     pub(super) async fn client(&self, call: EndpointCall) -> ApiResult {
         let mut parameters = form_urlencoded::parse(call.query.as_bytes());
         match (parameters.next(), parameters.next()) {
-            (Some((name, client)), None) if name == "name" && !client.is_empty() => {
-                Ok(ok(&client_lookup::report(&self.node, &self.scanner, &client).await))
-            }
+            (Some((name, client)), None) if name == "name" && !client.is_empty() => Ok(ok(
+                &client_lookup::report(&self.node, &self.scanner, &client).await,
+            )),
             _ => Err(ApiError(
                 StatusCode::BAD_REQUEST,
                 "expected exactly one `name` parameter, for example `/v1/clients?name=203.0.113.7`".into(),
@@ -196,7 +196,9 @@ impl Api {
     }
 
     pub(super) async fn traffic(&self) -> ApiResult {
-        Ok(ok(&traffic(require_client_admin(&*self.node)?, self.node.now()).await))
+        Ok(ok(
+            &traffic(require_client_admin(&*self.node)?, self.node.now()).await
+        ))
     }
 
     pub(super) async fn bans(&self, call: EndpointCall) -> ApiResult {

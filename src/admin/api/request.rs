@@ -14,7 +14,7 @@ use weir_core::{RuleError, SyncMode};
 use super::response::{ApiError, ApiResult};
 use crate::limits::ranking::SortOrder;
 use crate::views::{OverrideRequest, ResetRequest, WindowsRequest};
-use crate::{LimitsChange, AdminError};
+use crate::{AdminError, LimitsChange};
 
 /// The maximum size of a request body. The longest valid bodies identify a client by a header value or a path.
 pub(super) const BODY_BYTES_MAX: usize = 16 << 10;

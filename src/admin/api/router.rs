@@ -13,19 +13,27 @@ use hyper::body::{Body, Incoming};
 use super::auth::check_access;
 use super::handlers::Api;
 use super::request::{EndpointCall, RequestBody};
-use super::response::{AdminResponse, ApiError, ApiResult, json, ok, page, error_response, wrong_method};
+use super::response::{AdminResponse, ApiError, ApiResult, error_response, json, ok, page, wrong_method};
 use Handler::{Async, Immediate};
 
 /// The path, the allowed methods and the handler of each endpoint.
 pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
     ("/", GET, Immediate(|_| page())),
-    ("/livez", GET, Immediate(|_| ok(&serde_json::json!({"alive": true})))),
+    (
+        "/livez",
+        GET,
+        Immediate(|_| ok(&serde_json::json!({"alive": true}))),
+    ),
     (
         "/readyz",
         GET,
         Immediate(|api| api.readiness(api.node.missing().is_empty())),
     ),
-    ("/servingz", GET, Immediate(|api| api.readiness(api.node.serves()))),
+    (
+        "/servingz",
+        GET,
+        Immediate(|api| api.readiness(api.node.serves())),
+    ),
     ("/metrics", GET, Immediate(Api::metrics)),
     ("/v1/status", GET, Immediate(|api| ok(&api.node.status()))),
     ("/v1/peers", GET, Immediate(|api| ok(&api.node.peers()))),
@@ -103,7 +111,8 @@ impl Api {
         request.extensions_mut().insert(caller);
         let response = self.handle(request).await;
         // Changes for one client log their own line.
-        let is_quiet = parse_rule_path(uri.path()).is_some_and(|(path, _)| [PREVIEW, BAN, CLIENT].contains(&path));
+        let is_quiet =
+            parse_rule_path(uri.path()).is_some_and(|(path, _)| [PREVIEW, BAN, CLIENT].contains(&path));
         if !method.is_safe() && !is_quiet && response.status().is_success() {
             weir_telemetry::log::info!(%caller, %method, path = uri.path(), "change made through the admin API");
         }

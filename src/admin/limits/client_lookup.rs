@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use weir_core::clients::{ClientId, OverrideKind, SurveyQuery, has_service_key, family_id, search_term};
+use weir_core::clients::{ClientId, OverrideKind, SurveyQuery, family_id, has_service_key, search_term};
 use weir_core::decide::{Limiter, WindowState};
 use weir_core::table::RowRef;
 use weir_core::{CountBy, Hits, IpPrefixes, KeyHash, Money, RowKey, Rule, UnixMillis};
@@ -54,7 +54,13 @@ pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &TableScanner, name: &
                 ..question
             };
             let clients = limiter.clients();
-            matches.extend(clients.answer_query(&search, now).matches.into_iter().map(KeyHash));
+            matches.extend(
+                clients
+                    .answer_query(&search, now)
+                    .matches
+                    .into_iter()
+                    .map(KeyHash),
+            );
             matches.extend(clients.find_shared_keys(|name| search.matches(name), MATCHES_MAX));
         }
         survey.add_local(limiter, now);
@@ -141,7 +147,9 @@ async fn add_loads(node: &dyn Node, survey: &mut Survey, candidates: &[Candidate
     let families = RuleFamily::all(&rules);
     let mut keys = Vec::new();
     for it in candidates {
-        let family = rules.get(it.rule_index).and_then(|rule| families.get(&*rule.name));
+        let family = rules
+            .get(it.rule_index)
+            .and_then(|rule| families.get(&*rule.name));
         for (index, _) in family
             .iter()
             .flat_map(|it| &it.members)
@@ -210,7 +218,10 @@ fn select(
         .iter()
         .filter(|it| it.derived.len() + it.others.len() > 0)
     {
-        let Some(family) = rules.get(it.rule_index).and_then(|rule| families.get(&*rule.name)) else {
+        let Some(family) = rules
+            .get(it.rule_index)
+            .and_then(|rule| families.get(&*rule.name))
+        else {
             continue;
         };
         let selection = admin.select(family.rule, &name);

@@ -12,7 +12,7 @@ use weir_core::{CountBy, KeyHash, LimitKind, Money, Rule, RuleError, SyncMode, U
 use super::family::RuleFamily;
 use crate::node::{ClientAdmin, require_client_admin};
 use crate::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, rfc3339};
-use crate::{Node, AdminError};
+use crate::{AdminError, Node};
 
 /// The longest duration of a temporary override.
 const SECONDS_MAX: u64 = 366 * 86_400;
@@ -163,7 +163,11 @@ fn check_client(
     Ok(())
 }
 
-fn read_expiry(change: ClientChange, request: &OverrideRequest, now: UnixMillis) -> Result<UnixMillis, AdminError> {
+fn read_expiry(
+    change: ClientChange,
+    request: &OverrideRequest,
+    now: UnixMillis,
+) -> Result<UnixMillis, AdminError> {
     match request.seconds {
         Some(seconds @ 1..=SECONDS_MAX) => Ok(now.plus(Duration::from_secs(seconds))),
         None if change != ClientChange::Ban => Ok(Override::FOREVER),

@@ -22,9 +22,11 @@ impl<'r> RuleFamily<'r> {
         let mut families = HashMap::new();
         for (index, rule) in rules.iter() {
             let members = Vec::new();
-            let family = families
-                .entry(family_name(rule))
-                .or_insert(Self { rule_index: index, rule, members });
+            let family = families.entry(family_name(rule)).or_insert(Self {
+                rule_index: index,
+                rule,
+                members,
+            });
             family.members.push((index, rule));
             if rule.overrides.is_none() {
                 (family.rule_index, family.rule) = (index, rule);
@@ -49,7 +51,8 @@ impl<'r> RuleFamily<'r> {
         key: KeyHash,
         time: UnixMillis,
     ) -> Option<(usize, &'r Rule)> {
-        let tier = (self.members.len() > 1).then(|| limiter.clients().tier_at(self.rule_index, key, time))??;
+        let tier =
+            (self.members.len() > 1).then(|| limiter.clients().tier_at(self.rule_index, key, time))??;
         self.members
             .iter()
             .copied()

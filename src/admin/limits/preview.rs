@@ -9,7 +9,7 @@ use super::counter_rows::{RowOwners, TableScanner, net_hits};
 use super::occupancy::Occupancy;
 use super::peer_state::Survey;
 use crate::views::{PreviewView, PreviewWindowView};
-use crate::{Node, AdminError};
+use crate::{AdminError, Node};
 
 /// Returns the effect that the limits in `windows` would have on the current clients of `rule`.
 ///
@@ -23,7 +23,8 @@ pub(crate) async fn preview(
 ) -> Result<PreviewView, AdminError> {
     let rules = node.limiter().rules();
     let active = rules.iter().find(|(_, active)| active.name == rule);
-    let (rule_index, active) = active.ok_or_else(|| AdminError::NotFound(format!("rule `{rule}` not found")))?;
+    let (rule_index, active) =
+        active.ok_or_else(|| AdminError::NotFound(format!("rule `{rule}` not found")))?;
     let mut changed: Vec<_> = windows
         .iter()
         .map(|window| PreviewWindowView {
@@ -52,9 +53,10 @@ pub(crate) async fn preview(
                 return;
             };
             // A per-client override is not affected by the change.
-            let overridden = limiter
-                .clients()
-                .get(OverrideKind::Limits, ClientId::new(family, owner.key), now);
+            let overridden =
+                limiter
+                    .clients()
+                    .get(OverrideKind::Limits, ClientId::new(family, owner.key), now);
             let overridden = overridden.and_then(|it| it.limits.0.into_iter().find(is_same));
             let limit = limiter
                 .clients()
@@ -69,7 +71,11 @@ pub(crate) async fn preview(
         let mut survey = Survey::default();
         survey.add_local(limiter, now);
         Occupancy::for_each(limiter, &survey, now, |usage| {
-            for (index, limit) in windows.iter().enumerate().filter(|_| usage.rule_index == rule_index) {
+            for (index, limit) in windows
+                .iter()
+                .enumerate()
+                .filter(|_| usage.rule_index == rule_index)
+            {
                 if let Some(size) = usage.size_under(*limit) {
                     count(index, usage.used, Some(usage.limit), size);
                 }

@@ -9,10 +9,10 @@ use weir_core::decide::Limiter;
 use weir_core::table::{RowRef, RowView};
 use weir_core::{CountBy, KeyHash, RuleId, UnixMillis};
 
-use super::counter_rows::{RowOwner, RowOwners, TableScanner, row_view, net_hits};
+use super::counter_rows::{RowOwner, RowOwners, TableScanner, net_hits, row_view};
 use super::family::RuleFamily;
 use super::occupancy::{Occupancy, peek};
-use super::peer_state::{Denials, ClusterLoad, Survey};
+use super::peer_state::{ClusterLoad, Denials, Survey};
 use super::usage_report;
 use crate::Node;
 use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
@@ -249,9 +249,14 @@ fn top_usages(
         live += 1;
         add(usage);
     });
-    for ban in limiter.bans(now).into_iter().filter(|_| order == SortOrder::Share) {
+    for ban in limiter
+        .bans(now)
+        .into_iter()
+        .filter(|_| order == SortOrder::Share)
+    {
         let Some(rule) = rules.get(ban.rule) else { continue };
-        let usages = Occupancy::read(limiter, (ban.rule, rule), ban.key, ClusterLoad::default(), now).into_iter();
+        let usages =
+            Occupancy::read(limiter, (ban.rule, rule), ban.key, ClusterLoad::default(), now).into_iter();
         usages
             .filter(|usage| usage.state.is_some_and(|it| it.is_ban()))
             .for_each(&mut add);

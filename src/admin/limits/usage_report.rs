@@ -17,7 +17,7 @@ use super::peer_state::Survey;
 use super::usage_rows::{self, UsageEntry};
 use crate::node::{Completeness, require_client_admin};
 use crate::views::{UsagePage, UsageRow, rfc3339};
-use crate::{Node, AdminError};
+use crate::{AdminError, Node};
 
 /// The default number of rows in a page. A page never splits the rows of a client.
 const PAGE_DEFAULT: usize = 1_000;
@@ -131,7 +131,8 @@ impl ReportCache {
         scanner: &TableScanner,
         query: &str,
     ) -> Result<UsagePage, AdminError> {
-        let UsageQuery { scope, after, rows } = UsageQuery::parse(query, node.now()).map_err(AdminError::Invalid)?;
+        let UsageQuery { scope, after, rows } =
+            UsageQuery::parse(query, node.now()).map_err(AdminError::Invalid)?;
         let cached = lock(&self.0).iter().find(|scan| scan.scope == scope).cloned();
         let scan = match cached.filter(|_| after.is_some()) {
             Some(scan) => scan,
@@ -143,7 +144,10 @@ impl ReportCache {
         if later.is_empty() {
             lock(&self.0).retain(|cached| !Arc::ptr_eq(cached, &scan));
         }
-        let Completeness { gaps, warnings: notes } = &scan.completeness;
+        let Completeness {
+            gaps,
+            warnings: notes,
+        } = &scan.completeness;
         let warnings: BTreeSet<_> = gaps.iter().map(|(_, gap)| gap).chain(notes).cloned().collect();
         let complete = gaps.is_empty();
         let next = last
@@ -336,7 +340,12 @@ fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>)
 
 async fn format_rows(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<UsageEntry>) -> Vec<UsageRow> {
     let (clients, mut survey) = (node.limiter().clients(), Survey::default());
-    let Ok(RuleFamily { rule_index: index, rule, .. }) = RuleFamily::find(&scan.rules, &scan.scope.rule) else {
+    let Ok(RuleFamily {
+        rule_index: index,
+        rule,
+        ..
+    }) = RuleFamily::find(&scan.rules, &scan.scope.rule)
+    else {
         return Vec::new();
     };
     let has_names = !clients.counts_credentials(rule);

@@ -56,8 +56,8 @@ pub(crate) async fn read(
     is_wanted: impl Fn(&Limiter, KeyHash) -> bool + Send + 'static,
 ) -> Vec<UsageEntry> {
     let scanned = scanner.run(node, move |limiter, _| {
-        let mut parts =
-            RuleFamily::find(&rules, &rule).map_or_else(|_| Vec::new(), |it| parts(limiter, &rules, &it, window));
+        let mut parts = RuleFamily::find(&rules, &rule)
+            .map_or_else(|_| Vec::new(), |it| parts(limiter, &rules, &it, window));
         parts.retain(|part| is_wanted(limiter, part.meter.key));
         parts.sort_unstable_by_key(|part| (part.meter.key, part.period, part.meter.rule, !part.is_meter));
         (parts, rules, rule)
@@ -200,7 +200,9 @@ fn entries<'p>(
         let (index, tier) = tiers.entry(tier).or_insert_with(removed).clone();
         let limit = match (terms, index) {
             (Some(MeterInfo { limit, .. }), _) if window.end <= at || index.is_none() => Some(limit),
-            _ => index.and_then(|index| clients.limit_at(index, period, key, last_millisecond(window).min(at))),
+            _ => {
+                index.and_then(|index| clients.limit_at(index, period, key, last_millisecond(window).min(at)))
+            }
         };
         Some(UsageEntry {
             key,

@@ -25,7 +25,7 @@ mod tests;
 
 pub use self::readings::{
     AuditedExcess, AuditedWindow, DecisionCount, DiscoveryStats, GossipStats, Metrics, RouteStats,
-    UpstreamStats, TokenWaitStats,
+    TokenWaitStats, UpstreamStats,
 };
 pub use self::scrape::{CONTENT_TYPE, Scrape};
 pub use weir_telemetry::metrics::HistogramSnapshot;

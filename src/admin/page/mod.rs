@@ -71,7 +71,10 @@ mod tests {
         let policy = CSP.to_str().unwrap();
         for element in ["script", "style"] {
             let text = element_text(PAGE, element);
-            assert!(text.len() > 1_000 && policy.contains(&hash_source(text)), "{element}");
+            assert!(
+                text.len() > 1_000 && policy.contains(&hash_source(text)),
+                "{element}"
+            );
         }
     }
 }

@@ -20,7 +20,7 @@ pub use clients::{
     OverridesView, TrafficView, UnitsView, UsagePage, UsageRow,
 };
 pub use cluster::{
-    ForgetView, MemberView, ModeView, DnsNameView, PeersView, RosterView, SelfView, ShareView, HandoffView,
+    DnsNameView, ForgetView, HandoffView, MemberView, ModeView, PeersView, RosterView, SelfView, ShareView,
 };
 pub use limits::{
     AuditView, ChangeView, ClientWindowView, ExcessView, LimitView, LimitsView, PreviewView,

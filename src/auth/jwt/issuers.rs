@@ -69,10 +69,7 @@ impl Issuers {
     /// Reuses the matching JWKS caches of the previous configuration, with the keys that they have fetched.
     pub(crate) fn reuse_caches(&mut self, previous: &Self) {
         let known = previous.jwks_caches();
-        let caches = self
-            .0
-            .values_mut()
-            .filter_map(|entry| entry.jwks.as_mut());
+        let caches = self.0.values_mut().filter_map(|entry| entry.jwks.as_mut());
         for published in caches {
             let source = (published.url(), published.options());
             if let Some(same) = known
@@ -116,7 +113,11 @@ impl Issuers {
     }
 
     /// Finds the issuer by its exact name, or else as a multi-tenant issuer.
-    fn find<'t>(&self, token: &'t Token<'_>, policy: &TokenPolicy) -> Option<(&IssuerEntry, Option<Tenant<'t>>)> {
+    fn find<'t>(
+        &self,
+        token: &'t Token<'_>,
+        policy: &TokenPolicy,
+    ) -> Option<(&IssuerEntry, Option<Tenant<'t>>)> {
         let name = token
             .issuer(&policy.issuer_claim)
             .filter(|name| !name.contains(TENANT_PLACEHOLDER))?;

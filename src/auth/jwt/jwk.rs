@@ -102,7 +102,9 @@ fn key_from_x5c(jwk: &Value) -> Option<TokenKey> {
 
 /// Decodes base64 in either alphabet, with or without padding.
 fn decode(text: &str) -> Option<Vec<u8>> {
-    BASE64_LENIENT.decode(text.replace('+', "-").replace('/', "_")).ok()
+    BASE64_LENIENT
+        .decode(text.replace('+', "-").replace('/', "_"))
+        .ok()
 }
 
 /// Decodes an integer and drops leading zeros, such as the sign byte of Java's `BigInteger`, which ring rejects.

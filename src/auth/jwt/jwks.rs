@@ -54,7 +54,11 @@ impl FromStr for JwksUrl {
             .strip_prefix(host)
             .and_then(|rest| rest.strip_prefix(':'))
         {
-            Some(port) => port.parse().ok().filter(|port| *port != 0).ok_or(InvalidJwksUrl)?,
+            Some(port) => port
+                .parse()
+                .ok()
+                .filter(|port| *port != 0)
+                .ok_or(InvalidJwksUrl)?,
             None if tls => 443,
             None => 80,
         };

@@ -94,7 +94,9 @@ impl TokenKey {
         }
         let key = DecodingKey::from_ec_pem(pem).map_err(|_| NoKey::Unreadable)?;
         match key.kind() {
-            DecodingKeyKind::SecretOrDer(point) if matches!(point.len(), P256_POINT_BYTES | P384_POINT_BYTES) => {
+            DecodingKeyKind::SecretOrDer(point)
+                if matches!(point.len(), P256_POINT_BYTES | P384_POINT_BYTES) =>
+            {
                 Ok(Self::new(key, text))
             }
             _ => Err(NoKey::Curve),

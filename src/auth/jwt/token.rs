@@ -135,7 +135,8 @@ impl<'t> Token<'t> {
     /// Returns whether `aud` contains one of `audiences` (RFC 7519 §4.1.3). An empty list accepts every token.
     pub(crate) fn has_audience(&self, audiences: &[String]) -> bool {
         let is_accepted = |value: &Value| {
-            value.as_str()
+            value
+                .as_str()
                 .is_some_and(|value| audiences.iter().any(|one| one == value))
         };
         audiences.is_empty()

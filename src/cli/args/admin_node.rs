@@ -63,9 +63,12 @@ impl AdminNode {
         let is_service = self.admin == DEFAULT_ADMIN
             && !is_variable_set("WEIR_ADMIN")
             && is_bound(ratelimit::ADMIN_ADDRESS)
-            && (crate::ratelimit_detection::has_ratelimit_env(is_variable_set)
-                || !is_bound(DEFAULT_ADMIN));
-        if is_service { ratelimit::ADMIN_ADDRESS } else { &self.admin }
+            && (crate::ratelimit_detection::has_ratelimit_env(is_variable_set) || !is_bound(DEFAULT_ADMIN));
+        if is_service {
+            ratelimit::ADMIN_ADDRESS
+        } else {
+            &self.admin
+        }
     }
 
     /// Returns the token from the flag, its variable or `WEIR_ADMIN_TOKEN_FILE`.

@@ -63,6 +63,9 @@ mod tests {
             "mode bounded, acknowledged by 4 nodes; active for windows that start after 2026-01-05T12:00:05Z"
         );
         response.from = None;
-        assert_eq!(format_switch(&response, 1, "node"), "mode bounded, active on 1 node");
+        assert_eq!(
+            format_switch(&response, 1, "node"),
+            "mode bounded, active on 1 node"
+        );
     }
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 
 use anyhow::Context as _;
 use weir_config::Config;
-use weir_gateway::{ShutdownOutcome, Gateway, ControlSignals, ConfigLoader, FileDigests, ConfigSource};
+use weir_gateway::{ConfigLoader, ConfigSource, ControlSignals, FileDigests, Gateway, ShutdownOutcome};
 
 use crate::args::RunArgs;
 use crate::config::host_checks::HostCheck;

@@ -10,7 +10,7 @@ use weir_core::text::sanitize;
 
 use super::limits::units::Units;
 use crate::args::{UsageArgs, UsageFormat};
-use crate::output::{print_err, print, print_json};
+use crate::output::{print, print_err, print_json};
 use crate::terminal::{table, table_text};
 
 const CSV_HEADER: &str = "rule,client,tier,period,window_start,window_end,used,limit\n";
@@ -122,7 +122,8 @@ fn json_lines(rows: &[UsageRow], is_first: bool, is_last: bool) -> serde_json::R
 fn as_table(rows: &[UsageRow], units: &Units) -> String {
     let mut table = table(["CLIENT", "TIER", "USED", "LIMIT", "PERIOD", "FROM"]);
     for row in rows {
-        let [used, limit] = [row.used, row.limit].map(|hits| units.format_number(&row.rule, &row.period, hits));
+        let [used, limit] =
+            [row.used, row.limit].map(|hits| units.format_number(&row.rule, &row.period, hits));
         let tier = row.tier.as_deref().unwrap_or("-");
         // A reported period without a window has no limit.
         let limit = if row.limit == 0 { "-" } else { limit.as_str() };

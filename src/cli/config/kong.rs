@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use weir_config::ConfigErrors;
-use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, PolicyMapping, KongFile, convert_all, export};
+use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, KongFile, PolicyMapping, convert_all, export};
 
 use super::text_file::{error, read_text_lenient};
 

@@ -11,7 +11,7 @@ use weir_kong::{PolicyMapping, Summary};
 use weir_ratelimit_service::standalone::Environment;
 
 use super::kong::read_kong;
-use super::text_file::{error, read_text, file_origin};
+use super::text_file::{error, file_origin, read_text};
 use super::unknown_variables::UnknownVariables;
 use crate::args::ratelimit::{ADMIN_ADDRESS, UNSUPPORTED_FLAGS};
 use crate::args::{RatelimitArgs, RunArgs};

@@ -109,7 +109,10 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(1);
         for sequence in [1, 256, (1 << 48) - 1] {
             let incarnation = IncarnationId::random(&mut rng);
-            let stamp = DatagramId { incarnation, sequence };
+            let stamp = DatagramId {
+                incarnation,
+                sequence,
+            };
             assert_eq!(DatagramId::from_nonce(&stamp.to_nonce()), Some(stamp));
         }
         let mut random = [0; NONCE_BYTES];
@@ -120,7 +123,10 @@ mod tests {
     #[test]
     fn every_datagram_of_a_life_has_a_number_of_its_own() {
         let numbers = Sequencer::new(IncarnationId::random(&mut StdRng::seed_from_u64(1)));
-        assert_eq!([numbers.next(), numbers.next()].map(|stamp| stamp.sequence), [1, 2]);
+        assert_eq!(
+            [numbers.next(), numbers.next()].map(|stamp| stamp.sequence),
+            [1, 2]
+        );
         assert_eq!(numbers.last(), 2);
     }
 }

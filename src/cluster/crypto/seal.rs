@@ -31,7 +31,7 @@ use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
 use super::keyring::{GossipKey, Keyring};
-use super::nonce::{NONCE_BYTES, DatagramId};
+use super::nonce::{DatagramId, NONCE_BYTES};
 
 const VERSION_PLAIN: u8 = 0;
 const VERSION_ENCRYPTED: u8 = 1;
@@ -167,7 +167,9 @@ impl Envelope {
                     .split_at_mut_checked(AEAD_HEADER_BYTES)
                     .ok_or(DecryptError::TooShort)?;
                 let (_, header) = header.split_first().ok_or(DecryptError::TooShort)?;
-                let (id, nonce) = header.split_at_checked(KEY_ID_BYTES).ok_or(DecryptError::TooShort)?;
+                let (id, nonce) = header
+                    .split_at_checked(KEY_ID_BYTES)
+                    .ok_or(DecryptError::TooShort)?;
                 let key = keys
                     .iter()
                     .find(|key| key.id == id)

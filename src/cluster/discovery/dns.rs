@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use weir_io::resolver::{
-    NameServers, RetryPolicy, Resolver, SrvTarget, SrvTargets, ResolveError, look_up, look_up_targets,
+    NameServers, ResolveError, Resolver, RetryPolicy, SrvTarget, SrvTargets, look_up, look_up_targets,
 };
 
 use super::scheduler::{ADDRESSES_MAX, DnsQuery};
@@ -69,14 +69,22 @@ impl PeerResolver {
             let mut targets = targets.lock().await;
             let result = resolve(&resolver, &query, &mut targets);
             let result = timeout(limit, result).await;
-            let timed_out = || Err(ResolveError::Failed(format!("DNS query timed out after {limit:?}")));
+            let timed_out = || {
+                Err(ResolveError::Failed(format!(
+                    "DNS query timed out after {limit:?}"
+                )))
+            };
             (index, result.unwrap_or_else(|_| timed_out()))
         }
     }
 }
 
 /// Resolves a name to its SRV targets with their ports, or else to its A and AAAA records with the configured port.
-async fn resolve(resolver: &Resolver, query: &DnsQuery, known: &mut Vec<SrvTarget>) -> Result<ResolvedPeers, ResolveError> {
+async fn resolve(
+    resolver: &Resolver,
+    query: &DnsQuery,
+    known: &mut Vec<SrvTarget>,
+) -> Result<ResolvedPeers, ResolveError> {
     // The format was validated with the configuration.
     let (host, port) = query.name.rsplit_once(':').unwrap_or((&query.name, "0"));
     let port = port.parse().unwrap_or(0);
@@ -105,7 +113,11 @@ async fn resolve(resolver: &Resolver, query: &DnsQuery, known: &mut Vec<SrvTarge
         None => targets.await,
     };
     let failed = match service {
-        Ok(Some(SrvTargets { targets, error: failed, .. })) => {
+        Ok(Some(SrvTargets {
+            targets,
+            error: failed,
+            ..
+        })) => {
             let failed = failed.filter(|error| *error != ResolveError::NoRecords);
             if !targets.is_empty() {
                 *known = targets;
@@ -234,7 +246,10 @@ mod tests {
                     IpAddr::V4(ip) => format!("{}{}", char::from(ip.octets()[3]), address.port()),
                     IpAddr::V6(ip) => ip.to_string(),
                 });
-                (letters.collect::<Vec<_>>().join(" "), found.partial_error.is_none())
+                (
+                    letters.collect::<Vec<_>>().join(" "),
+                    found.partial_error.is_none(),
+                )
             });
             assert_eq!(
                 found,

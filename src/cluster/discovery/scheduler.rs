@@ -136,7 +136,8 @@ impl Scheduler {
     pub(super) fn handle_live_peers(&mut self, live: impl IntoIterator<Item = SocketAddr>, now: Duration) {
         let had_peers = !self.live_peers.is_empty();
         self.live_peers = live.into_iter().map(canonical).collect();
-        self.to_contact.retain(|address| !self.live_peers.contains(address));
+        self.to_contact
+            .retain(|address| !self.live_peers.contains(address));
         let has_peers = !self.live_peers.is_empty();
         if had_peers == has_peers {
             return;
@@ -202,12 +203,18 @@ impl Scheduler {
             return;
         };
         let outcome = match answer {
-            Ok(ResolvedPeers { addresses, partial_error: failed }) if !addresses.is_empty() => {
+            Ok(ResolvedPeers {
+                addresses,
+                partial_error: failed,
+            }) if !addresses.is_empty() => {
                 let mut addresses: Vec<_> = addresses.into_iter().map(canonical).collect();
                 addresses.sort_unstable();
                 addresses.dedup();
                 addresses.truncate(ADDRESSES_MAX);
-                let is_alone = failed.is_none() && addresses.iter().all(|address| self.local_addresses.contains(address));
+                let is_alone = failed.is_none()
+                    && addresses
+                        .iter()
+                        .all(|address| self.local_addresses.contains(address));
                 source.alone_answers = if is_alone {
                     source.alone_answers.saturating_add(1)
                 } else {
@@ -273,7 +280,8 @@ impl Scheduler {
     pub(super) fn status(&self) -> DiscoveryStatus {
         let distinct: BTreeSet<_> = self.sources.iter().flat_map(|source| &source.addresses).collect();
         // A single seed usually names another node, and must not look like a cluster of one.
-        let lacks_own = !distinct.is_empty() && !self.local_addresses.iter().any(|own| distinct.contains(own));
+        let lacks_own =
+            !distinct.is_empty() && !self.local_addresses.iter().any(|own| distinct.contains(own));
         let [answered, nothing, failed] = self.outcome_counts;
         let names = self.sources.iter().filter(|source| !source.is_address);
         DiscoveryStatus {
@@ -288,7 +296,10 @@ impl Scheduler {
     }
 
     fn lists_only_self(&self, source: &PeerSource) -> bool {
-        let is_own = source.addresses.iter().all(|address| self.local_addresses.contains(address));
+        let is_own = source
+            .addresses
+            .iter()
+            .all(|address| self.local_addresses.contains(address));
         is_own && (source.is_address || source.alone_answers >= ALONE_ANSWERS)
     }
 
@@ -342,7 +353,9 @@ impl Scheduler {
         };
         let pause = if nodes == 1 {
             let (first, longest) = SEARCH_BACKOFF;
-            let full = first.saturating_mul(1 << source.lookup_count.min(10)).min(longest);
+            let full = first
+                .saturating_mul(1 << source.lookup_count.min(10))
+                .min(longest);
             full.mul_f64(rng.random_range(0.75..=1.0))
         } else {
             let (shortest, longest) = REFRESH_INTERVAL;
@@ -359,9 +372,10 @@ impl PeerSource {
     fn query_variant(&self) -> (CacheBypassFlags, bool) {
         let lookup = self.lookup_count % VARIANT_CYCLE;
         let current = QUERY_VARIANTS.iter().rev().find(|(begins, ..)| *begins <= lookup);
-        current.map_or((CacheBypassFlags::default(), true), |(_, cache_flags, always_query_srv)| {
-            (*cache_flags, *always_query_srv)
-        })
+        current.map_or(
+            (CacheBypassFlags::default(), true),
+            |(_, cache_flags, always_query_srv)| (*cache_flags, *always_query_srv),
+        )
     }
 
     fn status(&self) -> DnsNameStatus {

@@ -56,7 +56,10 @@ impl DiscoveryConfig {
 
 impl Discovery {
     /// Creates the discovery task of a node with the address `own`, and a receiver for its status.
-    pub(crate) fn new(config: &DiscoveryConfig, own: SocketAddr) -> (Self, watch::Receiver<Arc<DiscoveryStatus>>) {
+    pub(crate) fn new(
+        config: &DiscoveryConfig,
+        own: SocketAddr,
+    ) -> (Self, watch::Receiver<Arc<DiscoveryStatus>>) {
         let mut scheduler = Scheduler::new(&config.seeds, &config.services, own);
         if let Some(seeds) = &config.dynamic_seeds {
             scheduler.handle_dynamic_seeds(&seeds.borrow(), Duration::ZERO);
@@ -100,7 +103,10 @@ impl Discovery {
             }
             self.publish();
             let longest = now.saturating_add(SLEEP_MAX);
-            let deadline = self.scheduler.poll_timeout().map_or(longest, |deadline| deadline.min(longest));
+            let deadline = self
+                .scheduler
+                .poll_timeout()
+                .map_or(longest, |deadline| deadline.min(longest));
             tokio::select! {
                 () = clock.sleep_until(deadline) => {}
                 Ok(()) = view.changed() => {

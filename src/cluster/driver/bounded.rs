@@ -8,12 +8,12 @@ use weir_config::Config;
 use weir_core::bounded::{Escrow, EscrowStats, EscrowStatus, ForgetError, RosterConfig, ShareTable};
 use weir_core::decide::Limiter;
 use weir_core::gossip::Replication;
-use weir_core::membership::{ModeVersion, ClusterView};
+use weir_core::membership::{ClusterView, ModeVersion};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{Now, UnixMillis};
 use weir_telemetry::log::{info, warn};
 
-use super::bounded_log::{ShareNotice, ShareLog};
+use super::bounded_log::{ShareLog, ShareNotice};
 use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 

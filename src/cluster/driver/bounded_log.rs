@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};
 
-use weir_core::bounded::{NoShareReason, EscrowStatus, MemberStatus, PeriodStatus};
+use weir_core::bounded::{EscrowStatus, MemberStatus, NoShareReason, PeriodStatus};
 use weir_core::replica::ReplicaId;
 use weir_core::{Period, UnixMillis};
 use weir_telemetry::log::{info, warn};
@@ -49,7 +49,8 @@ impl ShareLog {
             .iter()
             .filter_map(|period| self.update_period(period))
             .collect();
-        let in_use = |logged: &LoggedPeriod| status.periods.iter().any(|status| status.period == logged.period);
+        let in_use =
+            |logged: &LoggedPeriod| status.periods.iter().any(|status| status.period == logged.period);
         self.without_share.retain(in_use);
         let stale: BTreeSet<_> = stale_replicas(&status.members).cloned().collect();
         let added = stale.difference(&self.stale_replicas).cloned();
@@ -62,7 +63,10 @@ impl ShareLog {
     /// is logged again only for a later window with a different reason.
     fn update_period(&mut self, status: &PeriodStatus) -> Option<ShareNotice> {
         let period = status.period;
-        let logged = self.without_share.iter().position(|logged| logged.period == period);
+        let logged = self
+            .without_share
+            .iter()
+            .position(|logged| logged.period == period);
         if let Some(members) = status.divisor {
             self.without_share.remove(logged?);
             return Some(ShareNotice::ShareRestored { period, members });
@@ -204,7 +208,11 @@ mod tests {
             [],
             "within the same window"
         );
-        assert_eq!(logged(60_000, None, Some(boot.clone())), [], "for the same reason");
+        assert_eq!(
+            logged(60_000, None, Some(boot.clone())),
+            [],
+            "for the same reason"
+        );
         assert_eq!(
             logged(60_001, None, Some(gathering.clone())),
             no_share(120_000, &gathering)
@@ -216,14 +224,18 @@ mod tests {
         assert_eq!(logged(120_000, Some(2), None), [update_period]);
         assert_eq!(logged(120_001, Some(2), None), []);
         assert_eq!(logged(180_000, None, Some(NoShareReason::Leaving)), []);
-        assert_eq!(logged(180_001, None, Some(boot.clone())), no_share(240_000, &boot));
+        assert_eq!(
+            logged(180_001, None, Some(boot.clone())),
+            no_share(240_000, &boot)
+        );
     }
 
     #[test]
     fn a_dead_life_of_a_living_node_is_told_once_and_a_dead_node_is_not() {
         let mut notices = ShareLog::default();
         let alive = member(replica("b", 9), false, false);
-        let mut logged = |members: &[MemberStatus]| notices.update(&status(members.to_vec(), 1, Some(1), None));
+        let mut logged =
+            |members: &[MemberStatus]| notices.update(&status(members.to_vec(), 1, Some(1), None));
         let dead = member(replica("b", 5), true, false);
         assert_eq!(logged(std::slice::from_ref(&dead)), []);
         let notice = ShareNotice::StaleReplica {

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use weir_core::Now;
-use weir_core::clients::{PeerReply, ClientSync, SyncPeer, SurveyQuery, SurveyMessage, SyncContext};
+use weir_core::clients::{ClientSync, PeerReply, SurveyMessage, SurveyQuery, SyncContext, SyncPeer};
 use weir_core::decide::Limiter;
 use weir_core::gossip::Replication;
 use weir_core::gossip::codec::{self, Body, Digest, DigestEntry, Frame};
-use weir_core::membership::{Member, ClusterView};
+use weir_core::membership::{ClusterView, Member};
 use weir_core::replica::ReplicaId;
 
 use crate::membership::task::LegacyReplicas;
@@ -127,11 +127,16 @@ impl ClientDriver {
                 let _ = self.queries.try_send(PeerQuery { question, peer, id });
             }
         } else if let Some(survey) = self.surveys.get_mut(&id)
-            && let Some(at) = survey.unanswered.iter().position(|(replica, _)| peer.is_replica(replica))
+            && let Some(at) = survey
+                .unanswered
+                .iter()
+                .position(|(replica, _)| peer.is_replica(replica))
         {
             if survey.question.is_empty() {
                 if let Ok(Body::Digest(versions)) = codec::decode(&bytes).map(|frame| frame.body) {
-                    survey.pending_barriers.push((survey.unanswered.swap_remove(at).0, versions));
+                    survey
+                        .pending_barriers
+                        .push((survey.unanswered.swap_remove(at).0, versions));
                 }
             } else if let Some(answer) = PeerReply::decode(&bytes) {
                 survey
@@ -202,8 +207,9 @@ impl ClientDriver {
     }
 
     fn poll_surveys(&mut self, now: Duration) {
-        let is_over =
-            |_: &u64, it: &mut Survey| it.unanswered.is_empty() && it.pending_barriers.is_empty() || now >= it.deadline;
+        let is_over = |_: &u64, it: &mut Survey| {
+            it.unanswered.is_empty() && it.pending_barriers.is_empty() || now >= it.deadline
+        };
         for (_, mut survey) in self.surveys.extract_if(is_over) {
             let silent = survey.unanswered.into_iter().map(|(replica, _)| replica);
             let silent = silent.chain(survey.pending_barriers.into_iter().map(|(replica, _)| replica));

@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use weir_config::SNAPSHOT_WINDOW_MIN;
 use weir_core::Now;
 use weir_core::bounded::{EscrowStatus, ForgetError};
-use weir_core::clients::{PeerReply, ClientSync, SurveyQuery, SyncContext};
+use weir_core::clients::{ClientSync, PeerReply, SurveyQuery, SyncContext};
 use weir_core::gossip::Replication;
 use weir_core::gossip::codec::DeltaRow;
 use weir_core::lease::LeaseHealth;
@@ -320,7 +320,11 @@ impl Driver {
             }
             DriverCommand::SnapshotRows(from, reply) => {
                 let now = self.clock.now().wall;
-                let _ = reply.send(self.replication.kept_rows(from, SNAPSHOT_BATCH, SNAPSHOT_WINDOW_MIN, now));
+                let _ =
+                    reply.send(
+                        self.replication
+                            .kept_rows(from, SNAPSHOT_BATCH, SNAPSHOT_WINDOW_MIN, now),
+                    );
             }
             DriverCommand::Leave(acknowledged) => {
                 let now = self.clock.now();

@@ -55,7 +55,8 @@ impl ClusterHandle {
             for (_, other) in others.iter().filter(|(replica, _)| synced.contains(replica)) {
                 history.merge_coverage(other);
             }
-            synced.iter()
+            synced
+                .iter()
                 .copied()
                 .chain(me)
                 .for_each(|replica| history.record_synced(replica, now));
@@ -81,8 +82,9 @@ impl ClusterHandle {
             let command = |reply| DriverCommand::Survey(None, reply);
             replies = self.query(&self.driver, command).await?;
         }
-        let (synced, missing): (Vec<_>, Vec<_>) =
-            replies.iter().partition(|it| matches!(it.1, SurveyReply::Answered(_)));
+        let (synced, missing): (Vec<_>, Vec<_>) = replies
+            .iter()
+            .partition(|it| matches!(it.1, SurveyReply::Answered(_)));
         let text = {
             let mut history = self.history();
             merge(&mut history, &synced.iter().map(|it| &it.0).collect::<Vec<_>>());

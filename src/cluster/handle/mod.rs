@@ -15,7 +15,7 @@ use weir_core::bounded::EscrowStatus;
 use weir_core::clients::{PeerReply, SurveyQuery};
 use weir_core::decide::Limiter;
 use weir_core::lease::LeaseHealth;
-use weir_core::membership::{LimitChanges, Member, ModeVersion, ClusterView};
+use weir_core::membership::{ClusterView, LimitChanges, Member, ModeVersion};
 use weir_core::readings::RowCounts;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
@@ -33,7 +33,7 @@ use crate::driver::clients::{PeerQuery, Replies};
 use crate::driver::event_loop::{DriverCommand, SnapshotRows};
 use crate::flusher::Flusher;
 use crate::membership::attributes;
-use crate::membership::task::{MembershipCommand, LegacyReplicas};
+use crate::membership::task::{LegacyReplicas, MembershipCommand};
 
 /// The maximum number of rows in one request for counts.
 const ROWS_MAX: usize = 1_000;
@@ -406,7 +406,10 @@ impl ClusterHandle {
     /// Publishes `value` under `key` of this node's membership state.
     async fn publish(&self, key: &'static str, value: String) -> Result<(), ClusterError> {
         let command = MembershipCommand::Publish(key, value);
-        self.membership.send(command).await.map_err(|_| self.stopped_error())
+        self.membership
+            .send(command)
+            .await
+            .map_err(|_| self.stopped_error())
     }
 
     /// Sends a command to a `task` of the gossip thread, and waits for its reply.
@@ -416,7 +419,9 @@ impl ClusterHandle {
         command: impl FnOnce(oneshot::Sender<T>) -> C,
     ) -> Result<T, ClusterError> {
         let (reply, answer) = oneshot::channel();
-        task.send(command(reply)).await.map_err(|_| self.stopped_error())?;
+        task.send(command(reply))
+            .await
+            .map_err(|_| self.stopped_error())?;
         answer.await.map_err(|_| self.stopped_error())
     }
 

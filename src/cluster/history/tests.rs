@@ -61,7 +61,10 @@ fn hours_with_gaps(history: &History) -> Vec<u64> {
 fn a_joining_node_vouches_for_the_past_only_with_the_counts_of_a_peer() {
     let (old, mut new) = (started(30), started(150));
     new.merge_losses(&old, minute(150));
-    assert_eq!((hours_with_gaps(&old), hours_with_gaps(&new)), (vec![0], vec![0, 1, 2]));
+    assert_eq!(
+        (hours_with_gaps(&old), hours_with_gaps(&new)),
+        (vec![0], vec![0, 1, 2])
+    );
     merge(&mut new, &old, 150);
     assert_eq!(hours_with_gaps(&new), [0]);
 }
@@ -73,7 +76,10 @@ fn a_crash_marks_its_window_and_a_partition_only_until_it_ends() {
     history.record_unreachable(&peer, minute(70), minute(125));
     assert_eq!(hours_with_gaps(&history), [1]);
     assert_eq!(
-        hours_with_gaps(&restarted(&final_snapshot(&history, &replica("a", 1), &[], 190), 191)),
+        hours_with_gaps(&restarted(
+            &final_snapshot(&history, &replica("a", 1), &[], 190),
+            191
+        )),
         [1]
     );
     let stale = history.clone();
@@ -122,7 +128,10 @@ fn a_window_is_marked_if_any_node_did_not_report_it_throughout() {
     unreported.set_meters(Vec::new(), minute(0));
     assert_eq!(hours_with_gaps(&with_meter(unreported.clone(), 70)), [0, 1]);
     assert_eq!(
-        hours_with_gaps(&restarted(&final_snapshot(&unreported, &replica("a", 1), &[], 70), 75)),
+        hours_with_gaps(&restarted(
+            &final_snapshot(&unreported, &replica("a", 1), &[], 70),
+            75
+        )),
         [0, 1]
     );
     let mut peer = started(0);

@@ -52,7 +52,12 @@ fn replica_of(id: &ChitchatId) -> Option<ReplicaId> {
     })
 }
 
-fn read_member(id: &ChitchatId, state: &NodeState, live: bool, records: &mut PeerRecords) -> Option<MemberReport> {
+fn read_member(
+    id: &ChitchatId,
+    state: &NodeState,
+    live: bool,
+    records: &mut PeerRecords,
+) -> Option<MemberReport> {
     let Some(replica) = replica_of(id) else {
         debug!(id = ?id, "ignoring member with an invalid node ID");
         return None;

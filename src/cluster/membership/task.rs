@@ -15,7 +15,8 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use weir_config::identity_keys_differ;
 use weir_core::decide::Limiter;
 use weir_core::membership::{
-    ModeAnnouncement, Attributes, ChangeError, LimitChanges, Member, MemberTable, ModeVersion, Presence, ClusterView,
+    Attributes, ChangeError, ClusterView, LimitChanges, Member, MemberTable, ModeAnnouncement, ModeVersion,
+    Presence,
 };
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{SyncMode, UnixMillis, Windows};
@@ -25,7 +26,7 @@ use super::attributes;
 use super::chitchat_transport::GossipTransport;
 use super::departure_receipts::Receipts;
 use super::handshake_filter::FilterBypass;
-use super::node_states::{histories, read_members, live_values};
+use super::node_states::{histories, live_values, read_members};
 use super::record_cache::PeerRecords;
 use crate::clock::Clock;
 use crate::flusher::Flusher;

@@ -12,7 +12,7 @@ use weir_core::gossip::codec::DeltaRow;
 use weir_core::replica::NodeId;
 
 use super::SnapshotError;
-use super::format::{self, SnapshotHeader, Reader, Writer};
+use super::format::{self, Reader, SnapshotHeader, Writer};
 
 /// The maximum file size, enough for about 30 million counts. Further counts are omitted, which is logged.
 const BYTES_MAX: u64 = 1 << 30;
@@ -131,7 +131,10 @@ impl SnapshotFile {
     /// Returns the existing files whose names begin with the name of this one, sorted.
     pub(super) fn with_any_suffix(&self) -> Vec<Self> {
         let start = self.path.file_name().unwrap_or_default().to_string_lossy();
-        let entries = fs::read_dir(parent_dir(&self.path)).into_iter().flatten().flatten();
+        let entries = fs::read_dir(parent_dir(&self.path))
+            .into_iter()
+            .flatten()
+            .flatten();
         let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
         let suffixes: BTreeSet<_> = names
             .filter_map(|name| Some(name.strip_prefix(&*start)?.to_owned()))
@@ -246,7 +249,9 @@ pub(super) fn remove_if_present(path: &Path) -> io::Result<()> {
 }
 
 fn parent_dir(path: &Path) -> &Path {
-    let parent_dir = path.parent().filter(|parent_dir| !parent_dir.as_os_str().is_empty());
+    let parent_dir = path
+        .parent()
+        .filter(|parent_dir| !parent_dir.as_os_str().is_empty());
     parent_dir.unwrap_or(Path::new("."))
 }
 
@@ -268,7 +273,13 @@ mod tests {
     #[test]
     fn a_snapshot_takes_the_place_of_the_former_one_only_when_it_is_whole() {
         let parent_dir = tempfile::tempdir().unwrap();
-        let place = |secret| SnapshotFile::new(parent_dir.path().join("counts"), "a".parse().unwrap(), &[secret; 16]);
+        let place = |secret| {
+            SnapshotFile::new(
+                parent_dir.path().join("counts"),
+                "a".parse().unwrap(),
+                &[secret; 16],
+            )
+        };
         assert!(place(1).open().unwrap().is_none());
         let write = |at, rows| {
             let mut draft = place(1).draft(&head(at)).unwrap();

@@ -115,14 +115,19 @@ impl<W: Write> Writer<W> {
 }
 
 /// Verifies that the `length` bytes of input end with the checksum of the preceding bytes.
-pub(super) fn verify_checksum(mut bytes: impl Read, length: u64, key: &hmac::Key) -> Result<(), SnapshotError> {
+pub(super) fn verify_checksum(
+    mut bytes: impl Read,
+    length: u64,
+    key: &hmac::Key,
+) -> Result<(), SnapshotError> {
     let mut remaining = length
         .checked_sub(CHECKSUM_BYTES as u64)
         .ok_or(SnapshotError::Strange)?;
     let mut checksum = hmac::Context::with_key(key);
     let mut buffer = vec![0; 1 << 16];
     while remaining > 0 {
-        let chunk_bytes = usize::try_from(remaining).map_or(buffer.len(), |remaining| remaining.min(buffer.len()));
+        let chunk_bytes =
+            usize::try_from(remaining).map_or(buffer.len(), |remaining| remaining.min(buffer.len()));
         bytes.read_exact(&mut buffer[..chunk_bytes])?;
         checksum.update(&buffer[..chunk_bytes]);
         remaining -= chunk_bytes as u64;
@@ -243,7 +248,8 @@ pub(super) mod tests {
             written_at: UnixMillis(7),
             limits: "[]".to_owned(),
         };
-        let mut writer = Writer::new(Vec::new(), &checksum_key(&[1; 16]), "a".parse().unwrap(), &head).unwrap();
+        let mut writer =
+            Writer::new(Vec::new(), &checksum_key(&[1; 16]), "a".parse().unwrap(), &head).unwrap();
         writer.add(rows(count)).unwrap();
         writer.finish().unwrap()
     }
@@ -274,7 +280,8 @@ pub(super) mod tests {
     #[test]
     fn no_changed_byte_and_no_other_cluster_passes_the_checksum_and_no_bytes_make_the_reader_panic() {
         let bytes = written(2);
-        let checked = |bytes: &[u8], secret| verify_checksum(bytes, bytes.len() as u64, &checksum_key(&[secret; 16]));
+        let checked =
+            |bytes: &[u8], secret| verify_checksum(bytes, bytes.len() as u64, &checksum_key(&[secret; 16]));
         assert!(matches!(checked(&bytes, 2), Err(SnapshotError::Checksum)));
         for at in 0..bytes.len() {
             let mut changed = bytes.clone();

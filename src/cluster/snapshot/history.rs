@@ -40,7 +40,10 @@ impl SnapshotStore {
     /// Writes the `history` that belongs to the snapshot written at `snapshot_at`. Blocks.
     pub(super) fn write_history(&self, history: &History, snapshot_at: UnixMillis) -> io::Result<()> {
         self.check_writable()?;
-        let (mut file, text) = (self.file.with_suffix(HISTORY_SUFFIX).create_signed()?, history.to_text());
+        let (mut file, text) = (
+            self.file.with_suffix(HISTORY_SUFFIX).create_signed()?,
+            history.to_text(),
+        );
         let length = u32::try_from(text.len()).map_err(io::Error::other)?;
         file.put(MAGIC)?;
         file.put(&snapshot_at.0.to_le_bytes())?;

@@ -28,7 +28,7 @@ use std::io::BufReader;
 pub use error::SnapshotError;
 
 pub use file::{SnapshotDraft, SnapshotFile, WriteSummary};
-pub use format::{SnapshotHeader, Reader};
+pub use format::{Reader, SnapshotHeader};
 pub(crate) use store::SnapshotStore;
 pub use weir_core::readings::SnapshotStats;
 pub use writer::SnapshotWriter;

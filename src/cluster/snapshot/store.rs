@@ -120,7 +120,9 @@ impl SnapshotStore {
 
     pub(crate) fn problems(&self, now: UnixMillis) -> Vec<Problem> {
         let state = self.state().clone();
-        let hung = state.writing_since.filter(|since| now.since(*since) > WRITE_TIME_MAX);
+        let hung = state
+            .writing_since
+            .filter(|since| now.since(*since) > WRITE_TIME_MAX);
         let hung = hung.map(|since| format!("the write that began at {since} has not finished"));
         let failed = hung
             .or(state.write_error)
@@ -146,7 +148,11 @@ mod tests {
     use super::*;
 
     fn store(path: &Path, secret: u8) -> SnapshotStore {
-        SnapshotStore::new(SnapshotFile::new(path.to_owned(), "a".parse().unwrap(), &[secret; 16]))
+        SnapshotStore::new(SnapshotFile::new(
+            path.to_owned(),
+            "a".parse().unwrap(),
+            &[secret; 16],
+        ))
     }
 
     fn write(store: &SnapshotStore, byte: u8) -> io::Result<()> {

@@ -100,7 +100,8 @@ pub fn split(
         chunk_bytes => chunk_bytes,
     };
     // A whole message may be empty, and is still one piece.
-    let count = u8::try_from(message.len().div_ceil(chunk_bytes).max(1)).map_err(|_| MessageTooLong(message.len()))?;
+    let count = u8::try_from(message.len().div_ceil(chunk_bytes).max(1))
+        .map_err(|_| MessageTooLong(message.len()))?;
     let piece = move |index: u8| {
         let start = usize::from(index) * chunk_bytes;
         let payload = message.get(start..message.len().min(start + chunk_bytes));

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use rand::RngCore;
 
-use crate::crypto::nonce::{IncarnationId, DatagramId};
+use crate::crypto::nonce::{DatagramId, IncarnationId};
 
 /// Sequence numbers younger than this count as recent, and those older than twice this never do. It exceeds any round trip,
 /// because a buffered datagram waits for one.
@@ -288,7 +288,9 @@ impl ReplayGuard {
         }
         let window = self.senders.get(&incarnation);
         let is_known = window.is_some_and(|window| window.proof_age(now) < PROOF_RENEW_AGE);
-        let challenge = (!is_known).then(|| self.challenge(incarnation, from, now, rng)).flatten();
+        let challenge = (!is_known)
+            .then(|| self.challenge(incarnation, from, now, rng))
+            .flatten();
         Some(ReplayHandshake {
             response: handshake.challenge,
             recent_after: self.sent.delayed,
@@ -319,7 +321,8 @@ impl ReplayGuard {
     }
 
     fn evict_senders(&mut self, now: Duration) {
-        self.senders.retain(|_, window| window.proof_age(now) <= SENDER_RETENTION);
+        self.senders
+            .retain(|_, window| window.proof_age(now) <= SENDER_RETENTION);
         if self.senders.len() >= SENDERS_MAX {
             let oldest = self.senders.iter().min_by_key(|(_, window)| window.verified_at);
             if let Some(oldest) = oldest.map(|(incarnation, _)| *incarnation) {

@@ -19,7 +19,7 @@ use weir_telemetry::log::{debug, info, warn};
 
 use super::fragment::{self, Content, Reassembly};
 use super::legacy_replay::LegacyGuard;
-use super::replay::{ReplayHandshake, ReplayGuard};
+use super::replay::{ReplayGuard, ReplayHandshake};
 use super::stats::TransportCounters;
 use crate::crypto::nonce::{IncarnationId, Sequencer};
 use crate::crypto::seal::Envelope;
@@ -296,7 +296,13 @@ impl Receiver {
         if let Some(pending) = self.guard.next_verified() {
             let plaintext = self.datagram.get_mut(..pending.plaintext.len())?;
             plaintext.copy_from_slice(&pending.plaintext);
-            return Some(decode(plaintext, pending.from, &mut self.reassembly, counters, now));
+            return Some(decode(
+                plaintext,
+                pending.from,
+                &mut self.reassembly,
+                counters,
+                now,
+            ));
         }
         let socket = &self.transport.socket;
         let received = socket.try_io(Interest::READABLE, |socket| socket.recv_from(&mut self.datagram));

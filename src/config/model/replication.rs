@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use weir_rules::{SendThresholds, SyncMode, NoSharePolicy};
+use weir_rules::{NoSharePolicy, SendThresholds, SyncMode};
 
 use crate::text::format::Redacted;
 

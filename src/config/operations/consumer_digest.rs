@@ -31,7 +31,9 @@ impl Config {
         let mut lists = HashMap::new();
         let users = hash_unordered(self.routes.iter().filter_map(|route| {
             let users = route.terms.basic_auth.as_ref()?.users();
-            let list = lists.entry(users.as_ptr()).or_insert_with(|| hash_htpasswd(users));
+            let list = lists
+                .entry(users.as_ptr())
+                .or_insert_with(|| hash_htpasswd(users));
             Some(hash(&[route.name.as_bytes(), &list[..]]))
         }));
         let digest = hash(&[
@@ -93,7 +95,9 @@ fn hash_issuer(issuer: &Issuer) -> Sha256Hash {
         url.unwrap_or_default().as_bytes(),
         issuer.algorithm.unwrap_or_default().as_bytes(),
         &hash_unordered(&issuer.audiences),
-        &hash_unordered(claims.map(|claim| hash(&[claim.name().as_bytes(), &hash_unordered(claim.values())]))),
+        &hash_unordered(
+            claims.map(|claim| hash(&[claim.name().as_bytes(), &hash_unordered(claim.values())])),
+        ),
     ])
 }
 

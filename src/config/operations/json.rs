@@ -33,8 +33,7 @@ impl Config {
             (None, _) => Value::Null,
         };
         let entries = section.all_keys().map(|key| (key.name.to_owned(), value(key)));
-        let is_set =
-            |value: &Value| !value.is_null() && value.as_object().is_none_or(|map| !map.is_empty());
+        let is_set = |value: &Value| !value.is_null() && value.as_object().is_none_or(|map| !map.is_empty());
         entries.filter(|(_, value)| is_set(value)).collect()
     }
 }

@@ -7,7 +7,7 @@ use weir_auth::{Consumer, CredentialHash, KeyExpiries};
 use weir_rules::RuleScope;
 
 use crate::Config;
-use crate::diagnostics::error::{Location, ConfigErrors, Origin, ErrorCollector};
+use crate::diagnostics::error::{ConfigErrors, ErrorCollector, Location, Origin};
 use crate::model::listeners::{ListenerConfig, addresses_conflict};
 
 impl Config {
@@ -41,9 +41,8 @@ impl Config {
     fn add_consumers(&mut self, consumers: &[Consumer], groups: Vec<String>, expiries: &KeyExpiries) {
         let names: HashSet<&str> = self.consumers.iter().map(|one| &*one.name).collect();
         let ids: HashSet<CredentialId<'_>> = self.consumers.iter().flat_map(credential_ids).collect();
-        let is_new = |one: &&Consumer| {
-            !names.contains(&*one.name) && !credential_ids(one).any(|id| ids.contains(&id))
-        };
+        let is_new =
+            |one: &&Consumer| !names.contains(&*one.name) && !credential_ids(one).any(|id| ids.contains(&id));
         let new: Vec<_> = consumers.iter().filter(is_new).cloned().collect();
         // A skipped consumer must not set an expiry on a key that it duplicates.
         let hashes = new.iter().flat_map(|one| &one.credentials).map(|one| one.hash);
@@ -87,7 +86,11 @@ impl Config {
             report.error(&location(key), problem, "choose a different name");
         }
         for other in &others.listen {
-            if self.listen.iter().any(|one| addresses_conflict(one.address, other.address)) {
+            if self
+                .listen
+                .iter()
+                .any(|one| addresses_conflict(one.address, other.address))
+            {
                 let problem = format!("{} is already used by a Gateway listener", other.address);
                 report.error(&location("listen"), problem, "choose a port below 10000");
             }
@@ -124,7 +127,12 @@ enum CredentialId<'c> {
 fn credential_ids(consumer: &Consumer) -> impl Iterator<Item = CredentialId<'_>> {
     let credentials = consumer.credentials.iter();
     let credentials = credentials.map(|credential| CredentialId::Credential(credential.hash));
-    credentials.chain(consumer.issuers.iter().map(|issuer| CredentialId::Issuer(&issuer.name)))
+    credentials.chain(
+        consumer
+            .issuers
+            .iter()
+            .map(|issuer| CredentialId::Issuer(&issuer.name)),
+    )
 }
 
 fn keyed_names<'c>(key: &'static str, names: impl Iterator<Item = &'c str>) -> Vec<(&'static str, String)> {

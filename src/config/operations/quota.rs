@@ -9,7 +9,7 @@ use http::HeaderName;
 use http::header::{COOKIE, HOST};
 use thiserror::Error;
 use weir_auth::{AuthConfig, CredentialSource};
-use weir_rules::{CountBy, KeyPart, Rule, RuleScope, has_service_key, family_name};
+use weir_rules::{CountBy, KeyPart, Rule, RuleScope, family_name, has_service_key};
 
 use crate::Config;
 use crate::model::routes::external_auth::ExternalAuth;
@@ -169,13 +169,13 @@ fn quota_rule(
     let parts = rule.count_by.parts();
     let (mut needs_all_routes, mut has_client_chosen_key) = (false, false);
     for part in parts {
-        let authenticates =
-            |to: &&Destination<'_>| matches!(part, CountBy::Header(name) if to.verified_headers.contains(&name));
+        let authenticates = |to: &&Destination<'_>| matches!(part, CountBy::Header(name) if to.verified_headers.contains(&name));
         if scope.iter().any(authenticates) {
             // Other routes would trust the header that the client sent.
             scope.retain(authenticates);
         } else {
-            has_client_chosen_key |= matches!(part, CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Query(_));
+            has_client_chosen_key |=
+                matches!(part, CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Query(_));
             needs_all_routes |= scope.iter().any(|to| matches_on(to.route, part));
         }
     }

@@ -36,7 +36,9 @@ fn add_restart_keys(section: &Settings, (path, needs_restart): (&str, bool), key
         let name = format!("{path}{}", key.name);
         let needs_restart = needs_restart || matches!(key.reload, ReloadPolicy::Restart);
         match (key.value, key.values) {
-            (None, ValueType::Object(below)) => add_restart_keys(below, (&format!("{name}."), needs_restart), keys),
+            (None, ValueType::Object(below)) => {
+                add_restart_keys(below, (&format!("{name}."), needs_restart), keys)
+            }
             (Some(value), _) if needs_restart => keys.push((name, value)),
             _ => {}
         }

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use weir_auth::{CredentialSource, TokenLocation};
-use weir_rules::{CountBy, RuleProperties, PropertiesByRule, family_name};
+use weir_rules::{CountBy, PropertiesByRule, RuleProperties, family_name};
 
 use crate::Config;
 use crate::model::rules::selector::RuleSelector;
@@ -16,7 +16,8 @@ impl Config {
         let rules = &self.limits.rules;
         // For tiers with basic selectors, the admin API can derive the tier from the client's name.
         let tiers = rules.iter().filter(|rule| {
-            rule.overrides.is_some() && (rule.shares_counters || rule.only.iter().any(RuleSelector::is_extended))
+            rule.overrides.is_some()
+                && (rule.shares_counters || rule.only.iter().any(RuleSelector::is_extended))
         });
         let tracked: HashSet<_> = tiers.map(|tier| family_name(tier)).collect();
         let auths = self.routes.iter().flat_map(|route| &route.auth);
@@ -42,8 +43,14 @@ impl Config {
 /// itself.
 fn count_by_for(source: &CredentialSource) -> Option<CountBy> {
     match source {
-        CredentialSource::Header(name) | CredentialSource::Token(TokenLocation::Header(name)) => Some(CountBy::Header(name.clone())),
-        CredentialSource::Query(name) | CredentialSource::Token(TokenLocation::Query(name)) => Some(CountBy::Query(name.clone())),
-        CredentialSource::Bearer | CredentialSource::Basic | CredentialSource::Token(TokenLocation::Cookie(_)) => None,
+        CredentialSource::Header(name) | CredentialSource::Token(TokenLocation::Header(name)) => {
+            Some(CountBy::Header(name.clone()))
+        }
+        CredentialSource::Query(name) | CredentialSource::Token(TokenLocation::Query(name)) => {
+            Some(CountBy::Query(name.clone()))
+        }
+        CredentialSource::Bearer
+        | CredentialSource::Basic
+        | CredentialSource::Token(TokenLocation::Cookie(_)) => None,
     }
 }

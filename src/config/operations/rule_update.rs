@@ -4,7 +4,7 @@ use serde_json::json;
 use weir_rules::{Rule, SyncMode, Windows, family_name};
 
 use crate::Config;
-use crate::diagnostics::error::{Origin, ErrorCollector};
+use crate::diagnostics::error::{ErrorCollector, Origin};
 use crate::diagnostics::key_path::KeyPath;
 use crate::document::Item;
 use crate::model::rules::definition::RuleDefinition;
@@ -85,7 +85,12 @@ impl Config {
         // The cluster can be switched to local mode with rules that a file in that mode cannot have, so that mode adds no
         // restrictions.
         let mode = mode.max(SyncMode::Gossip);
-        rule::read(section, &mut NameRegistry::default(), (mode, &self.bounded), &report);
+        rule::read(
+            section,
+            &mut NameRegistry::default(),
+            (mode, &self.bounded),
+            &report,
+        );
         if let Some(errors) = report.into_errors() {
             let described = errors.as_slice().iter().map(|error| {
                 let remedy = if error.remedy.is_empty() { "" } else { "; " };

@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::schema::forms::{TextFormat, Redaction};
+use crate::schema::forms::{Redaction, TextFormat};
 use crate::schema::setting::{IfAbsent, Key, Settings};
 use crate::schema::values::{ValueType, fraction};
 use crate::sections::root::ROOT;
@@ -71,7 +71,9 @@ fn property(key: &Key) -> Value {
     match key.absent {
         IfAbsent::Error | IfAbsent::Described("none") => {}
         IfAbsent::Default(value) => schema["default"] = yaml_value(value),
-        IfAbsent::Described(words) => description = format!("{description} Default: {}.", without_links(words)),
+        IfAbsent::Described(words) => {
+            description = format!("{description} Default: {}.", without_links(words))
+        }
     }
     schema["description"] = description.into();
     schema
@@ -148,7 +150,9 @@ impl TextFormat {
         if !self.pattern.is_empty() {
             schema["pattern"] = match self.redaction {
                 Redaction::Never => self.pattern.into(),
-                Redaction::All | Redaction::AfterPrefix(_) => format!("{}|{SECRET_REFERENCE}", self.pattern).into(),
+                Redaction::All | Redaction::AfterPrefix(_) => {
+                    format!("{}|{SECRET_REFERENCE}", self.pattern).into()
+                }
             };
         }
         schema

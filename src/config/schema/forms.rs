@@ -80,9 +80,10 @@ fn without_query(path: &str) -> &str {
     path.find('?').map_or(path, |end| &path[..=end])
 }
 
-pub(crate) static ADDRESS: TextFormat = format("`ADDRESS:PORT`", r"^([0-9.]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$")
-    .examples(&["127.0.0.1:8443", "[::1]:8443"])
-    .invalid(&["localhost:80", "127.0.0.1", "8000"]);
+pub(crate) static ADDRESS: TextFormat =
+    format("`ADDRESS:PORT`", r"^([0-9.]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$")
+        .examples(&["127.0.0.1:8443", "[::1]:8443"])
+        .invalid(&["localhost:80", "127.0.0.1", "8000"]);
 
 /// An [`ADDRESS`] that peers can send to.
 pub(crate) static PEER_ADDRESS: TextFormat = format(ADDRESS.doc, ADDRESS.pattern)
@@ -123,12 +124,15 @@ pub(crate) static NAME: TextFormat = format(
 .examples(&["app", "7"])
 .invalid(&["", "two words"]);
 
-pub(crate) static NODE_NAME: TextFormat = format("1 to 64 letters, digits, `-`, `_`, `.`", "^[A-Za-z0-9._-]{1,64}$")
-    .examples(NAME.examples)
-    .invalid(NAME.invalid);
+pub(crate) static NODE_NAME: TextFormat =
+    format("1 to 64 letters, digits, `-`, `_`, `.`", "^[A-Za-z0-9._-]{1,64}$")
+        .examples(NAME.examples)
+        .invalid(NAME.invalid);
 
 /// A reference to a name that is defined elsewhere.
-pub(crate) static NAME_REF: TextFormat = format("name", NAME.pattern).examples(&["app"]).invalid(NAME.invalid);
+pub(crate) static NAME_REF: TextFormat = format("name", NAME.pattern)
+    .examples(&["app"])
+    .invalid(NAME.invalid);
 
 /// The value of a Kubernetes label.
 pub(crate) static LABEL: TextFormat = format(
@@ -186,7 +190,9 @@ pub(crate) static CLUSTER_ID: TextFormat = format("1 to 64 bytes", "^.{1,64}$")
     .examples(&["shop", "7"])
     .invalid(&[""]);
 
-pub(crate) static FILE: TextFormat = format("file path", "^.+$").examples(&[FILE_EXAMPLE]).invalid(&[""]);
+pub(crate) static FILE: TextFormat = format("file path", "^.+$")
+    .examples(&[FILE_EXAMPLE])
+    .invalid(&[""]);
 
 /// Certificates or a key, as a file path or inline PEM.
 pub(crate) static PEM: TextFormat = format("file path or PEM", r"^(\s*-----BEGIN|[^\r\n]+$)")
@@ -209,7 +215,9 @@ pub(crate) static PUBLIC_KEY: TextFormat = format("PEM", r"^\s*-----BEGIN ")
     ])
     .invalid(&["", "MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE"]);
 
-pub(crate) static CLAIM_VALUE: TextFormat = format("1 to 512 bytes", "^.{1,512}$").examples(&["app"]).invalid(&[""]);
+pub(crate) static CLAIM_VALUE: TextFormat = format("1 to 512 bytes", "^.{1,512}$")
+    .examples(&["app"])
+    .invalid(&[""]);
 
 pub(crate) static HTPASSWD_LINE: TextFormat = format("`NAME:HASH`", "^[^:]+:[${]")
     .examples(&["ann:{PLAIN}correct-horse-battery"])
@@ -281,7 +289,9 @@ pub(crate) static SELECTOR: TextFormat = format("IP address, CIDR, `private`, `c
     .invalid(&["lan", "path:", "header:x-probe", "10.0.0.0/"])
     .redaction(Redaction::AfterPrefix(selector_prefix));
 
-pub(crate) static CONSUMER: TextFormat = format("1 to 128 bytes", "^.{1,128}$").examples(&["app"]).invalid(&[""]);
+pub(crate) static CONSUMER: TextFormat = format("1 to 128 bytes", "^.{1,128}$")
+    .examples(&["app"])
+    .invalid(&[""]);
 
 pub(crate) static CREDENTIAL: TextFormat = format(
     "`sha256:` and 64 hex digits, or [`plain:${NAME}`](secrets.md)",
@@ -349,7 +359,8 @@ pub(crate) static PATH_AND_QUERY: TextFormat = format("path with optional query"
     .invalid(&["healthz", ""])
     .redaction(Redaction::AfterPrefix(without_query));
 
-pub(crate) static PATTERN: TextFormat = format("[regex](routing.md#match-requests)", "").examples(&["/v[0-9]+/.*"]);
+pub(crate) static PATTERN: TextFormat =
+    format("[regex](routing.md#match-requests)", "").examples(&["/v[0-9]+/.*"]);
 
 /// A regular expression that header or query values are matched against.
 pub(crate) static VALUE_PATTERN: TextFormat = format(PATTERN.doc, PATTERN.pattern)
@@ -375,7 +386,9 @@ pub(crate) static HEADER_VALUE: TextFormat = format("printable ASCII", "^([!-~](
     .redaction(Redaction::All);
 
 /// The value of a header or query parameter, or the text of a response.
-pub(crate) static VALUE: TextFormat = format("string", "").examples(&["beta", "1"]).redaction(Redaction::All);
+pub(crate) static VALUE: TextFormat = format("string", "")
+    .examples(&["beta", "1"])
+    .redaction(Redaction::All);
 
 /// The name of a header or query parameter.
 pub(crate) static FIELD_NAME: TextFormat = format(VALUE.doc, VALUE.pattern)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::values::ValueType;
-use crate::text::scalars::{BadValue, boolean, duration, integer, fraction, size};
+use crate::text::scalars::{BadValue, boolean, duration, fraction, integer, size};
 
 /// A type that can be parsed from a setting's text using only its declared [`ValueType`].
 pub(crate) trait FromText: Sized {

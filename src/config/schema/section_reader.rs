@@ -3,7 +3,7 @@
 //! A section records each error in the [`ErrorCollector`] and continues, so that one pass finds all errors.
 
 use super::setting::Setting;
-use crate::diagnostics::error::{Location, Origin, ErrorCollector, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, Location, Origin, did_you_mean};
 use crate::diagnostics::key_path::KeyPath;
 use crate::diagnostics::suggestions::synonym;
 use crate::text::scalars::{BadValue, shown};

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use super::forms::{TextFormat, Redaction};
+use super::forms::{Redaction, TextFormat};
 use super::setting::{Key, Settings};
 
 /// The type and bounds of a setting's value.

@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use weir_rules::Selector;
 
 use super::upstreams::timeouts::UpstreamTimeouts;
-use crate::diagnostics::error::{Location, ErrorCollector, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean};
 use crate::model::extensions::Extensions;
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::text::scalars::valid_name;
 
 /// The maximum number of unknown names that get a suggestion. Each is compared with all known names, and more are not shown at
@@ -41,7 +41,9 @@ impl NameRegistry {
             let (refs, name) = match &found.value {
                 Selector::Consumer(name) => (&mut self.consumer_refs, name),
                 Selector::Group(name) => (&mut self.group_refs, name),
-                Selector::Network(_) | Selector::Private | Selector::Header(..) | Selector::Path(_) => continue,
+                Selector::Network(_) | Selector::Private | Selector::Header(..) | Selector::Path(_) => {
+                    continue;
+                }
             };
             refs.push(Spanned {
                 value: name.clone(),
@@ -59,7 +61,12 @@ impl NameRegistry {
     }
 }
 
-fn report_unknown<V>(kind: &str, existing: &HashMap<String, V>, refs: &[Spanned<String>], report: &ErrorCollector) {
+fn report_unknown<V>(
+    kind: &str,
+    existing: &HashMap<String, V>,
+    refs: &[Spanned<String>],
+    report: &ErrorCollector,
+) {
     let remedy = match kind {
         "group" => "add it under `consumer_groups`".to_owned(),
         "listener" => "set it as the `name` of an entry in `listen`".to_owned(),
@@ -112,7 +119,13 @@ pub(super) fn describe_location(at: &Location) -> Box<str> {
     format!("{} at {}", at.key, at.origin).as_str().into()
 }
 
-pub(crate) fn check_unique(known: &mut FirstUses<String>, name: &str, at: &Location, kind: &str, report: &ErrorCollector) {
+pub(crate) fn check_unique(
+    known: &mut FirstUses<String>,
+    name: &str,
+    at: &Location,
+    kind: &str,
+    report: &ErrorCollector,
+) {
     if let Some(first) = known.get(name) {
         let problem = format!("duplicate {kind} `{name}`, first used by {first}");
         report.error(at, problem, "remove one of them");

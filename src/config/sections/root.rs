@@ -26,7 +26,7 @@ use super::upstreams::settings::UPSTREAM;
 use crate::model::upstreams::upstream::UpstreamConfig;
 use crate::schema::forms::{CONSUMER, FILE};
 use crate::schema::setting::{Settings, key, section};
-use crate::schema::values::ValueType::{Object, List, ObjectList, Text};
+use crate::schema::values::ValueType::{List, Object, ObjectList, Text};
 
 /// The top-level keys of a configuration file.
 pub(crate) static ROOT: Settings = section(
@@ -54,9 +54,7 @@ pub(crate) static ROOT: Settings = section(
             .doc("API consumers and their credentials.")
             .value(|config| consumer_list::all_to_json(&config.consumers, &config.extensions.key_expiries)),
         key("consumers_file", Text(&FILE))
-            .doc(
-                "Additional file with a `consumers` list, up to 32 MiB. At most 100,000 consumers in total.",
-            )
+            .doc("Additional file with a `consumers` list, up to 32 MiB. At most 100,000 consumers in total.")
             .value(|config| json!(config.consumers_file)),
         key("consumer_groups", List(&Text(&CONSUMER)))
             .doc("Declared groups, which may be empty. If set, undeclared groups are errors.")

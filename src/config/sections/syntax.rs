@@ -11,7 +11,7 @@ use weir_rules::{CountBy, Hits, OverflowPolicy, RuleError, SyncMode, WindowLimit
 
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::upstream::Target;
-use crate::text::scalars::{BadValue, integer, invalid, shown, socket_addr, fail};
+use crate::text::scalars::{BadValue, fail, integer, invalid, shown, socket_addr};
 
 /// The maximum length of a route or target path, far above any handwritten one.
 const PATH_BYTES_MAX: usize = 1024;

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use http::{HeaderValue, StatusCode};
 use weir_auth::Consumer;
-use weir_rules::{SyncMode, Selector};
+use weir_rules::{Selector, SyncMode};
 
 use super::consumers::consumer;
 use super::names::{NameRegistry, unique_name};
@@ -14,7 +14,7 @@ use super::routes::settings::{IDLE_TIMEOUT, QUOTA};
 use super::rules::{self, rule};
 use super::server::{dns, listeners};
 use super::upstreams::timeouts::{UpstreamTimeouts, override_defaults};
-use crate::diagnostics::error::{Origin, ErrorCollector};
+use crate::diagnostics::error::{ErrorCollector, Origin};
 use crate::maxima;
 use crate::model::extensions::Extensions;
 use crate::model::replication::BoundedConfig;
@@ -24,7 +24,7 @@ use crate::model::rules::definition::RuleDefinition;
 use crate::model::server::DnsConfig;
 use crate::model::surroundings::HostInfo;
 use crate::model::upstreams::upstream::UpstreamConfig;
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 
 /// The configuration sections that determine how requests are authenticated, limited and routed.
 pub(crate) struct TrafficConfig {

@@ -11,8 +11,7 @@ const HEAD: &str =
 fn load(route: &str, rule: &str) -> Result<(Config, String), String> {
     let text = format!("{HEAD}routes: [{{name: r, {route}}}]\nrules: [{{name: l, windows: 9/day, {rule}}}]");
     let layer = Layer::from_yaml("test", &text).unwrap();
-    let config =
-        Config::resolve(layer.clone(), &HostInfo::default()).map_err(|errors| errors.to_string())?;
+    let config = Config::resolve(layer.clone(), &HostInfo::default()).map_err(|errors| errors.to_string())?;
     let warnings = config.warnings(&layer).iter().map(ToString::to_string).collect();
     Ok((config, warnings))
 }

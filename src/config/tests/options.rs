@@ -1,7 +1,7 @@
 //! Tests that rule options survive a JSON round trip, and that invalid ones are rejected.
 
 use http::{HeaderMap, Method, StatusCode};
-use weir_rules::{Algorithm, HeaderStyle, OverflowPolicy, SyncMode, NoSharePolicy};
+use weir_rules::{Algorithm, HeaderStyle, NoSharePolicy, OverflowPolicy, SyncMode};
 
 use super::{errors, with_base};
 use crate::Config;

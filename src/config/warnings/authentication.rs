@@ -83,7 +83,8 @@ fn check_usage(config: &Config, warnings: &mut Warnings<'_>) {
         let problem = "`basic` credentials are configured, but no route accepts them";
         warnings.add("consumers", problem, "add `basic` to `auth.from`");
     }
-    if credentials().any(is_key) && sources().all(|source| matches!(source, CredentialSource::Token(_) | CredentialSource::Basic))
+    if credentials().any(is_key)
+        && sources().all(|source| matches!(source, CredentialSource::Token(_) | CredentialSource::Basic))
     {
         let problem = "API keys are configured, but no route accepts them";
         warnings.add(

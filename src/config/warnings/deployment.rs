@@ -70,7 +70,10 @@ fn check_clients(config: &Config, warnings: &mut Warnings<'_>) {
         }
         let by_certificate = !is_tier && rule.count_by.key_parts().contains(&KeyPart::ClientCert);
         if !has_certificates
-            && (by_certificate || rule.selectors().any(|it| matches!(it, RuleSelector::ClientCert(_))))
+            && (by_certificate
+                || rule
+                    .selectors()
+                    .any(|it| matches!(it, RuleSelector::ClientCert(_))))
         {
             warnings.add(
                 &format!("rules[{index}]"),

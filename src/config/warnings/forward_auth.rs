@@ -34,7 +34,10 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         } else if rule.reads_model() {
             ("model", "request bodies")
         } else if rule.options.hits.is_known_later()
-            && !(counts_only_rejections(rule) && in_scope.clone().all(|(_, route)| route.has_header_access_control()))
+            && !(counts_only_rejections(rule)
+                && in_scope
+                    .clone()
+                    .all(|(_, route)| route.has_header_access_control()))
         {
             ("hits", "the application's responses")
         } else {

@@ -5,14 +5,14 @@
 use std::collections::HashMap;
 
 use http::HeaderName;
-use weir_auth::CONSUMER_HEADERS as CONSUMER_HEADERS;
+use weir_auth::CONSUMER_HEADERS;
 use weir_rules::{CountBy, RuleScope};
 
 use super::Warnings;
 use super::rules::{applies_to, indexed_rules};
 use crate::Config;
 use crate::model::routes::route::{Forward, RouteConfig};
-use crate::model::rules::headers::{selector_headers, rule_headers};
+use crate::model::rules::headers::{rule_headers, selector_headers};
 
 /// Headers that name the client's address.
 const ADDRESS_HEADERS: [&str; 5] = [

@@ -96,7 +96,11 @@ impl Config {
     #[doc(hidden)]
     #[must_use]
     pub fn evasion_warning(&self) -> Option<String> {
-        self.first_warning(&[headers::check_rules, precedence::check, deployment::check_trusted_proxies])
+        self.first_warning(&[
+            headers::check_rules,
+            precedence::check,
+            deployment::check_trusted_proxies,
+        ])
     }
 
     /// Describes the first limit that a forward auth listener cannot enforce.

@@ -39,7 +39,11 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         } else {
             "for"
         };
-        for (name, selectors) in [(only_key, &rule.only), ("exempt", &rule.exempt), ("deny", &rule.deny)] {
+        for (name, selectors) in [
+            (only_key, &rule.only),
+            ("exempt", &rule.exempt),
+            ("deny", &rule.deny),
+        ] {
             check_paths(selectors, &format!("rules[{index}].{name}"), routes, warnings);
         }
         check_rate(rule, index, warnings);

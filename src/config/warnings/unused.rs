@@ -160,7 +160,12 @@ fn check_upstream(upstream: &UpstreamConfig, prefix: &str, warnings: &mut Warnin
 
 fn check_route(route: &RouteConfig, prefix: &str, warnings: &mut Warnings<'_>) {
     let auth = route.auth.as_ref();
-    let kind = |source: &CredentialSource| (matches!(source, CredentialSource::Token(_)), *source == CredentialSource::Basic);
+    let kind = |source: &CredentialSource| {
+        (
+            matches!(source, CredentialSource::Token(_)),
+            *source == CredentialSource::Basic,
+        )
+    };
     let ignores_times = TimeChecks::Required {
         exp: false,
         nbf: false,

@@ -60,7 +60,10 @@ pub(crate) fn api_version(kind: Kind) -> String {
 
 impl Api {
     /// Sends `request` and parses the JSON response. The response is never logged, because it may be a Secret.
-    pub(crate) async fn call<T: DeserializeOwned>(&self, request: Request<Vec<u8>>) -> Result<T, RequestError> {
+    pub(crate) async fn call<T: DeserializeOwned>(
+        &self,
+        request: Request<Vec<u8>>,
+    ) -> Result<T, RequestError> {
         let response = async { read_body(self.send(request).await?.into_body(), RESPONSE_BYTES_MAX).await };
         let timed_out = |_| RequestError::Timeout(REQUEST_TIMEOUT);
         let bytes = timeout(REQUEST_TIMEOUT, response).await.map_err(timed_out)??;
@@ -75,7 +78,9 @@ impl Api {
     ) -> Result<WatchLines, RequestError> {
         let response = timeout(idle_timeout, self.send(request)).await;
         Ok(WatchLines {
-            body: response.map_err(|_| RequestError::Timeout(idle_timeout))??.into_body(),
+            body: response
+                .map_err(|_| RequestError::Timeout(idle_timeout))??
+                .into_body(),
             idle_timeout,
             buffer: BytesMut::new(),
             scanned_bytes: 0,
@@ -140,7 +145,10 @@ impl WatchLines {
             }
             let frame = timeout(self.idle_timeout, self.body.frame()).await;
             let frame = frame.map_err(|_| RequestError::Timeout(self.idle_timeout))?;
-            match frame.transpose().map_err(|error| RequestError::unreachable(&error))? {
+            match frame
+                .transpose()
+                .map_err(|error| RequestError::unreachable(&error))?
+            {
                 Some(frame) => self.buffer.extend(frame.into_data().ok()),
                 None => return Ok(None),
             }

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use weir_kubernetes::{Kind, Manifest, Name};
 use weir_telemetry::log::warn;
 
-use super::source::{SourceEvent, Fetch, WatchSource, normalize, field_selector};
+use super::source::{Fetch, SourceEvent, WatchSource, field_selector, normalize};
 use crate::client::{Api, RequestError, requests};
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
@@ -74,7 +74,13 @@ impl Fetcher {
         let by_name = format!("metadata.name={}", name.name);
         let fields = field_selector(kind).map_or(by_name.clone(), |watched| format!("{by_name},{watched}"));
         let request = requests(kind, Some(&name.namespace)).list(&ListParams::default().fields(&fields))?;
-        let items = self.api.call::<ObjectList>(request).await?.items.into_iter().flatten();
+        let items = self
+            .api
+            .call::<ObjectList>(request)
+            .await?
+            .items
+            .into_iter()
+            .flatten();
         let mut objects = items.filter_map(|object| normalize(kind, object));
         Ok(objects.find(|(found, _)| found == name).map(|(_, object)| object))
     }

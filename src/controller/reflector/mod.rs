@@ -18,7 +18,7 @@ mod watcher;
 
 pub(crate) use fetcher::Fetcher;
 pub(crate) use object_cache::{ObjectCache, checksum_of};
-pub(crate) use publisher::{ReferenceLoader, EVENTS_MAX, ReferencesFn};
+pub(crate) use publisher::{EVENTS_MAX, ReferenceLoader, ReferencesFn};
 pub(crate) use source::{WatchSource, name};
 pub use store::SyncState;
 pub(crate) use store::{Snapshot, Store};

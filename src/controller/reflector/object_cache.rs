@@ -55,7 +55,9 @@ impl ObjectCache {
         let bytes = fs::read(&self.0)?;
         let end = memchr::memchr(b'\n', &bytes).ok_or(CacheError::UnknownFormat)?;
         let (head, body) = (&bytes[..end], &bytes[end + 1..]);
-        let checksum = head.strip_prefix(HEADER_PREFIX.as_bytes()).ok_or(CacheError::UnknownFormat)?;
+        let checksum = head
+            .strip_prefix(HEADER_PREFIX.as_bytes())
+            .ok_or(CacheError::UnknownFormat)?;
         if checksum != checksum_of(body).as_bytes() {
             return Err(CacheError::Checksum);
         }
@@ -63,7 +65,10 @@ impl ObjectCache {
         let mut objects = Objects::default();
         for kind in Kind::ALL {
             let of_kind = by_kind.remove(kind.resource().kind).unwrap_or_default();
-            for (name, object) in of_kind.iter().filter_map(|object| normalize(kind, object.to_value())) {
+            for (name, object) in of_kind
+                .iter()
+                .filter_map(|object| normalize(kind, object.to_value()))
+            {
                 objects.insert(kind, name, object);
             }
         }

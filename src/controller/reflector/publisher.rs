@@ -13,8 +13,8 @@ use weir_telemetry::log::{error, info, warn};
 
 use super::object_cache::ObjectCache;
 use super::reference_tracker::Key;
-use super::source::{SourceEvent, Fetch, WatchSource};
-use super::store::{Snapshot, Store, References, SyncState};
+use super::source::{Fetch, SourceEvent, WatchSource};
+use super::store::{References, Snapshot, Store, SyncState};
 use crate::clock::now;
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
@@ -81,12 +81,14 @@ pub(crate) async fn publish(
         let is_held = store.is_loading() && held_until.is_none_or(|until| now() < until);
         held_until = is_held.then(|| held_until.unwrap_or_else(|| now() + FETCH_WAIT_MAX));
         if !is_held && meta.sync_state != SyncState::Waiting && snapshots.borrow().meta != meta {
-            let is_changed = generation != Some(store.generation()) || snapshots.borrow().meta.sync_state != meta.sync_state;
+            let is_changed = generation != Some(store.generation())
+                || snapshots.borrow().meta.sync_state != meta.sync_state;
             if is_changed {
                 generation = Some(store.generation());
                 snapshots.send_replace(Arc::new(store.snapshot()));
             }
-            status_deadline = (!is_changed).then(|| status_deadline.unwrap_or_else(|| now() + timing.status_delay));
+            status_deadline =
+                (!is_changed).then(|| status_deadline.unwrap_or_else(|| now() + timing.status_delay));
         }
         // Lets related changes accumulate into one batch.
         sleep(timing.batch_delay).await;
@@ -137,7 +139,11 @@ async fn end_initial_sync(store: &mut Store, cache: Option<ObjectCache>, referen
 }
 
 /// Writes each synced snapshot to the object cache, at a limited rate.
-pub(crate) async fn update_cache(mut snapshots: watch::Receiver<Arc<Snapshot>>, cache: Option<ObjectCache>, timing: Timing) {
+pub(crate) async fn update_cache(
+    mut snapshots: watch::Receiver<Arc<Snapshot>>,
+    cache: Option<ObjectCache>,
+    timing: Timing,
+) {
     let Some(cache) = cache else {
         return std::future::pending().await;
     };

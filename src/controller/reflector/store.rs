@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use weir_kubernetes::{Kind, Manifest, Name, Objects};
 
 use super::reference_tracker::{Key, ReferenceTracker};
-use super::source::{SourceEvent, Fetch, WatchSource};
+use super::source::{Fetch, SourceEvent, WatchSource};
 
 /// A callback that returns the Secrets and `ConfigMap`s that the objects refer to.
 pub(crate) type References<'r> = &'r dyn Fn(&Objects) -> BTreeSet<Key>;
@@ -84,7 +84,10 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn new(sources: BTreeSet<WatchSource>) -> Self {
         Self {
-            sources: sources.into_iter().map(|one| (one, SourceState::Unlisted)).collect(),
+            sources: sources
+                .into_iter()
+                .map(|one| (one, SourceState::Unlisted))
+                .collect(),
             references_are_stale: true,
             ..Self::default()
         }
@@ -98,7 +101,9 @@ impl Store {
 
         match change {
             SourceEvent::Forbidden if source.is_required() => drop(self.forbidden.insert(source.clone())),
-            SourceEvent::Listed(_) | SourceEvent::NotInstalled | SourceEvent::Watching => drop(self.forbidden.remove(source)),
+            SourceEvent::Listed(_) | SourceEvent::NotInstalled | SourceEvent::Watching => {
+                drop(self.forbidden.remove(source))
+            }
             _ => {}
         }
         let state = match change {
@@ -234,14 +239,19 @@ impl Store {
 
     fn sync_state(&self) -> SyncState {
         let is_listed = |state: &SourceState| state.is_listed();
-        let is_ready = |state: &SourceState| is_listed(state) || (self.is_wait_over && *state == SourceState::Forbidden);
+        let is_ready =
+            |state: &SourceState| is_listed(state) || (self.is_wait_over && *state == SourceState::Forbidden);
         let has_references = || {
-            let is_unavailable = |key| matches!(source_of(&self.sources, key), Some((_, SourceState::Forbidden)));
+            let is_unavailable =
+                |key| matches!(source_of(&self.sources, key), Some((_, SourceState::Forbidden)));
             self.was_synced || self.tracker.awaited().all(is_unavailable)
         };
         if self.unlisted().any(|source| self.forbidden.contains(source)) {
             SyncState::Waiting
-        } else if self.sources.values().all(is_ready) && self.sources.values().any(is_listed) && has_references() {
+        } else if self.sources.values().all(is_ready)
+            && self.sources.values().any(is_listed)
+            && has_references()
+        {
             SyncState::Synced
         } else if self.has_cache {
             SyncState::Cached
@@ -262,7 +272,9 @@ impl Store {
         let is_known = |(source, state): (&WatchSource, &SourceState)| match source.kind {
             Kind::GatewayClass | Kind::Gateway | Kind::Service => *state == SourceState::Watching,
             // A node that may not list Ingresses serves only Gateways.
-            Kind::IngressClass | Kind::Ingress => matches!(state, SourceState::Watching | SourceState::Forbidden),
+            Kind::IngressClass | Kind::Ingress => {
+                matches!(state, SourceState::Watching | SourceState::Forbidden)
+            }
             _ => true,
         };
         let sync_state = self.sync_state();
@@ -291,7 +303,8 @@ impl Store {
         let known_version = known.and_then(Manifest::version);
         if known_version.is_none() || known_version != object.version() {
             // The status of a Service matters too, because it has the addresses.
-            let is_changed = kind == Kind::Service || known.is_none_or(|known| !known.has_same_content(&object));
+            let is_changed =
+                kind == Kind::Service || known.is_none_or(|known| !known.has_same_content(&object));
             self.generation += u64::from(is_changed);
             self.references_are_stale |= is_changed && kind.affects_references();
             self.objects.insert(kind, name, object);
@@ -389,7 +402,10 @@ mod tests {
     #[test]
     fn objects_are_used_once_all_were_heard_of() {
         let mut store = store(&[Kind::HttpRoute, Kind::Ingress]);
-        store.apply(&source(Kind::HttpRoute), SourceEvent::Listed(vec![object("a", 1)]));
+        store.apply(
+            &source(Kind::HttpRoute),
+            SourceEvent::Listed(vec![object("a", 1)]),
+        );
         assert_eq!(store.meta().sync_state, SyncState::Waiting);
         // Right after its start, an API server has no rights to grant to anybody.
         store.apply(&source(Kind::Ingress), SourceEvent::Forbidden);
@@ -409,7 +425,10 @@ mod tests {
             Kind::Secret,
         ] {
             let mut store = store(&[Kind::HttpRoute, kind]);
-            store.apply(&source(Kind::HttpRoute), SourceEvent::Listed(vec![object("a", 1)]));
+            store.apply(
+                &source(Kind::HttpRoute),
+                SourceEvent::Listed(vec![object("a", 1)]),
+            );
             store.apply(&source(kind), SourceEvent::Forbidden);
             store.end_initial_sync(Some(&Objects::default()), &|_| BTreeSet::new());
             assert_eq!(
@@ -447,7 +466,10 @@ mod tests {
             (vec!["old".to_owned()], SyncState::Cached)
         );
         assert!(!store.meta().is_current);
-        store.apply(&source(Kind::HttpRoute), SourceEvent::Listed(vec![object("new", 2)]));
+        store.apply(
+            &source(Kind::HttpRoute),
+            SourceEvent::Listed(vec![object("new", 2)]),
+        );
         assert_eq!(
             (names(&store), store.meta().sync_state),
             (vec!["new".to_owned()], SyncState::Synced)
@@ -478,7 +500,10 @@ mod tests {
     fn a_lost_watch_or_permission_removes_nothing() {
         let mut store = store(&[Kind::HttpRoute, Kind::Gateway]);
         store.apply(&source(Kind::Gateway), SourceEvent::Listed(Vec::new()));
-        store.apply(&source(Kind::HttpRoute), SourceEvent::Listed(vec![object("a", 1)]));
+        store.apply(
+            &source(Kind::HttpRoute),
+            SourceEvent::Listed(vec![object("a", 1)]),
+        );
         for kind in [Kind::HttpRoute, Kind::Gateway] {
             for change in [SourceEvent::Disconnected(String::new()), SourceEvent::Forbidden] {
                 store.apply(&source(kind), change);

@@ -16,9 +16,9 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 use weir_telemetry::log::{error, info, warn};
 
-use super::source::{SourceEvent, WatchSource, normalize, field_selector};
+use super::source::{SourceEvent, WatchSource, field_selector, normalize};
 use crate::client::{
-    Api, Backoff, ApiStatus, ErrorKind, RequestError, WatchLines, PAGE_SIZE, api_version, requests, jitter,
+    Api, ApiStatus, Backoff, ErrorKind, PAGE_SIZE, RequestError, WatchLines, api_version, jitter, requests,
 };
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
@@ -201,7 +201,11 @@ impl Watcher {
         }
     }
 
-    async fn read_events(&mut self, mut lines: WatchLines, has_events: &mut bool) -> Result<(), RequestError> {
+    async fn read_events(
+        &mut self,
+        mut lines: WatchLines,
+        has_events: &mut bool,
+    ) -> Result<(), RequestError> {
         self.send(SourceEvent::Watching).await;
         while let Some(line) = lines.next().await? {
             let event = serde_json::from_slice(&line).map_err(|error| RequestError::malformed(&error))?;
@@ -220,8 +224,8 @@ impl Watcher {
             return Err(RequestError::rejected(status, None));
         }
         let version = event.object["metadata"]["resourceVersion"].as_str();
-        let version =
-            version.ok_or_else(|| RequestError::Malformed("watch event without a resourceVersion".to_owned()))?;
+        let version = version
+            .ok_or_else(|| RequestError::Malformed("watch event without a resourceVersion".to_owned()))?;
         let version = version.to_owned();
         if event.r#type != "BOOKMARK"
             && let Some((name, object)) = normalize(self.source.kind, event.object)
@@ -266,7 +270,8 @@ impl Watcher {
     /// Counts, logs and sends `failure`. Returns the delay before the retry.
     async fn handle_error(&mut self, failure: &RequestError) -> Duration {
         let kind = failure.kind();
-        self.metrics.record_error(self.source.kind.resource().plural, kind);
+        self.metrics
+            .record_error(self.source.kind.resource().plural, kind);
         if self.last_error.replace(kind) != Some(kind) {
             self.log(kind, failure);
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use weir_kubernetes::{Translation, Event, Kind, Manifest, Name, Objects, Status};
+use weir_kubernetes::{Event, Kind, Manifest, Name, Objects, Status, Translation};
 
 use crate::reflector::{checksum_of, name};
 
@@ -82,13 +82,21 @@ impl Ownership {
 
 /// Returns the writes for statuses that differ from `desired`. A status computed from another resource version is skipped,
 /// because it is being recomputed.
-pub(crate) fn statuses<'a>(desired: &'a Translation, objects: &'a Objects) -> impl Iterator<Item = Write> + 'a {
+pub(crate) fn statuses<'a>(
+    desired: &'a Translation,
+    objects: &'a Objects,
+) -> impl Iterator<Item = Write> + 'a {
     let differs = |status: &&Status| {
         objects.get(status.kind, &status.name).is_some_and(|object| {
             object.version() == Some(&status.resource_version) && *object.status() != status.status
         })
     };
-    desired.statuses.iter().filter(differs).cloned().map(Write::Status)
+    desired
+        .statuses
+        .iter()
+        .filter(differs)
+        .cloned()
+        .map(Write::Status)
 }
 
 /// Returns the writes for Services that are missing or differ from `desired`. A Service of the same name that Weir does not
@@ -114,7 +122,9 @@ pub(crate) fn services(
                 on_conflict(&name);
                 continue;
             }
-            if current["metadata"]["annotations"][CHECKSUM_KEY] == checksum.as_str() && includes(current, &service) {
+            if current["metadata"]["annotations"][CHECKSUM_KEY] == checksum.as_str()
+                && includes(current, &service)
+            {
                 continue;
             }
         }
@@ -236,7 +246,12 @@ mod tests {
     fn an_existing_service_gets_the_installation_as_its_owner() {
         let desired = desired(vec![service("a")]);
         let peers = json!({"metadata": {"namespace": "weir", "name": "weir-peers", "uid": "u"}});
-        let writes = services(&desired, &objects([stored(&desired), peers]), &ownership(), |_| {});
+        let writes = services(
+            &desired,
+            &objects([stored(&desired), peers]),
+            &ownership(),
+            |_| {},
+        );
         let [Write::Service { service, .. }] = &writes[..] else {
             panic!("{writes:?}");
         };
@@ -272,7 +287,10 @@ mod tests {
             uid: None,
             base_version: Some("7".to_owned()),
         };
-        assert_eq!(unused(&desired(vec![service("b")]), &current, &ownership()), [removal]);
+        assert_eq!(
+            unused(&desired(vec![service("b")]), &current, &ownership()),
+            [removal]
+        );
     }
 
     #[test]

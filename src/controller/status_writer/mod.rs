@@ -7,4 +7,4 @@ mod diff;
 mod writer;
 
 pub(crate) use diff::Ownership;
-pub(crate) use writer::{WriteHistory, StatusWriter};
+pub(crate) use writer::{StatusWriter, WriteHistory};

@@ -346,7 +346,9 @@ fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, RequestErr
         Write::Service { service, .. } => {
             requests.patch(&name.name, &params.force(), &Patch::Apply(service))?
         }
-        Write::Delete { uid, base_version, .. } => {
+        Write::Delete {
+            uid, base_version, ..
+        } => {
             let preconditions = Preconditions {
                 resource_version: base_version.clone(),
                 uid: uid.clone(),

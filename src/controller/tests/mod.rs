@@ -11,12 +11,12 @@ use std::time::Duration;
 use cluster_tests::api_server::{Fault, Name as ApiName, Server};
 use serde_json::{Value, json};
 use tokio::sync::watch;
-use weir_kubernetes::{Translation, Kind, Name, Objects};
+use weir_kubernetes::{Kind, Name, Objects, Translation};
 
 use crate::client::ClientConfig;
 use crate::clock::now;
 use crate::controller::{Handle, start_controller};
-use crate::options::{Options, Timing, LeaderOptions};
+use crate::options::{LeaderOptions, Options, Timing};
 use crate::reflector::SyncState;
 
 /// The timeout for every wait in these tests.
@@ -49,7 +49,10 @@ impl Node {
         Self::with_translation(options, |_| Translation::default())
     }
 
-    fn with_translation(options: Options, answer: impl Fn(&Objects) -> Translation + Send + Sync + 'static) -> Self {
+    fn with_translation(
+        options: Options,
+        answer: impl Fn(&Objects) -> Translation + Send + Sync + 'static,
+    ) -> Self {
         let (sender, seen) = watch::channel(Objects::default());
         let on_objects = move |objects: Objects| {
             let answer = answer(&objects);
@@ -57,7 +60,10 @@ impl Node {
             answer
         };
         let handle = start_controller(options, references, on_objects).unwrap();
-        Self { handle, objects: seen }
+        Self {
+            handle,
+            objects: seen,
+        }
     }
 
     fn sync_state(&self) -> SyncState {

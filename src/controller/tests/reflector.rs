@@ -71,7 +71,10 @@ async fn no_change_is_missed_by_a_watch_that_ends_breaks_or_falls_silent() {
             server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": change}}));
             server.put("HTTPRoute", "shop", &format!("new-{change}"), json!({}));
             let fired = server.fault_count("HTTPRoute");
-            until("the fault does something", || server.fault_count("HTTPRoute") > fired).await;
+            until("the fault does something", || {
+                server.fault_count("HTTPRoute") > fired
+            })
+            .await;
         }
         if fault != Fault::SilentWatch {
             server.set_fault("HTTPRoute", None);
@@ -117,7 +120,10 @@ async fn a_node_waits_for_required_kinds_and_does_without_the_others() {
     server.set_down(true);
     server.set_down(false);
     let fired = server.fault_count("Secret");
-    until("Secrets are refused again", || server.fault_count("Secret") > fired + 2).await;
+    until("Secrets are refused again", || {
+        server.fault_count("Secret") > fired + 2
+    })
+    .await;
     assert_eq!(node.names(Kind::Secret), ["shop/tls"]);
 }
 

@@ -104,7 +104,9 @@ fn text(value: &Value) -> String {
 }
 
 async fn start(server: &Server, name: &'static str) -> Node {
-    Node::with_translation(leader_options(server, name).await, move |objects| translate(name, objects))
+    Node::with_translation(leader_options(server, name).await, move |objects| {
+        translate(name, objects)
+    })
 }
 
 fn populate(server: &Server) {

@@ -26,14 +26,14 @@ pub(crate) mod transfer;
 
 pub use escrow::MemberInfo;
 pub use escrow::{
-    AnnouncedMode, Escrow, EscrowStats, EscrowStatus, ForgetError, LogProgress, EscrowChanges, PeriodStatus, HandoffStatus,
-    grace,
+    AnnouncedMode, Escrow, EscrowChanges, EscrowStats, EscrowStatus, ForgetError, HandoffStatus, LogProgress,
+    PeriodStatus, grace,
 };
-pub use handoff::{HandoffEntry, HandoffState, HandoffError, HandoffRecord, Handoff, choose_successor};
+pub use handoff::{Handoff, HandoffEntry, HandoffError, HandoffRecord, HandoffState, choose_successor};
 pub use ineligibility::NoShareReason;
 pub use record::{RecordError, RosterRecord};
 pub use roster::{MemberStatus, Roster, RosterConfig};
 pub use share::{Membership, ShareTable, priority, replica_hash};
 pub use share_source::{NoShares, Shares};
-pub use tokens::{TokenAccount, TokenReply, TokenRequest, TokenExchange, allowance};
+pub use tokens::{TokenAccount, TokenExchange, TokenReply, TokenRequest, allowance};
 pub use transfer::TransferStats;

@@ -191,7 +191,8 @@ impl ShareTable {
     #[must_use]
     pub fn resumes(&self, start: UnixMillis) -> bool {
         let memberships = self.memberships.load();
-        starting_at(&memberships, start).any(|membership| membership.is_resumed && *membership.holder() == self.owner)
+        starting_at(&memberships, start)
+            .any(|membership| membership.is_resumed && *membership.holder() == self.owner)
     }
 
     /// Estimates the initial share of `member` for `key` in `window`. Returns `None` while the table has no membership for that

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use weir_rules::{Hits, Identity, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit};
 
-use super::record::{ClientId, LimitList, Override, OverrideKind, ClientProfile, RETENTION, TierHistory};
+use super::record::{ClientId, ClientProfile, LimitList, Override, OverrideKind, RETENTION, TierHistory};
 use super::rule_settings::{ClientRules, family_id};
 use super::store::{ClientStore, LIMITED_NAMES_MAX, OVERRIDES_MAX};
 use super::table::{LOCAL_SOURCE, ReadOptions};
-use super::{RuleProperties, PropertiesByRule};
+use super::{PropertiesByRule, RuleProperties};
 use crate::decide::rules::compiled::{ClientSettings, RuleTable};
 use crate::decide::{Charge, Decision, Limiter, WindowState};
 
@@ -94,7 +94,11 @@ impl<'l> Clients<'l> {
     /// Returns when the counters of `family` that were current at `time` are removed. Until then, their limits can vary.
     fn windows_end(self, family: RuleId, time: UnixMillis) -> UnixMillis {
         let (table, counters) = (self.limiter.table(), self.limiter.counters());
-        let is_member = |index: &usize| table.client_settings(*index).is_some_and(|it| it.family == family);
+        let is_member = |index: &usize| {
+            table
+                .client_settings(*index)
+                .is_some_and(|it| it.family == family)
+        };
         let end_of = |index: usize| {
             let windows = table.windows(index).iter();
             let ends = windows.map(|it| counters.until(it.id, it.period.window_at(time)));
@@ -341,7 +345,10 @@ impl<'l> Clients<'l> {
             .peek(&[charge], now)
             .denier()
             .map(|state| state.reset_seconds);
-        if let Some(wait) = wait.map(Duration::from_secs).filter(|wait| *wait >= SHARE_NAME_AFTER) {
+        if let Some(wait) = wait
+            .map(Duration::from_secs)
+            .filter(|wait| *wait >= SHARE_NAME_AFTER)
+        {
             self.share_name(&table, index, key, now.plus(wait), now);
         }
     }
@@ -409,7 +416,9 @@ impl<'l> Clients<'l> {
         let table = self.limiter.table();
         let entry = table.client_settings(index).filter(|entry| entry.is_tracked())?;
         let client = ClientId::new(entry.family, key);
-        self.store().profiles.get(client, |profile| profile.tier.tier_at(time))
+        self.store()
+            .profiles
+            .get(client, |profile| profile.tier.tier_at(time))
     }
 
     /// Returns the replicated name of `key`, which is never a credential.

@@ -120,7 +120,8 @@ impl SurveyQuery {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         decode(bytes).filter(|it: &Self| {
             let change = it.change.as_ref();
-            it.keys.len().max(it.search_terms.len()) <= Self::KEYS_MAX && change.is_none_or(|(_, it)| it.is_valid())
+            it.keys.len().max(it.search_terms.len()) <= Self::KEYS_MAX
+                && change.is_none_or(|(_, it)| it.is_valid())
         })
     }
 }

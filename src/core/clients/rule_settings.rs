@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use weir_rules::{CountBy, Period, Rule, RuleId, RuleIds, RuleProperties, PropertiesByRule, family_name};
+use weir_rules::{CountBy, Period, PropertiesByRule, Rule, RuleId, RuleIds, RuleProperties, family_name};
 
 /// Parts of header and parameter names that suggest a credential.
 const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secret", "session", "token"];

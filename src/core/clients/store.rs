@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use weir_rules::{LimitKind, Period, RuleId, UnixMillis, WindowLimit};
 
-use super::record::{ClientId, Override, OverrideKind, ClientProfile};
+use super::record::{ClientId, ClientProfile, Override, OverrideKind};
 use super::table::{RecordStream, RecordTable};
 
 /// The most runtime limits, and the most operator bans, that are active at once.

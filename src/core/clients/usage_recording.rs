@@ -103,7 +103,11 @@ impl Clients<'_> {
                 );
             }
         }
-        if it.schedule.as_ref().is_some_and(|schedule| schedule.has_key_limits) {
+        if it
+            .schedule
+            .as_ref()
+            .is_some_and(|schedule| schedule.has_key_limits)
+        {
             let (client, last) = (
                 ClientId::new(family, row.key),
                 window.end.minus(Duration::from_millis(1)),
@@ -137,7 +141,10 @@ impl Clients<'_> {
     /// Returns the recorded tier name or meter period for `id` in the rule `family`.
     #[must_use]
     pub fn label(self, family: RuleId, id: RuleId) -> Option<String> {
-        let name = self.store().profiles.get(label_key(family, id), |it| it.name.clone());
+        let name = self
+            .store()
+            .profiles
+            .get(label_key(family, id), |it| it.name.clone());
         name.filter(|name| !name.is_empty())
     }
 

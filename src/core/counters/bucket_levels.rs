@@ -32,7 +32,13 @@ impl<'a> Registers<'a> {
     }
 
     /// Records the level of `load_balance` if it begins an epoch, or has fallen and takes longer than `horizon` to refill.
-    pub(crate) fn save_balance(self, balance: &mut Balance, shape: PoolShape, horizon: Duration, now: UnixMillis) {
+    pub(crate) fn save_balance(
+        self,
+        balance: &mut Balance,
+        shape: PoolShape,
+        horizon: Duration,
+        now: UnixMillis,
+    ) {
         let full_at = balance.without_holds().full_at(shape);
         if std::mem::take(&mut balance.needs_epoch) {
             self.begin_epoch(full_at, now);
@@ -85,7 +91,8 @@ mod tests {
         fn charge(&self, tokens: i64, now: UnixMillis) {
             let mut balance = self.registers().load_balance(SHAPE, now);
             balance.charge(SHAPE, tokens);
-            self.registers().save_balance(&mut balance, SHAPE, Duration::ZERO, now);
+            self.registers()
+                .save_balance(&mut balance, SHAPE, Duration::ZERO, now);
         }
 
         /// Returns a node that has received the rows of both, which replication merges by their maximum.

@@ -6,8 +6,8 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis, Window};
 
-use super::decision::{Decision, DenialReason, SyncAction, Outcome, WindowState};
-use super::window_check::{WindowCheck, ReserveFailure, Quota, seconds_until};
+use super::decision::{Decision, DenialReason, Outcome, SyncAction, WindowState};
+use super::window_check::{Quota, ReserveFailure, WindowCheck, seconds_until};
 use crate::counters::Counters;
 use crate::table::RowRef;
 use crate::table::sliding::{self, UsagePair, WindowUsage};
@@ -149,7 +149,11 @@ pub(crate) fn peek_window(
 }
 
 /// Returns the row of `check` with the unused hits of its lease, if leases apply to it.
-pub(crate) fn unused_lease(check: &WindowCheck<'_>, counters: &Counters, now: UnixMillis) -> Option<(Shortfall, u64)> {
+pub(crate) fn unused_lease(
+    check: &WindowCheck<'_>,
+    counters: &Counters,
+    now: UnixMillis,
+) -> Option<(Shortfall, u64)> {
     let row = check.find_or_insert_row(counters, now)?;
     WindowView::read(check, counters, now).unused_lease(row)
 }
@@ -157,8 +161,8 @@ pub(crate) fn unused_lease(check: &WindowCheck<'_>, counters: &Counters, now: Un
 /// Returns when the window of `check` has room again, if settled hits fill it.
 pub(crate) fn fits_at(check: &WindowCheck<'_>, counters: &Counters, now: UnixMillis) -> Option<UnixMillis> {
     let view = WindowView::read(check, counters, now);
-    let is_full =
-        check.exceeds_limit(view.counts, view.quota) && view.reason_when_full(counters) == DenialReason::Limit;
+    let is_full = check.exceeds_limit(view.counts, view.quota)
+        && view.reason_when_full(counters) == DenialReason::Limit;
     is_full.then(|| view.fits_at(counters, DenialReason::Limit, now))
 }
 
@@ -202,7 +206,9 @@ impl<'a> WindowView<'a> {
     }
 
     fn unused_lease(&self, row: RowRef) -> Option<(Shortfall, u64)> {
-        let ceiling = self.counts.ceiling(self.quota.count_max, self.check.scope.nodes());
+        let ceiling = self
+            .counts
+            .ceiling(self.quota.count_max, self.check.scope.nodes());
         let hits = self.check.charge.hits.get().into();
         self.is_leased
             .then(|| (Shortfall { row, hits }, ceiling.saturating_sub(self.counts.own)))
@@ -266,7 +272,9 @@ impl<'a> WindowView<'a> {
             .then(|| self.check.row_key(counters, self.window));
         row.is_some_and(|row| {
             let earlier = counters.earlier_holds(&row);
-            let carried = self.check.carried_hits(self.quota, counters, self.window, self.now);
+            let carried = self
+                .check
+                .carried_hits(self.quota, counters, self.window, self.now);
             let spent = counters.settled_hits(&row).saturating_sub(earlier) + carried;
             earlier > 0 && spent + u64::from(self.check.charge.hits.get()) <= self.quota.limit
         })

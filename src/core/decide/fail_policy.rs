@@ -1,6 +1,6 @@
 //! The handling of requests that bounded mode cannot decide, because the node has no share or the counter table is full.
 
-use weir_rules::{FailPolicy, OverflowPolicy, NoSharePolicy};
+use weir_rules::{FailPolicy, NoSharePolicy, OverflowPolicy};
 
 /// The resolved failure policy. The default denies requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

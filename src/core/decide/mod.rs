@@ -25,7 +25,7 @@ mod waiting;
 mod window_check;
 
 pub use admission::{Admission, AdmissionEnd, WaitLimits};
-pub use decision::{Charge, Decision, DenialReason, SyncAction, Outcome, WindowState};
+pub use decision::{Charge, Decision, DenialReason, Outcome, SyncAction, WindowState};
 pub use headers::HeaderNames;
 pub use limiter::{Adjustment, Ban, BanStats, KeyLoad, KeyUsage, Limiter};
 pub use reservation::Reservation;

@@ -196,7 +196,8 @@ impl Hold {
                     });
                     RowKey { key, ..row }
                 };
-                settled.used = carried + counters.net_hits(&row, counters.counts_of(&row).total_in(self.mode));
+                settled.used =
+                    carried + counters.net_hits(&row, counters.counts_of(&row).total_in(self.mode));
             }
         }
         settled

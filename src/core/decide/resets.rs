@@ -50,7 +50,9 @@ mod tests {
             hits: Hits::ONE,
         };
         let outcomes = std::iter::repeat_with(|| limiter.check(&[charge], now).outcome);
-        outcomes.take_while(|outcome| *outcome == Outcome::Admitted).count()
+        outcomes
+            .take_while(|outcome| *outcome == Outcome::Admitted)
+            .count()
     }
 
     #[test]

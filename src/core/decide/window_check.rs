@@ -10,7 +10,7 @@ use crate::counters::Counters;
 use crate::lease::window::participants::LeaseScope;
 use crate::table::capacity_loss::CapacityLoss;
 use crate::table::sliding::{self, WindowUsage};
-use crate::table::storage::slot::{RowRequest, Counts, OWN_MAX, AdmitResult, CountMode};
+use crate::table::storage::slot::{AdmitResult, CountMode, Counts, OWN_MAX, RowRequest};
 use crate::table::{InsertError, RowRef};
 
 /// The most retries of a check whose row group is closed because its clock is behind. After that, the decision starts over.
@@ -286,13 +286,7 @@ impl WindowCheck<'_> {
     /// Returns the highest allowed count of a `find_or_insert_row` whose refunds and limit add up to the counter's maximum.
     /// Holds move to a new row.
     #[cold]
-    fn saturated_count_max(
-        &self,
-        counters: &Counters,
-        row: &RowKey,
-        available: u64,
-        now: UnixMillis,
-    ) -> u64 {
+    fn saturated_count_max(&self, counters: &Counters, row: &RowKey, available: u64, now: UnixMillis) -> u64 {
         if self.entry.has_holds
             && available <= Limit::MAX
             && counters.end_generation(row, self.client_key(counters, row.window), now)
@@ -306,7 +300,13 @@ impl WindowCheck<'_> {
     }
 
     /// Returns the hits of the previous window that still count at `now`.
-    pub(crate) fn carried_hits(&self, quota: Quota, counters: &Counters, window: Window, now: UnixMillis) -> u64 {
+    pub(crate) fn carried_hits(
+        &self,
+        quota: Quota,
+        counters: &Counters,
+        window: Window,
+        now: UnixMillis,
+    ) -> u64 {
         if !self.entry.is_sliding {
             return 0;
         }
@@ -314,7 +314,12 @@ impl WindowCheck<'_> {
             limit: quota.limit,
             cost: self.charge.hits.get().into(),
         };
-        sliding::carryover(self.previous_usage(counters, window, quota.mode), request, window, now)
+        sliding::carryover(
+            self.previous_usage(counters, window, quota.mode),
+            request,
+            window,
+            now,
+        )
     }
 
     /// Returns the row that the charge counts in during `window`.
@@ -412,7 +417,13 @@ impl WindowCheck<'_> {
     }
 
     #[inline]
-    fn to_result(&self, slot: u32, offer: AdmitResult, (window, quota): (Window, Quota), created: bool) -> CheckResult {
+    fn to_result(
+        &self,
+        slot: u32,
+        offer: AdmitResult,
+        (window, quota): (Window, Quota),
+        created: bool,
+    ) -> CheckResult {
         match offer {
             AdmitResult::Admitted(counts) => CheckResult::Taken {
                 slot,

@@ -296,10 +296,7 @@ mod tests {
         audit.update_report(UnixMillis(29));
         assert_eq!(audit.report().windows.len(), 1, "the next one is not over");
         audit.update_report(UnixMillis(30));
-        assert_eq!(
-            (audit.report().windows.len(), audit.report().worst.len()),
-            (0, 1)
-        );
+        assert_eq!((audit.report().windows.len(), audit.report().worst.len()), (0, 1));
         audit.update_report(UnixMillis(20).plus(WORST_AGE_MAX));
         assert_eq!(audit.report().worst, []);
         assert_eq!(audit.report().totals[0].excess, 4);

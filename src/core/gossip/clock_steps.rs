@@ -144,7 +144,9 @@ mod tests {
         let mut watch = ClockMonitor::default();
         let mut kept_from = |monotonic: u64, wall: u64| {
             let update = watch.poll(GRACE, now(monotonic, wall));
-            update.retained_range.map(|kept| kept.map(|kept| kept.start.0 - NOON))
+            update
+                .retained_range
+                .map(|kept| kept.map(|kept| kept.start.0 - NOON))
         };
         assert_eq!(kept_from(10_000, 10_000), None);
         assert_eq!(kept_from(10_100, 17_100), Some(Some(8_000)));

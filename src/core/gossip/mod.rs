@@ -31,10 +31,10 @@ pub(crate) mod send;
 mod snapshot;
 mod status;
 
-pub use self::audit::{AuditReport, KeyExcess, ExcessTotal, WindowAudit};
+pub use self::audit::{AuditReport, ExcessTotal, KeyExcess, WindowAudit};
 pub use self::codec::FrameError;
 pub use self::config::ReplicationConfig;
-pub use self::status::{LogClaim, StateSizes, PeerStatus, ReplicationStats};
+pub use self::status::{LogClaim, PeerStatus, ReplicationStats, StateSizes};
 pub use clock_steps::TimeNotice;
 pub use heartbeat::Heartbeat;
 pub use replication::Replication;

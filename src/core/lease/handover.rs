@@ -10,15 +10,22 @@ use crate::counters::Counters;
 use crate::gossip::codec::NodeCondition;
 use crate::gossip::rows::context::KnownState;
 use crate::gossip::rows::origin::LOCAL;
-use crate::lease::{Leases, LeaseSupport};
+use crate::lease::{LeaseSupport, Leases};
 
 impl Leases {
     /// Handles one iteration of the gossip thread, after it has read all or part of its socket.
-    pub(crate) fn handle_iteration(&mut self, known: KnownState<'_>, mut status: GossipStatus, now: Now) -> StallActions {
+    pub(crate) fn handle_iteration(
+        &mut self,
+        known: KnownState<'_>,
+        mut status: GossipStatus,
+        now: Now,
+    ) -> StallActions {
         // Peers ignore a node that they consider dead, so that node would serve alone, like one side of a partition.
         status.is_caught_up &= !self.stall.is_running() && self.peers.all_confirmed();
         let was_lagging = self.stall.condition(now.monotonic) == NodeCondition::Lagging;
-        let reaction = self.stall.handle_iteration(status, || self.peers.settling_time(), now);
+        let reaction = self
+            .stall
+            .handle_iteration(status, || self.peers.settling_time(), now);
         if self.support == LeaseSupport::None {
             return reaction;
         }

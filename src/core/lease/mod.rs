@@ -27,7 +27,7 @@ use std::time::Duration;
 use weir_rules::{Now, RowKey};
 
 use crate::counters::Counters;
-use crate::gossip::codec::{NodeCondition, LeaseFrame, LeaseMessage};
+use crate::gossip::codec::{LeaseFrame, LeaseMessage, NodeCondition};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::KnownState;
 use crate::gossip::rows::origin::LOCAL;
@@ -98,7 +98,8 @@ impl Leases {
 
     /// Updates the nodes that take part in leases after the live peers have changed.
     pub(super) fn handle_membership(&mut self, known: KnownState<'_>) {
-        let takes_part = |id| matches!(&self.support, LeaseSupport::AllExcept(legacy) if !legacy.contains(id));
+        let takes_part =
+            |id| matches!(&self.support, LeaseSupport::AllExcept(legacy) if !legacy.contains(id));
         let members = known.origins.live().filter(|(_, origin)| takes_part(origin.id()));
         let members: BTreeSet<_> = members.map(|(peer, _)| peer).collect();
         self.has_legacy_peers = members.len() < known.origins.peer_addrs().len();
@@ -112,7 +113,10 @@ impl Leases {
         let nodes = self.peers.nodes();
         self.set_cluster_sizes(
             known,
-            (self.peers.size_range.0.min(nodes), self.peers.size_range.1.max(nodes)),
+            (
+                self.peers.size_range.0.min(nodes),
+                self.peers.size_range.1.max(nodes),
+            ),
         );
         self.needs_review = true;
     }
@@ -147,8 +151,8 @@ impl Leases {
         if frame.probe.is_some() {
             self.stall.handle_probe(now.monotonic);
         }
-        let is_behind =
-            self.stall.is_draining(now.monotonic) || self.stall.condition(now.monotonic) == NodeCondition::Lagging;
+        let is_behind = self.stall.is_draining(now.monotonic)
+            || self.stall.condition(now.monotonic) == NodeCondition::Lagging;
         if self
             .peers
             .handle_header(sender, frame, is_behind, known.origins, now.monotonic)

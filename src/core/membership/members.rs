@@ -12,7 +12,7 @@ use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST};
 
 use super::limit_changes::LimitChanges;
 use super::mode::{ModeAnnouncement, ModeVersion};
-use crate::bounded::{HandoffRecord, RosterRecord, MemberInfo};
+use crate::bounded::{HandoffRecord, MemberInfo, RosterRecord};
 use crate::replica::{NodeId, ReplicaId};
 
 /// How long a vanished node still counts as sharing the limits. It is longer than a restart, so that the node count that
@@ -254,8 +254,7 @@ impl MemberTable {
                 self.dead.remove(&report.replica);
             } else {
                 let since = self.dead.get(&report.replica).map_or(now, |(since, _)| *since);
-                self.dead
-                    .insert(report.replica.clone(), (since, report.clone()));
+                self.dead.insert(report.replica.clone(), (since, report.clone()));
             }
         }
         self.dead

@@ -9,5 +9,5 @@ mod members;
 mod mode;
 
 pub use limit_changes::{ChangeError, LimitChange, LimitChanges};
-pub use members::{Attributes, Member, MemberTable, Presence, MemberReport, ClusterView};
-pub use mode::{ModeAnnouncement, ParseModeError, ModeVersion, WindowRange};
+pub use members::{Attributes, ClusterView, Member, MemberReport, MemberTable, Presence};
+pub use mode::{ModeAnnouncement, ModeVersion, ParseModeError, WindowRange};

@@ -82,7 +82,11 @@ impl ModeVersion {
             return self;
         }
         let is_switch = mode != self.mode && (self.is_bounded() || mode == SyncMode::Bounded);
-        let from = if is_switch { now.plus(SWITCH_DELAY) } else { self.from };
+        let from = if is_switch {
+            now.plus(SWITCH_DELAY)
+        } else {
+            self.from
+        };
         let bounded = if mode == SyncMode::Bounded {
             self.bounded
         } else {
@@ -109,12 +113,19 @@ impl ModeVersion {
     /// shares of them. A node that learns late of a switch away from it keeps bounded mode for windows that have begun. A node
     /// that started after earlier bounded windows applies those too.
     fn transitions(self, previous: ModeAnnouncement, now: UnixMillis) -> Vec<(SyncMode, UnixMillis)> {
-        let ModeAnnouncement { set: previous, vouched } = previous;
+        let ModeAnnouncement {
+            set: previous,
+            vouched,
+        } = previous;
         let mut steps = Vec::new();
         if let Some(missed) = self.bounded_unknown_to(previous) {
             steps.push((SyncMode::Bounded, missed.from));
             if !previous.is_bounded() {
-                let after = if self.is_bounded() { previous.mode } else { self.mode };
+                let after = if self.is_bounded() {
+                    previous.mode
+                } else {
+                    self.mode
+                };
                 // Windows that began before this node committed to the other mode may be bounded here, and stay so.
                 steps.push((after, missed.until.max(vouched)));
             }

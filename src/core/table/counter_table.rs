@@ -11,10 +11,10 @@ use weir_rules::{CompanionKind, Hits, KeyHash, RuleId, SyncMode, UnixMillis, Win
 use super::capacity_loss::{CapacityLoss, CapacityLosses};
 use super::companions::CompanionsInUse;
 use super::policies::Policies;
-use super::rows::{LocatedRow, Insertion, PendingRow, InsertError, Rows};
+use super::rows::{InsertError, Insertion, LocatedRow, PendingRow, Rows};
 use super::schedule::{Policy, RowRole, Schedule};
-use super::storage::group::{GroupSource, Group};
-use super::storage::slot::{RowRequest, Counts, AdmitResult, CountMode};
+use super::storage::group::{Group, GroupSource};
+use super::storage::slot::{AdmitResult, CountMode, Counts, RowRequest};
 use super::tokens::{InitialShare, TokenState};
 use super::view::{CounterStats, RowRef, RowWatcher};
 
@@ -65,7 +65,11 @@ impl CounterTable {
 
     /// Tries to admit the hits of `request` in its row. Returns `None` if the row does not exist.
     #[inline(always)]
-    pub(crate) fn admit_existing(&self, request: &RowRequest, counting: CountMode) -> Option<(u32, AdmitResult)> {
+    pub(crate) fn admit_existing(
+        &self,
+        request: &RowRequest,
+        counting: CountMode,
+    ) -> Option<(u32, AdmitResult)> {
         self.rows.admit(request, counting)
     }
 

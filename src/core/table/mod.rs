@@ -35,5 +35,5 @@ pub use self::view::{CounterStats, RowRef, RowView, TableFull};
 pub use capacity_loss::{CapacityLoss, CapacityLosses};
 pub use schedule::Policy;
 pub(super) use storage::group::GroupSource;
-pub(super) use storage::slot::{RowRequest, AdmitResult, CountMode};
+pub(super) use storage::slot::{AdmitResult, CountMode, RowRequest};
 pub use tokens::Shortfall;

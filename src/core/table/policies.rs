@@ -66,7 +66,9 @@ impl Policies {
         let (history, schedules) = (self.history.load(), self.current.load());
         let history = history.get(&rule).into_iter().flatten();
         let current = (UnixMillis(u64::MAX), schedules.get(&rule)?);
-        let all = history.map(|(until, schedule)| (*until, schedule)).chain([current]);
+        let all = history
+            .map(|(until, schedule)| (*until, schedule))
+            .chain([current]);
         let mut since = UnixMillis(0);
         let overlapping = all.filter(|(until, _)| {
             let since = std::mem::replace(&mut since, *until);

@@ -10,7 +10,9 @@ use std::time::Duration;
 use weir_rules::{CompanionKind, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, Window};
 
 use super::counter_table::CounterTable;
-use super::storage::register_format::{LengthClass, EPOCH_BITS, TIME_BITS, TIME_MAX, VERSION_MAX, level_full_at};
+use super::storage::register_format::{
+    EPOCH_BITS, LengthClass, TIME_BITS, TIME_MAX, VERSION_MAX, level_full_at,
+};
 
 /// The bans of one rule in one window take at most the table's capacity divided by this.
 const BAN_ROWS_DIVISOR: u32 = 8;

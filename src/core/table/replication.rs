@@ -5,8 +5,8 @@ use std::sync::Arc;
 use weir_rules::{RowKey, RuleId, SyncMode, UnixMillis, Window};
 
 use super::counter_table::{ATTEMPTS_MAX, CounterTable};
-use super::rows::{RowSnapshot, InsertError};
-use super::storage::group::{GroupSource, Group};
+use super::rows::{InsertError, RowSnapshot};
+use super::storage::group::{Group, GroupSource};
 use super::view::{RowRef, RowView, TableFull};
 use crate::lease::window::size::Lease;
 

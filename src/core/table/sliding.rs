@@ -32,7 +32,12 @@ pub(crate) struct SlidingRequest {
 /// Requests are discrete, so the weighted count can be up to one request too high, which would deny a client below the
 /// rate. Always subtracting that request would let a limit of 1 admit two around a window boundary. The time of the last
 /// hit decides.
-pub(crate) fn carryover(previous: WindowUsage, request: SlidingRequest, window: Window, now: UnixMillis) -> u64 {
+pub(crate) fn carryover(
+    previous: WindowUsage,
+    request: SlidingRequest,
+    window: Window,
+    now: UnixMillis,
+) -> u64 {
     let length = length(window);
     let left = window.end.0.saturating_sub(now.0).min(length);
     let weighted = scale_up(previous.hits, left, length);
@@ -100,7 +105,8 @@ fn decayed_at(previous: WindowUsage, request: SlidingRequest, room: u64, window:
         .min(length)
         .saturating_sub(span(room, request.limit));
     UnixMillis(
-        window.start.0 + time_to_decay(room).min(time_to_decay(room + discount(previous, request, length)).max(at_rate)),
+        window.start.0
+            + time_to_decay(room).min(time_to_decay(room + discount(previous, request, length)).max(at_rate)),
     )
 }
 
@@ -201,13 +207,20 @@ mod tests {
     }
 
     fn usage(hits: u64, last_hit: u64) -> WindowUsage {
-        WindowUsage { hits, last_hit_ms: last_hit }
+        WindowUsage {
+            hits,
+            last_hit_ms: last_hit,
+        }
     }
 
     /// Admits `hits` if they fit, as a limiter does.
     fn admit(counts: &mut [WindowUsage], limit: u64, hits: u64, now: u64) -> bool {
         let at = (now / LENGTH) as usize;
-        let previous = if at == 0 { WindowUsage::default() } else { counts[at - 1] };
+        let previous = if at == 0 {
+            WindowUsage::default()
+        } else {
+            counts[at - 1]
+        };
         let carryover = carryover(
             previous,
             SlidingRequest { limit, cost: hits },

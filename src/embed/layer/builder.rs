@@ -146,7 +146,8 @@ impl LayerBuilder {
                 "call `trusted_proxies`",
             ));
         }
-        self.charger.trusted_proxies = self.networks("LayerBuilder::trusted_proxies", &self.trusted_proxies)?;
+        self.charger.trusted_proxies =
+            self.networks("LayerBuilder::trusted_proxies", &self.trusted_proxies)?;
         if !self.allowlist.is_empty() {
             let networks = self.networks("LayerBuilder::allowlist", &self.allowlist)?;
             self.charger.allowlist = Some(networks.into_iter().collect());
@@ -213,7 +214,9 @@ impl LayerBuilder {
                 ));
             }
             match text.parse() {
-                Ok(selector @ (Selector::Network(_) | Selector::Private)) => networks.extend(selector.networks()),
+                Ok(selector @ (Selector::Network(_) | Selector::Private)) => {
+                    networks.extend(selector.networks())
+                }
                 _ => {
                     let remedy = "use an IP address, a CIDR range such as `10.0.0.0/8`, or `private`";
                     return Err(Error::invalid(

@@ -97,12 +97,18 @@ impl ChargeExtractor {
 
     fn client_address(&self, request: &Parts) -> Option<IpAddr> {
         let peer = self.peer_ip.as_ref()?(request)?;
-        Some(client_ip(peer, &request.headers, &self.trusted_proxies, self.header))
+        Some(client_ip(
+            peer,
+            &request.headers,
+            &self.trusted_proxies,
+            self.header,
+        ))
     }
 
     /// Returns whether `address` is a trusted proxy whose forwarded client address is unreadable.
     fn hides_client(&self, address: IpAddr, request: &Parts) -> bool {
-        is_trusted(address, &self.trusted_proxies) && hops(&request.headers, self.header).any(|hop| hop.is_none())
+        is_trusted(address, &self.trusted_proxies)
+            && hops(&request.headers, self.header).any(|hop| hop.is_none())
     }
 
     fn tier_of(&self, request: &Parts) -> Option<String> {

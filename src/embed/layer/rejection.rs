@@ -93,7 +93,9 @@ impl<'a> Rejection<'a> {
         } else {
             handler.handle(self)
         };
-        response.headers_mut().extend(self.template.headers.iter().cloned());
+        response
+            .headers_mut()
+            .extend(self.template.headers.iter().cloned());
         response
     }
 

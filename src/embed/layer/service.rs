@@ -17,7 +17,7 @@ use super::charges::{ChargeExtractor, MissingKey};
 use super::headers::HeaderWriter;
 use super::rejection::{EmptyBody, Handler, Rejection};
 use crate::Decision;
-use crate::node::{Attempt, Node, FinalDecision};
+use crate::node::{Attempt, FinalDecision, Node};
 
 /// A tower layer that rate limits HTTP and gRPC requests. Created by [`RateLimiter::layer`](crate::RateLimiter::layer) or a
 /// [`LayerBuilder`](super::LayerBuilder).

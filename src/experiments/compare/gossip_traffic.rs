@@ -20,7 +20,11 @@ pub(crate) struct GossipSample {
 }
 
 /// Samples the nodes' metrics from `begin` to `end`. An unreachable node counts with its last values.
-pub(crate) async fn collect_samples(nodes: &[Node], begin: Instant, end: Instant) -> anyhow::Result<Vec<GossipSample>> {
+pub(crate) async fn collect_samples(
+    nodes: &[Node],
+    begin: Instant,
+    end: Instant,
+) -> anyhow::Result<Vec<GossipSample>> {
     let mut clients = clients_for(nodes.iter().map(|node| &node.admin))?;
     let mut last = vec![(0.0, 0.0); nodes.len()];
     let mut samples = Vec::new();

@@ -15,12 +15,12 @@ use weir_telemetry::clock::wall_clock;
 use super::args::CompareArgs;
 use super::fault::{self, Fault};
 use super::gossip_traffic::{self, GossipSample};
-use super::load_generator::{RequestRecord, RequestOutcome, LoadGenerator};
-use super::plan::{Arrival, ComparedMode, Pattern, Traffic, measured_windows, first_window};
+use super::load_generator::{LoadGenerator, RequestOutcome, RequestRecord};
+use super::plan::{Arrival, ComparedMode, Pattern, Traffic, first_window, measured_windows};
 use super::probes::{Latencies, convergence, latencies};
 use super::progress::ProgressLine;
-use super::relay::{RelayStats, Relay};
-use super::statistics::{Percentiles, AdmissionStats};
+use super::relay::{Relay, RelayStats};
+use super::statistics::{AdmissionStats, Percentiles};
 use super::testbed::Testbed;
 use crate::local_cluster::{Processes, Upstream};
 
@@ -191,7 +191,12 @@ async fn measure(
     let end = begin + args.duration;
     let arrivals = traffic(args, testbed.addresses.len()).arrivals(first, period);
     let in_flight = usize::try_from(super::args::in_flight_max(args))?;
-    let nodes = LoadGenerator::new(testbed.addresses.clone(), args.limit_by.clone(), period, in_flight);
+    let nodes = LoadGenerator::new(
+        testbed.addresses.clone(),
+        args.limit_by.clone(),
+        period,
+        in_flight,
+    );
     nodes.connect(largest_burst(&arrivals)).await?;
     let before = upstream_requests(testbed.upstream.as_ref()).await?;
     ensure!(
@@ -299,10 +304,7 @@ fn reconcile(exchanges: &mut [RequestRecord], arrived: Option<u64>, is_faulty: b
         bail!("node {} returned status {status}: expected 200 or 429", node + 1);
     }
     let count = |outcome| exchanges.iter().filter(|one| one.outcome == outcome).count() as u64;
-    let (admitted, unanswered) = (
-        count(RequestOutcome::Admitted),
-        count(RequestOutcome::Unanswered),
-    );
+    let (admitted, unanswered) = (count(RequestOutcome::Admitted), count(RequestOutcome::Unanswered));
     ensure!(
         unanswered == 0 || is_faulty,
         "{unanswered} requests got no response although no fault was injected: lower --rate for this machine"
@@ -343,7 +345,10 @@ async fn inject_faults(
     // Without a relay, the nodes count in Redis and do not gossip.
     if relay.is_some() {
         for times in fault::partitions(&args.faults) {
-            steps.extend([(times.start, Step::Partition(true)), (times.end, Step::Partition(false))]);
+            steps.extend([
+                (times.start, Step::Partition(true)),
+                (times.end, Step::Partition(false)),
+            ]);
         }
     }
     for fault in &args.faults {
@@ -356,7 +361,9 @@ async fn inject_faults(
     for (at, step) in steps {
         sleep_until(begin + at).await;
         match step {
-            Step::Partition(is_partitioned) => relay.into_iter().for_each(|relay| relay.partition(is_partitioned)),
+            Step::Partition(is_partitioned) => relay
+                .into_iter()
+                .for_each(|relay| relay.partition(is_partitioned)),
             Step::Kill(name) => {
                 processes.crash(name).await?;
                 observed.push(format!("{name} was killed"));
@@ -365,7 +372,11 @@ async fn inject_faults(
     }
     sleep_until(begin + args.duration).await;
     if let Some(relay) = relay {
-        let RelayStats { forwarded: carried, lost, blocked: cut } = relay.stats();
+        let RelayStats {
+            forwarded: carried,
+            lost,
+            blocked: cut,
+        } = relay.stats();
         let wants = |wanted: fn(&Fault) -> bool| args.faults.iter().any(wanted);
         ensure!(
             cut > 0 || !wants(|fault| matches!(fault, Fault::Partition(_))),

@@ -82,7 +82,11 @@ pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<La
 }
 
 /// Returns the latency of one request, or `None` if it was denied.
-async fn time_request(client: &mut Client, path: &str, name: &HeaderValue) -> anyhow::Result<Option<Duration>> {
+async fn time_request(
+    client: &mut Client,
+    path: &str,
+    name: &HeaderValue,
+) -> anyhow::Result<Option<Duration>> {
     let headers = HeaderMap::from_iter([(CLIENT_HEADER, name.clone())]);
     let sent = Instant::now();
     let response = client.request(Method::GET, path, headers, Bytes::new()).await?;

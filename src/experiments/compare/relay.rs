@@ -81,7 +81,11 @@ impl Relay {
     /// Returns the datagram counts so far.
     pub(crate) fn stats(&self) -> RelayStats {
         let [forwarded, lost, blocked] = self.links.counts.each_ref().map(|count| count.load(Relaxed));
-        RelayStats { forwarded, lost, blocked }
+        RelayStats {
+            forwarded,
+            lost,
+            blocked,
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use serde::Serialize;
 use weir_core::{UnixMillis, Window};
 use weir_sim::exact::ExactLimiter;
 
-use super::load_generator::{RequestRecord, RequestOutcome};
+use super::load_generator::{RequestOutcome, RequestRecord};
 
 /// The numbers of requests offered and admitted in the measured windows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]

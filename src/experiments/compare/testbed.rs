@@ -8,10 +8,10 @@ use weir_core::SyncMode;
 use super::args::CompareArgs;
 use super::fault;
 use super::plan::ComparedMode;
-use super::probes::{PROBE_RULE, PROBE_LIMIT};
+use super::probes::{PROBE_LIMIT, PROBE_RULE};
 use super::relay::Relay;
 use crate::echo::CLIENT_HEADER;
-use crate::local_cluster::{Cluster, GossipPorts, Node, Processes, ClusterSetup, Upstream};
+use crate::local_cluster::{Cluster, ClusterSetup, GossipPorts, Node, Processes, Upstream};
 
 /// The processes and servers started for one mode. Dropping it stops all of them.
 #[derive(Default)]
@@ -33,7 +33,9 @@ impl Testbed {
         let upstream = Upstream::start(&mut testbed.processes).await?;
         // The latency probes keep the fast upstream.
         let slow = match args.response_time() {
-            Some(delay) => Some(Upstream::start_named(&mut testbed.processes, "the slow upstream", delay).await?),
+            Some(delay) => {
+                Some(Upstream::start_named(&mut testbed.processes, "the slow upstream", delay).await?)
+            }
             None => None,
         };
         let config = config(args, slow.as_ref().unwrap_or(&upstream), &upstream);

@@ -182,7 +182,10 @@ mod tests {
 
     #[test]
     fn bounded_mode_is_omitted_by_default_and_refused_on_request() {
-        assert_eq!(contestants(&CompareArgs::from_flags(&[])).unwrap().0, DEFAULT_MODES);
+        assert_eq!(
+            contestants(&CompareArgs::from_flags(&[])).unwrap().0,
+            DEFAULT_MODES
+        );
         for limit in ["10/hour burst 50", "20 concurrent"] {
             checked(&["--limit", limit]).unwrap();
             let (modes, omitted) = contestants(&CompareArgs::from_flags(&["--limit", limit])).unwrap();
@@ -202,8 +205,9 @@ mod tests {
             ("--seed 7", "--fault loss:5%"),
             ("--fault partition:1s..2s --modes local", "--modes gossip"),
         ] {
-            let count =
-                |flags: &str| ineffective_flags(&CompareArgs::from_flags(&Vec::from_iter(flags.split(' ')))).count();
+            let count = |flags: &str| {
+                ineffective_flags(&CompareArgs::from_flags(&Vec::from_iter(flags.split(' ')))).count()
+            };
             assert_eq!(
                 [count(ineffective), count(&format!("{ineffective} {remedy}"))],
                 [1, 0],

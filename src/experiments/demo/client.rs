@@ -102,8 +102,8 @@ impl NodeResponse {
             .headers
             .keys()
             .find_map(|name| name.as_str().strip_prefix(REMAINING_PREFIX));
-        let window_name =
-            window_name.with_context(|| format!("{status} response is missing the `{REMAINING_PREFIX}…` header"))?;
+        let window_name = window_name
+            .with_context(|| format!("{status} response is missing the `{REMAINING_PREFIX}…` header"))?;
         Ok(Self {
             status,
             node: text("x-weir-node")?,

@@ -9,10 +9,12 @@ use weir_core::SyncMode;
 use weir_telemetry::clock::wall_clock;
 
 use crate::args::DemoArgs;
-use crate::demo::client::{NodeResponse, DemoClient};
+use crate::demo::client::{DemoClient, NodeResponse};
 use crate::demo::report::{ModeResult, Report};
 use crate::demo::scenario::{MODES, Pattern, Scenario, config};
-use crate::local_cluster::{Cluster, GossipPorts, Node, Processes, ClusterSetup, Upstream, wait_for_interrupt};
+use crate::local_cluster::{
+    Cluster, ClusterSetup, GossipPorts, Node, Processes, Upstream, wait_for_interrupt,
+};
 
 /// The time limit for the whole demo.
 const DEMO_TIMEOUT: Duration = Duration::from_secs(45);
@@ -135,11 +137,16 @@ impl Scenario {
                 }
             };
             let received = upstream.requests().await? - before;
-            if responses.iter().any(|response| response.window_start != responses[0].window_start) {
+            if responses
+                .iter()
+                .any(|response| response.window_start != responses[0].window_start)
+            {
                 report.print_retry()?;
                 continue;
             }
-            let admitted = responses.iter().filter(|response| response.status == StatusCode::OK);
+            let admitted = responses
+                .iter()
+                .filter(|response| response.status == StatusCode::OK);
             let admitted = u64::try_from(admitted.count())?;
             ensure!(
                 received == admitted,
@@ -166,7 +173,9 @@ impl Scenario {
         for number in 1..=self.requests {
             let response = client.send().await?;
             report.print_response(number, &response)?;
-            let same_window = responses.first().is_none_or(|first| first.window_start == response.window_start);
+            let same_window = responses
+                .first()
+                .is_none_or(|first| first.window_start == response.window_start);
             responses.push(response);
             if !same_window {
                 break;

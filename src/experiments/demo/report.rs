@@ -83,7 +83,9 @@ impl<W: Write> Report<W> {
             Pattern::Burst => "one client sends all requests concurrently, across all nodes",
         };
         let (mode, limit) = (scenario.mode, scenario.limit);
-        self.print_line(format_args!("\n{mode}: {behavior}.\nThe limit is {limit}; {traffic}."))
+        self.print_line(format_args!(
+            "\n{mode}: {behavior}.\nThe limit is {limit}; {traffic}."
+        ))
     }
 
     /// Prints how many requests of a finished scenario were admitted.

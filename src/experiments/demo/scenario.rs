@@ -148,7 +148,10 @@ mod tests {
             scenario(SyncMode::Local, Pattern::Sequential, 1, "5/minute").requests,
             10
         );
-        assert_eq!(scenario(SyncMode::Local, Pattern::Burst, 3, "5/minute").requests, 400);
+        assert_eq!(
+            scenario(SyncMode::Local, Pattern::Burst, 3, "5/minute").requests,
+            400
+        );
     }
 
     #[test]
@@ -177,7 +180,10 @@ mod tests {
             Duration::ZERO,
             "just what is needed is left"
         );
-        assert_eq!(scenario.start_delay(UnixMillis(59_761)), Duration::from_millis(239));
+        assert_eq!(
+            scenario.start_delay(UnixMillis(59_761)),
+            Duration::from_millis(239)
+        );
     }
 
     #[test]

@@ -8,6 +8,6 @@ mod nodes;
 mod process;
 mod signals;
 
-pub(crate) use self::nodes::{Cluster, GossipPorts, Node, ClusterSetup, Upstream};
+pub(crate) use self::nodes::{Cluster, ClusterSetup, GossipPorts, Node, Upstream};
 pub(crate) use self::process::Processes;
 pub(crate) use self::signals::wait_for_interrupt;

@@ -75,7 +75,10 @@ impl GossipPorts {
     pub(crate) fn reserve(nodes: u16) -> anyhow::Result<Self> {
         let bind = |_| UdpSocket::bind("127.0.0.1:0");
         let sockets: Vec<_> = (0..nodes).map(bind).collect::<Result<_, _>>()?;
-        let advertised = sockets.iter().map(UdpSocket::local_addr).collect::<Result<_, _>>()?;
+        let advertised = sockets
+            .iter()
+            .map(UdpSocket::local_addr)
+            .collect::<Result<_, _>>()?;
         Ok(Self { sockets, advertised })
     }
 }
@@ -153,7 +156,8 @@ impl Cluster {
 
     /// Waits until every node has its share of the current windows.
     pub(crate) async fn wait_for_shares(&self, processes: &mut Processes) -> anyhow::Result<()> {
-        self.wait_for_all(processes, "get a share", Node::has_shares).await
+        self.wait_for_all(processes, "get a share", Node::has_shares)
+            .await
     }
 
     /// Waits until `condition` is true for every node. `goal` describes it in the timeout error.

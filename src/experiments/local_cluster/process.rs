@@ -105,7 +105,11 @@ impl Processes {
     pub(crate) fn check_running(&mut self) -> anyhow::Result<()> {
         for process in &mut self.children {
             if let Some(status) = process.child.try_wait()? {
-                bail!("{} exited ({status}):\n{}", process.name, format_log(&process.log));
+                bail!(
+                    "{} exited ({status}):\n{}",
+                    process.name,
+                    format_log(&process.log)
+                );
             }
         }
         Ok(())
@@ -165,7 +169,11 @@ fn kill_on_parent_exit(command: &mut Command) {
 
 /// Reads `stream` to its end, so that the child never blocks on it. Retains the last lines in `log`, and sends each line to
 /// `listener` until that channel closes.
-async fn capture_output(stream: impl AsyncRead + Unpin, log: OutputTail, mut listener: Option<mpsc::Sender<String>>) {
+async fn capture_output(
+    stream: impl AsyncRead + Unpin,
+    log: OutputTail,
+    mut listener: Option<mpsc::Sender<String>>,
+) {
     let mut lines = BufReader::new(stream).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         if let Some(sender) = &listener

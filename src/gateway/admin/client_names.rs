@@ -7,14 +7,21 @@ use weir_admin::TierSelection;
 use weir_auth::Consumer;
 use weir_config::request::path::RequestPath;
 use weir_config::{Config, KnownClient, RuleSelector};
-use weir_core::clients::{has_service_key, family_name};
-use weir_core::{CountBy, FormEncoded, Identity, IdentityHasher, KeyHash, KeyPart, MissingPolicy, Rule, Selector};
+use weir_core::clients::{family_name, has_service_key};
+use weir_core::{
+    CountBy, FormEncoded, Identity, IdentityHasher, KeyHash, KeyPart, MissingPolicy, Rule, Selector,
+};
 
 /// The separator between the parts of a combined key in its name.
 const SEPARATOR: &str = " + ";
 
 /// Calls `visit` with each identity that `name` can stand for under `rule`, the most likely first.
-pub(crate) fn for_each_identity(config: &Config, rule: &Rule, name: &str, mut visit: impl FnMut(&Identity<'_>)) {
+pub(crate) fn for_each_identity(
+    config: &Config,
+    rule: &Rule,
+    name: &str,
+    mut visit: impl FnMut(&Identity<'_>),
+) {
     if rule.count_by == CountBy::Descriptor {
         let entry = |text: &str| {
             text.split_once('=')

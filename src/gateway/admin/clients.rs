@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, UnbanView, rfc3339};
-use weir_admin::{ClientAdmin, Completeness, Node as _, AdminError, TierSelection};
+use weir_admin::{AdminError, ClientAdmin, Completeness, Node as _, TierSelection};
 use weir_cluster::SurveyReply;
-use weir_core::clients::{PeerReply, ClientId, OverrideKind, SurveyQuery, family_id, family_name, tier_id};
+use weir_core::clients::{ClientId, OverrideKind, PeerReply, SurveyQuery, family_id, family_name, tier_id};
 use weir_core::decide::{Charge, ResetError, WindowState};
 use weir_core::replica::ReplicaId;
 use weir_core::{CountBy, IdentityHasher, KeyHash, LimitKind, Period, Rule, Window};
@@ -154,7 +154,9 @@ impl NodeParts {
             ([], None) => self.key_from_service(rule, Some(name)),
             _ => {
                 let (name, count) = (name.to_owned(), known.len().max(derived.len()));
-                Err(AdminError::Conflict(ClientLookupError::Ambiguous { name, count }.to_string()))
+                Err(AdminError::Conflict(
+                    ClientLookupError::Ambiguous { name, count }.to_string(),
+                ))
             }
         }
     }
@@ -171,14 +173,24 @@ impl NodeParts {
             ClientLookupError::NotNamed { .. } if rule.count_by == CountBy::Ip && name.is_some() => {
                 AdminError::Invalid(format!("invalid IP address; {error}"))
             }
-            ClientLookupError::NoPath(..) | ClientLookupError::NotNamed { .. } => AdminError::Invalid(error.to_string()),
+            ClientLookupError::NoPath(..) | ClientLookupError::NotNamed { .. } => {
+                AdminError::Invalid(error.to_string())
+            }
         })
     }
 
     /// Handles `POST /v1/limits/RULE/reset`.
-    pub(crate) async fn reset_client(&self, name: &str, request: ResetRequest) -> Result<ResetView, AdminError> {
+    pub(crate) async fn reset_client(
+        &self,
+        name: &str,
+        request: ResetRequest,
+    ) -> Result<ResetView, AdminError> {
         let (rule_index, rule) = self.find_rule(name)?;
-        let (key, now, clients) = (self.resolve_key(&rule, &request)?, self.now(), self.limiter.clients());
+        let (key, now, clients) = (
+            self.resolve_key(&rule, &request)?,
+            self.now(),
+            self.limiter.clients(),
+        );
         let members = self.with_tiers(&rule);
         let counted: Vec<_> = members
             .iter()
@@ -229,7 +241,11 @@ impl NodeParts {
     }
 
     /// Lifts the automatic bans for `POST /v1/limits/RULE/unban`.
-    pub(crate) async fn unban_client(&self, name: &str, request: ResetRequest) -> Result<UnbanView, AdminError> {
+    pub(crate) async fn unban_client(
+        &self,
+        name: &str,
+        request: ResetRequest,
+    ) -> Result<UnbanView, AdminError> {
         let (_, rule) = self.find_rule(name)?;
         let members = self.with_tiers(&rule);
         let mut limits = members.iter().flat_map(|(_, it)| &it.windows);
@@ -241,7 +257,10 @@ impl NodeParts {
         }
         let (key, now) = (self.resolve_key(&rule, &request)?, self.now());
         let indices = || members.iter().map(|(index, _)| *index);
-        let was_banned = indices().filter(|it| self.limiter.lift_ban(*it, key, now)).count() > 0;
+        let was_banned = indices()
+            .filter(|it| self.limiter.lift_ban(*it, key, now))
+            .count()
+            > 0;
         if indices().any(|index| self.limiter.banned_until(index, key, now).is_some()) {
             let problem =
                 "the ban was not lifted because the counter table is full; increase `limits.max_keys`";

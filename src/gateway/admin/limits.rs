@@ -1,7 +1,7 @@
 //! The rules as the admin API shows and changes them.
 
 use weir_admin::views::{ChangeView, RuleSource, RuleView, rfc3339};
-use weir_admin::{ClientAdmin as _, LimitsChange, Node as _, AdminError};
+use weir_admin::{AdminError, ClientAdmin as _, LimitsChange, Node as _};
 use weir_cluster::{ClusterError, LimitChange, Member};
 use weir_config::{Config, nearest};
 use weir_core::{Money, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, Windows};
@@ -122,7 +122,9 @@ impl NodeParts {
             Ok((_, rule)) => rule,
             Err(_) if change == LimitsChange::TakeBack && has_override() => {
                 let set = self.cluster.set_limits(name.to_owned(), None).await;
-                return set.map(|()| self.unconfigured_view(name, None)).map_err(unavailable);
+                return set
+                    .map(|()| self.unconfigured_view(name, None))
+                    .map_err(unavailable);
             }
             Err(not_found) => return Err(not_found),
         };
@@ -148,7 +150,9 @@ impl NodeParts {
         Ok(match change {
             LimitsChange::TakeBack => None,
             LimitsChange::Replace(windows) => Some(self.validate_windows(rule, &in_hits(&windows)?)?),
-            LimitsChange::Amend(windows) => Some(self.validate_windows(rule, &amend_windows(rule, in_hits(&windows)?)?)?),
+            LimitsChange::Amend(windows) => {
+                Some(self.validate_windows(rule, &amend_windows(rule, in_hits(&windows)?)?)?)
+            }
         })
     }
 

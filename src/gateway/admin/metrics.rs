@@ -83,7 +83,9 @@ fn route_metrics(stats: &RouteStats) -> metrics::RouteStats {
 /// Adds the decisions of each rule, labeled with its current sync mode.
 pub(super) fn read_rules(metrics: &mut Metrics, rule_stats: BTreeMap<String, RuleStats>, limiter: &Limiter) {
     let rules = limiter.rules();
-    let modes = rules.iter().filter(|(_, rule)| rule_stats.contains_key(&rule.name));
+    let modes = rules
+        .iter()
+        .filter(|(_, rule)| rule_stats.contains_key(&rule.name));
     let modes: BTreeMap<_, _> = modes
         .map(|(_, rule)| (&rule.name, rule.mode_in(limiter.mode())))
         .collect();
@@ -124,10 +126,7 @@ fn upstream_metrics(stats: &UpstreamStats) -> metrics::UpstreamStats {
         panic: stats.is_panic,
         in_flight: stats.in_flight,
         ejections: stats.ejections,
-        retries: [
-            ("sent", stats.retries),
-            ("over_budget", stats.retries_refused),
-        ],
+        retries: [("sent", stats.retries), ("over_budget", stats.retries_refused)],
         pending_refused: [
             ("queue_full", stats.pending_refused),
             ("timed_out", stats.pending_timed_out),

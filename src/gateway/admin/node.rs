@@ -12,12 +12,12 @@ use tokio::time::MissedTickBehavior;
 use weir_admin::metrics::{Metrics, Scrape};
 use weir_admin::status::StatusInputs;
 use weir_admin::views::{
-    ForgetView, ModeView, DnsNameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
+    DnsNameView, ForgetView, ModeView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
     RuleView, SelfView, StatusView, UnbanView, rfc3339,
 };
-use weir_admin::{self, ClientAdmin, LimitsChange, Node, AdminError};
+use weir_admin::{self, AdminError, ClientAdmin, LimitsChange, Node};
 use weir_cluster::snapshot::SnapshotWriter;
-use weir_cluster::{ClusterHandle, ClusterStatus, ModeVersion, DnsNameStatus, RowCounts};
+use weir_cluster::{ClusterHandle, ClusterStatus, DnsNameStatus, ModeVersion, RowCounts};
 use weir_config::Config;
 use weir_core::decide::Limiter;
 use weir_core::gossip::AuditReport;

@@ -61,7 +61,11 @@ impl Occupancy {
         );
     }
 
-    async fn scan_periodically(self: &Arc<Self>, limiter: &Arc<Limiter>, scan: fn(&Self, &Limiter, UnixMillis)) {
+    async fn scan_periodically(
+        self: &Arc<Self>,
+        limiter: &Arc<Limiter>,
+        scan: fn(&Self, &Limiter, UnixMillis),
+    ) {
         loop {
             let (this, limiter) = (Arc::clone(self), Arc::clone(limiter));
             let scanned = tokio::task::spawn_blocking(move || {

@@ -1,9 +1,9 @@
 //! The roster as the admin API shows it.
 
 use weir_admin::AdminError;
-use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView, HandoffView, rfc3339};
+use weir_admin::views::{ForgetView, HandoffView, MemberView, RosterView, ShareView, rfc3339};
 use weir_cluster::{ClusterError, ClusterHandle};
-use weir_core::bounded::{EscrowStatus, ForgetError, MemberStatus, PeriodStatus, HandoffStatus};
+use weir_core::bounded::{EscrowStatus, ForgetError, HandoffStatus, MemberStatus, PeriodStatus};
 use weir_core::replica::{NodeId, ReplicaId};
 
 /// Returns the response to `GET /v1/roster`.

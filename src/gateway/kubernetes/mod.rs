@@ -22,10 +22,10 @@ use tokio::sync::{Notify, watch};
 use weir_admin::metrics::Scrape;
 use weir_admin::views::rfc3339;
 use weir_config::{Config, ConfigErrors};
-use weir_controller::{ClientConfig, ApiserverMetrics, Handle, Timing, LeaderOptions, start_controller};
+use weir_controller::{ApiserverMetrics, ClientConfig, Handle, LeaderOptions, Timing, start_controller};
 use weir_core::SyncMode;
 use weir_core::decide::Limiter;
-use weir_kubernetes::{Translation, Objects, translate, references};
+use weir_kubernetes::{Objects, Translation, references, translate};
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
@@ -113,7 +113,9 @@ impl KubernetesState {
     fn merge_with(&self, file: Arc<Config>) -> Result<Config, ConfigErrors> {
         let (config, translated) = (Config::clone(&file), self.translated.load_full());
         self.loading.store(Some(Arc::new((file, translated.is_some()))));
-        let Some(translated) = translated else { return Ok(config) };
+        let Some(translated) = translated else {
+            return Ok(config);
+        };
         self.endpoints.record_loading(&translated);
         let mut translated = Config::clone(&translated);
         // The load balancers of Gateways are configured like the one in front of the file's first listener.

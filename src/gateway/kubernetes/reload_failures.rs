@@ -79,7 +79,9 @@ impl ReloadBlockers {
         let live = self.limiter.live_windows();
         let mut state = self.state();
         let before = state.ports_in_use.len();
-        state.ports_in_use.retain(|address| sockets::probe(*address).is_err());
+        state
+            .ports_in_use
+            .retain(|address| sockets::probe(*address).is_err());
         state.ports_in_use.len() < before || state.overrides.iter().any(|one| !live.contains(one))
     }
 

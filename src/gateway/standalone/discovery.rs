@@ -72,7 +72,10 @@ impl PeerServices {
             false => self.verified.clone(),
         };
         let mut accepted = Vec::new();
-        for (candidate, replies) in peer_service::call_candidates(service, &candidates, CALLS_PER_ROUND).join_all().await {
+        for (candidate, replies) in peer_service::call_candidates(service, &candidates, CALLS_PER_ROUND)
+            .join_all()
+            .await
+        {
             if self.verified.contains(&candidate) {
                 accepted.extend(replies);
             } else if self.search.accepts(&candidate, &replies, Some(local)) {
@@ -113,7 +116,8 @@ pub(super) async fn update_seeds(
 ) {
     let mut services = PeerServices::new(search);
     let (mut rounds_to_report, mut unreachable_for) = (0, Duration::ZERO);
-    for pause in std::iter::repeat_n(EARLY_ROUNDS.1, EARLY_ROUNDS.0).chain(std::iter::repeat(ROUND_INTERVAL)) {
+    for pause in std::iter::repeat_n(EARLY_ROUNDS.1, EARLY_ROUNDS.0).chain(std::iter::repeat(ROUND_INTERVAL))
+    {
         tokio::time::sleep(pause).await;
         let replies = services.poll(&service, &cluster).await;
         let name = services.verified.join(", ");

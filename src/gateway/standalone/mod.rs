@@ -26,11 +26,11 @@ use tokio::task::JoinSet;
 use weir_admin::Node as _;
 use weir_cluster::crypto::keyring::GossipKey;
 use weir_config::Config;
-use weir_ratelimit_service::standalone::{Problem, Sockets, Standalone, ConfigUpdate};
+use weir_ratelimit_service::standalone::{ConfigUpdate, Problem, Sockets, Standalone};
 use weir_telemetry::problem::Urgency;
 
 use crate::config::source::ConfigLoader;
-use crate::lifecycle::{StandaloneParts, ShutdownOutcome, Gateway};
+use crate::lifecycle::{Gateway, ShutdownOutcome, StandaloneParts};
 use crate::signals::{ControlSignals, StopSignals};
 
 pub use defaults::ExplicitSettings;
@@ -43,13 +43,21 @@ const FORCED_START_WAIT: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// An address cannot be bound, or a part of the node died.
-pub fn run_ratelimit(service: Standalone, config: Config, explicit: &ExplicitSettings) -> anyhow::Result<ShutdownOutcome> {
+pub fn run_ratelimit(
+    service: Standalone,
+    config: Config,
+    explicit: &ExplicitSettings,
+) -> anyhow::Result<ShutdownOutcome> {
     // Files are polled and there is no access log, so these signals have nothing to do, but they must not end the process.
     let _hangups = ControlSignals::heeded().context("failed to install signal handlers")?;
     crate::lifecycle::block_on(run(Arc::new(service), config, explicit))
 }
 
-async fn run(service: Arc<Standalone>, mut config: Config, explicit: &ExplicitSettings) -> anyhow::Result<ShutdownOutcome> {
+async fn run(
+    service: Arc<Standalone>,
+    mut config: Config,
+    explicit: &ExplicitSettings,
+) -> anyhow::Result<ShutdownOutcome> {
     let mut signals = StopSignals::install()?;
     let _ = weir_io::sockets::raise_descriptor_limit();
     let mut tasks = JoinSet::new();
@@ -88,7 +96,12 @@ async fn run(service: Arc<Standalone>, mut config: Config, explicit: &ExplicitSe
     let cluster = Arc::clone(&gateway.cluster);
     if let Some(search) = search {
         let cluster = Arc::clone(&cluster);
-        tasks.spawn(discovery::update_seeds(Arc::clone(&service), cluster, search, seeds));
+        tasks.spawn(discovery::update_seeds(
+            Arc::clone(&service),
+            cluster,
+            search,
+            seeds,
+        ));
     }
     if let Some(key) = derived_key {
         tasks.spawn(key_rotation::rotate_keys(
@@ -152,7 +165,10 @@ impl Gateway {
             "weir: node {node} listening on {sockets}, admin http://{}, gossip {}\n",
             addresses.admin, addresses.gossip
         );
-        let (limiter, on_urgent) = (Arc::clone(self.node.limiter()), Arc::clone(self.node.gossip_waker()));
+        let (limiter, on_urgent) = (
+            Arc::clone(self.node.limiter()),
+            Arc::clone(self.node.gossip_waker()),
+        );
         let node = Arc::clone(&self.parts);
         let running = service.listen(
             sockets,

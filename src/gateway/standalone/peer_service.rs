@@ -45,7 +45,8 @@ impl PeerSearch {
     /// Searches among `conventional` and the Services that `pod` suggests.
     pub(super) async fn automatic(pod: &Arc<Pod>, conventional: &str, grpc_port: u16) -> Self {
         let exists = async |name: &str| {
-            pod.address(name, grpc_port).is_some() && (pod.has_service_link(name) || !resolve(name).await.is_empty())
+            pod.address(name, grpc_port).is_some()
+                && (pod.has_service_link(name) || !resolve(name).await.is_empty())
         };
         let may_be_conventional = match pod.workload.as_deref() {
             Some(workload) => {

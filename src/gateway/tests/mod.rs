@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use weir_admin::views::{LimitsView, NodeState, PeersView, RosterView};
 use weir_auth::Consumer;
 use weir_client::http::{Client, request};
-use weir_config::{Config, Layer, Origin, HostInfo};
+use weir_config::{Config, HostInfo, Layer, Origin};
 
 use super::*;
 
@@ -207,7 +207,11 @@ fn two_gateways_keep_one_limit_and_show_how_it_was_used() {
         ] {
             assert!(text.lines().any(|other| other == line), "no `{line}` in\n{text}");
         }
-        assert_eq!(metrics_page::undocumented_metrics(&text), [""; 0], "not in docs/metrics.md");
+        assert_eq!(
+            metrics_page::undocumented_metrics(&text),
+            [""; 0],
+            "not in docs/metrics.md"
+        );
         b.stop().await;
         a.stop().await;
     });

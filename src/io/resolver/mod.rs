@@ -33,7 +33,7 @@ use hickory_resolver::proto::rr::{Name, RData, RecordType};
 
 use system::SystemConfig;
 
-pub use lookup::{ResolvedAddresses, CacheBypassFlags, RetryPolicy, SrvTarget, SrvTargets, ResolveError};
+pub use lookup::{CacheBypassFlags, ResolveError, ResolvedAddresses, RetryPolicy, SrvTarget, SrvTargets};
 pub use search::Resolver;
 pub use srv::look_up_targets;
 
@@ -81,7 +81,11 @@ impl NameServers {
 ///
 /// # Errors
 /// Neither family has an address.
-pub async fn look_up(resolver: &Resolver, name: &str, known: &[IpAddr]) -> Result<ResolvedAddresses, ResolveError> {
+pub async fn look_up(
+    resolver: &Resolver,
+    name: &str,
+    known: &[IpAddr],
+) -> Result<ResolvedAddresses, ResolveError> {
     if let Some(addresses) = resolver.fixed_addresses(name) {
         return Ok(ResolvedAddresses {
             addresses,

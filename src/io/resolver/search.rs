@@ -14,7 +14,7 @@ use hickory_resolver::proto::rr::Name;
 
 use super::cache_bypass::CacheBypassProvider;
 use super::system::{ResolvConf, SystemConfig};
-use super::{CacheBypassFlags, RetryPolicy, ResolveError};
+use super::{CacheBypassFlags, ResolveError, RetryPolicy};
 
 /// Queries one name server, over TCP if a response does not fit into a datagram.
 type Client = hickory_resolver::Resolver<CacheBypassProvider>;
@@ -71,8 +71,7 @@ impl Resolver {
                 ..ResolvConf::default()
             }),
         };
-        let servers =
-            dns.and_then(|dns| Servers::new(dns, retry, flags).map_err(|error| error.to_string()));
+        let servers = dns.and_then(|dns| Servers::new(dns, retry, flags).map_err(|error| error.to_string()));
         Self {
             system: Arc::clone(system),
             servers: Arc::new(servers),
@@ -121,7 +120,9 @@ impl Resolver {
             };
             failure.get_or_insert(error);
         }
-        Err(failure.map_or(ResolveError::NoRecords, |error| ResolveError::Failed(error.to_string())))
+        Err(failure.map_or(ResolveError::NoRecords, |error| {
+            ResolveError::Failed(error.to_string())
+        }))
     }
 }
 

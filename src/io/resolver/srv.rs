@@ -7,7 +7,7 @@ use std::time::Duration;
 use hickory_resolver::proto::rr::{RData, RecordType};
 use tokio::task::JoinSet;
 
-use super::{Resolver, SrvTarget, SrvTargets, ResolveError, look_up, remaining_ttl};
+use super::{ResolveError, Resolver, SrvTarget, SrvTargets, look_up, remaining_ttl};
 
 /// Resolves up to `records_max` SRV records of `name`. `None` if it has none, or is in `/etc/hosts`.
 ///

@@ -155,7 +155,10 @@ async fn a_silent_server_delays_a_search_once() {
 #[test]
 fn without_a_name_server_the_local_host_is_asked() {
     for resolv_conf in ["", "search corp.test", "# nameserver 192.0.2.1"] {
-        let servers = super::system::SystemConfig::parse("", resolv_conf).dns.unwrap().servers;
+        let servers = super::system::SystemConfig::parse("", resolv_conf)
+            .dns
+            .unwrap()
+            .servers;
         assert_eq!(servers, [([127, 0, 0, 1], 53).into()]);
     }
 }

@@ -7,7 +7,7 @@ use weir_rules::UnixMillis;
 
 use super::groups::{self, blocking_plugin, records_of};
 use super::jwt_issuers::issuers;
-use crate::input::{Encoding, Diagnostics, Record};
+use crate::input::{Diagnostics, Encoding, Record};
 use crate::model::{Entity, Model};
 use crate::section::OptionalKeys as _;
 
@@ -156,7 +156,8 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) 
             continue;
         };
         notes.substitutions.conceal(password);
-        let is_hash = password.len() == PASSWORD_HASH_CHARS && password.bytes().all(|b| b.is_ascii_hexdigit());
+        let is_hash =
+            password.len() == PASSWORD_HASH_CHARS && password.bytes().all(|b| b.is_ascii_hexdigit());
         if model.has_hashed_passwords || is_hash {
             let problem = "Kong's password hashes are not supported";
             let instead = "the password is rejected, create a new one with `weir keygen api-key --user NAME`";

@@ -46,7 +46,8 @@ pub(crate) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
     let is_in = |index: &usize| {
         let group = &model.groups[*index];
         let members = group.record.references("consumers");
-        named.iter().chain(&exported).any(|name| group.matches(name)) || members.iter().any(|name| entity.matches(name))
+        named.iter().chain(&exported).any(|name| group.matches(name))
+            || members.iter().any(|name| entity.matches(name))
     };
     (0..model.groups.len()).filter(is_in).collect()
 }
@@ -54,7 +55,9 @@ pub(crate) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
 /// Returns the names of all groups, including those without consumers.
 pub(crate) fn all_names(model: &Model<'_>) -> Vec<String> {
     let names = (0..model.groups.len()).map(|group| consumer_group_name(model, group));
-    let mut all: Vec<String> = names.chain(acl_groups(model).into_iter().map(header_safe_name)).collect();
+    let mut all: Vec<String> = names
+        .chain(acl_groups(model).into_iter().map(header_safe_name))
+        .collect();
     all.sort_unstable();
     all.dedup();
     all
@@ -88,7 +91,11 @@ pub(crate) fn records_of<'r, 'a>(
     records: &'r [Record<'a>],
     consumer: &'r Entity<'a>,
 ) -> impl Iterator<Item = &'r Record<'a>> {
-    let refers_to = |record: &&Record<'a>| record.reference("consumer").is_some_and(|name| consumer.matches(name));
+    let refers_to = |record: &&Record<'a>| {
+        record
+            .reference("consumer")
+            .is_some_and(|name| consumer.matches(name))
+    };
     records.iter().filter(refers_to)
 }
 

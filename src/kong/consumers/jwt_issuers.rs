@@ -5,7 +5,7 @@ use weir_config::document::{Item, Secret};
 use weir_config::shown;
 
 use super::groups::records_of;
-use crate::input::{Encoding, Diagnostics, Record};
+use crate::input::{Diagnostics, Encoding, Record};
 use crate::model::{Entity, Model};
 
 /// The prefix of an encoded `secret` in Weir.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use crate::input::Diagnostics;
 use crate::model::{AUTH_PLUGINS, Model, Plugin};
-use crate::routes::{RouteDraft, Handling, drafts};
+use crate::routes::{Handling, RouteDraft, drafts};
 use crate::summary::RouteOutline;
 use crate::upstreams::{ServiceTarget, services};
 
@@ -49,7 +49,10 @@ impl<'m, 'a> Converter<'m, 'a> {
                 Some(outline) => outline.closed_by = outline.closed_by.take().or(closed_by),
                 None => {
                     let places = self.config_keys(draft.route);
-                    outlines.push(RouteOutline { key_paths: places, closed_by });
+                    outlines.push(RouteOutline {
+                        key_paths: places,
+                        closed_by,
+                    });
                 }
             }
         }
@@ -67,7 +70,11 @@ impl<'m, 'a> Converter<'m, 'a> {
             let upstreams = model.upstreams.iter().filter(|upstream| upstream.name == host);
             keys.extend(upstreams.map(|upstream| upstream.record.location.key.to_string()));
         }
-        keys.extend(model.plugins_for(route).map(|plugin| plugin.location.key.to_string()));
+        keys.extend(
+            model
+                .plugins_for(route)
+                .map(|plugin| plugin.location.key.to_string()),
+        );
         keys
     }
 

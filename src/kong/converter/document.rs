@@ -73,8 +73,11 @@ impl Converter<'_, '_> {
         log.set("path", path);
         config.reject_unknown();
         let instead = "Weir logs all requests with different fields, see docs/access-log.md";
-        self.notes
-            .warn_harmless(&plugin.location, "the `file-log` format is not supported", instead);
+        self.notes.warn_harmless(
+            &plugin.location,
+            "the `file-log` format is not supported",
+            instead,
+        );
         document.put("access_log", log);
     }
 }

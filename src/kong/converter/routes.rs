@@ -7,7 +7,7 @@ use super::context::Converter;
 use super::unsupported::ClosedRoute;
 use crate::model::{AUTH_PLUGINS, lua};
 use crate::plugins::{self, ROUTE_PLUGINS, auth, effective, error_reply, transformers};
-use crate::routes::{RouteDraft, Handling, path_template, strip_rewrite};
+use crate::routes::{Handling, RouteDraft, path_template, strip_rewrite};
 use crate::section::OptionalKeys as _;
 use crate::upstreams::ServiceTarget;
 
@@ -55,8 +55,14 @@ impl<'a> Converter<'_, 'a> {
         } else {
             self.put_upstream(draft, all, &mut item);
         }
-        let (authenticators, acl) = (self.auth_plugins(draft.route), self.model.plugin_for("acl", draft.route));
-        if !authenticators.iter().chain(&acl).all(|plugin| plugin.scope.is_global())
+        let (authenticators, acl) = (
+            self.auth_plugins(draft.route),
+            self.model.plugin_for("acl", draft.route),
+        );
+        if !authenticators
+            .iter()
+            .chain(&acl)
+            .all(|plugin| plugin.scope.is_global())
             && let Some(auth) = auth(self.model, &effective(authenticators), acl, self.notes)
         {
             item.put("auth", auth);
@@ -79,7 +85,10 @@ impl<'a> Converter<'_, 'a> {
 
     /// Returns the route's fixed response, or `None` if it forwards requests.
     pub(super) fn direct_response(&self, draft: &RouteDraft) -> Option<Item> {
-        if let Some(ClosedRoute { origin, reason: why, .. }) = self.closed_route(draft) {
+        if let Some(ClosedRoute {
+            origin, reason: why, ..
+        }) = self.closed_route(draft)
+        {
             let mut response = error_reply(origin, 503, "This route is closed");
             response.comment(format!("Closed: {why}."));
             return Some(response);

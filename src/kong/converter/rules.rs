@@ -9,7 +9,7 @@ use super::context::Converter;
 use crate::model::{AUTH_PLUGINS, LIMIT_PLUGINS, Plugin, Scope};
 use crate::names::UniqueNames;
 use crate::plugins::rate_limiting::{self, PolicyMapping, Rule};
-use crate::routes::{RouteDraft, Handling};
+use crate::routes::{Handling, RouteDraft};
 
 /// The traffic that already has a limit, as ((consumer, group), route name) pairs.
 type Coverage<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
@@ -35,7 +35,9 @@ impl<'a> Converter<'_, 'a> {
     /// Writes the rules, with one global sync mode or one per rule.
     pub(super) fn put_rules(&self, document: &mut Item, policies: PolicyMapping) {
         let mut names = UniqueNames::default();
-        let rules = LIMIT_PLUGINS.into_iter().flat_map(|kind| self.rules(kind, &mut names));
+        let rules = LIMIT_PLUGINS
+            .into_iter()
+            .flat_map(|kind| self.rules(kind, &mut names));
         let mut rules: Vec<Rule> = rules.collect();
         let Some(first) = rules.first().map(|rule| rule.mode) else {
             return;

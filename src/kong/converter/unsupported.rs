@@ -3,8 +3,8 @@
 use weir_config::Origin;
 
 use super::context::Converter;
-use crate::model::{LIMIT_PLUGINS, Support, Scope, support};
-use crate::routes::{RouteDraft, Handling, path_template};
+use crate::model::{LIMIT_PLUGINS, Scope, Support, support};
+use crate::routes::{Handling, RouteDraft, path_template};
 use crate::upstreams::ServiceTarget;
 
 /// The reason why a route returns 503 instead of forwarding, and the remedy.
@@ -41,7 +41,9 @@ fn remedy_for(kind: &str) -> String {
 fn closing_reason(kind: &str, part: Support) -> Option<String> {
     Some(match part {
         Support::AccessControl => format!("the access control plugin `{kind}` is not supported"),
-        Support::Responder => format!("the plugin `{kind}` responds instead of the service and is not supported"),
+        Support::Responder => {
+            format!("the plugin `{kind}` responds instead of the service and is not supported")
+        }
         _ => return None,
     })
 }
@@ -53,7 +55,11 @@ impl<'m> Converter<'m, '_> {
         for plugin in model.plugins_for(draft.route) {
             if let Some(reason) = closing_reason(plugin.kind, support(plugin)) {
                 let (origin, remedy) = (&plugin.location.origin, remedy_for(plugin.kind));
-                return Some(ClosedRoute { origin, reason, remedy });
+                return Some(ClosedRoute {
+                    origin,
+                    reason,
+                    remedy,
+                });
             }
         }
         if draft.handling == Handling::Closed

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::HashSet;
 
-use weir_config::{Location, ConfigError, ConfigErrors, ErrorCollector};
+use weir_config::{ConfigError, ConfigErrors, ErrorCollector, Location};
 
 use super::substitutions::Substitutions;
 
@@ -42,7 +42,12 @@ impl Diagnostics {
     }
 
     /// Records a finding about a difference that does not affect requests.
-    pub(crate) fn warn_harmless(&self, at: &Location, problem: impl Into<String>, instead: impl Into<String>) {
+    pub(crate) fn warn_harmless(
+        &self,
+        at: &Location,
+        problem: impl Into<String>,
+        instead: impl Into<String>,
+    ) {
         self.harmless.borrow_mut().insert(at.key.to_string());
         self.warn(at, problem, instead);
     }

@@ -11,7 +11,7 @@ use weir_config::document::Secret;
 use weir_config::{MapEntry, Node, Origin, Value, parse, shown};
 
 use super::files::PARSE_LIMITS;
-use super::substitutions::{VariableSpan, Substitutions, Variables};
+use super::substitutions::{Substitutions, VariableSpan, Variables};
 
 /// The prefix that marks a value with an unresolved placeholder.
 const UNRESOLVED_MARKER: char = '\0';
@@ -61,7 +61,9 @@ pub(crate) fn substitute(root: &mut Node, variables: Variables<'_>) -> Substitut
         let Some(expanded) = expand(text, variables) else {
             return;
         };
-        let is_alone = VARIABLE_PATTERN.find(text).is_some_and(|found| found.len() == text.len());
+        let is_alone = VARIABLE_PATTERN
+            .find(text)
+            .is_some_and(|found| found.len() == text.len());
         if let Some(list) = parse_list(&expanded).filter(|_| is_alone) {
             node.value = with_origin(&node.origin, list);
             let spans = spans(text, variables);
@@ -103,7 +105,8 @@ fn for_each_text(node: &mut Node, visit: &mut dyn FnMut(&mut Node, &Arc<str>)) {
         }
         Value::List(nodes) => nodes.iter_mut().for_each(|node| for_each_text(node, visit)),
         Value::Map(entries) => {
-            let is_read = |entry: &&mut MapEntry| !VERBATIM_KEYS.contains(&&*entry.key) || !is_text(&entry.node);
+            let is_read =
+                |entry: &&mut MapEntry| !VERBATIM_KEYS.contains(&&*entry.key) || !is_text(&entry.node);
             let read = entries.iter_mut().filter(is_read);
             read.for_each(|entry| for_each_text(&mut entry.node, visit));
         }
@@ -198,9 +201,11 @@ fn expand(text: &str, variables: Variables<'_>) -> Option<String> {
         return None;
     }
     // Resolved variables become a space, so that the surrounding text cannot join into a new placeholder.
-    let left = VARIABLE_PATTERN.replace_all(text, |found: &Captures<'_>| match lookup_value(found, variables) {
-        Some(_) => " ".to_owned(),
-        None => found[0].to_owned(),
+    let left = VARIABLE_PATTERN.replace_all(text, |found: &Captures<'_>| {
+        match lookup_value(found, variables) {
+            Some(_) => " ".to_owned(),
+            None => found[0].to_owned(),
+        }
     });
     if VARIABLE_PATTERN.is_match(&left) || TEMPLATE_PATTERN.is_match(&left) {
         return Some(format!("{UNRESOLVED_MARKER}{left}"));

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use weir_config::{Location, MapEntry, KeyPath, Node, Value, did_you_mean, shown};
+use weir_config::{KeyPath, Location, MapEntry, Node, Value, did_you_mean, shown};
 
 use super::diagnostics::Diagnostics;
 use super::placeholders::unresolved_error;
@@ -59,7 +59,10 @@ impl Defaults<'_> {
     pub(crate) fn child(&self, key: &str) -> Option<Self> {
         let at = self.location.child(key);
         match &find(self.entries, key)?.node.value {
-            Value::Map(entries) => Some(Self { location: at, entries }),
+            Value::Map(entries) => Some(Self {
+                location: at,
+                entries,
+            }),
             _ => None,
         }
     }
@@ -122,7 +125,9 @@ impl<'a> Record<'a> {
 
     /// Returns the location of `key`, with the record's origin if the key is absent.
     pub(crate) fn location_of(&self, key: &str) -> Location {
-        let origin = self.entry(key).map_or(&self.location.origin, |entry| &entry.key_origin);
+        let origin = self
+            .entry(key)
+            .map_or(&self.location.origin, |entry| &entry.key_origin);
         Location {
             origin: origin.clone(),
             key: self.location.child(key).key,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use weir_config::document::Secret;
-use weir_config::{Location, ConfigError, Template};
+use weir_config::{ConfigError, Location, Template};
 
 /// The texts of a file in which variables were expanded. If there are none, all text is literal.
 #[derive(Default)]
@@ -210,8 +210,9 @@ impl Substitutions {
             .read_spans()
             .map(|(.., span)| span)
             .partition(|span| span.is_concealed.get() && !span.has_default);
-        let names =
-            |spans: Vec<&VariableSpan>| -> HashSet<_> { spans.iter().map(|span| span.variable.clone()).collect() };
+        let names = |spans: Vec<&VariableSpan>| -> HashSet<_> {
+            spans.iter().map(|span| span.variable.clone()).collect()
+        };
         &names(referenced) - &names(needed)
     }
 

@@ -8,8 +8,8 @@ use weir_config::{KeyPath, Node, shown};
 use super::plugin::{Plugin, Scope};
 use super::plugin_kinds::{AUTH_PLUGINS, may_deny};
 use super::schema::{
-    CONSUMER_KEYS, GROUP_KEYS, ROUTE_KEYS, SERVICE_KEYS, TARGET_KEYS, UPSTREAM_KEYS, LEGACY_VERSIONS,
-    UNSUPPORTED_KEYS, check_version,
+    CONSUMER_KEYS, GROUP_KEYS, LEGACY_VERSIONS, ROUTE_KEYS, SERVICE_KEYS, TARGET_KEYS, UNSUPPORTED_KEYS,
+    UPSTREAM_KEYS, check_version,
 };
 use crate::input::{Defaults, Diagnostics, Record};
 
@@ -145,7 +145,10 @@ impl<'a> Model<'a> {
         let others = [&model.services, &model.upstreams, &model.consumers, &model.groups];
         let entities = others.into_iter().flatten().chain(routes);
         entities.for_each(|entity| entity.record.reject_unknown());
-        model.targets.iter().for_each(|target| target.record.reject_unknown());
+        model
+            .targets
+            .iter()
+            .for_each(|target| target.record.reject_unknown());
         model
     }
 
@@ -236,10 +239,16 @@ impl<'a> Model<'a> {
         };
         let route = self.routes.iter().map(|route| &route.entity);
         let scope = Scope {
-            service: parent.service.or(resolve_index(&self.services, &record, "service")),
+            service: parent
+                .service
+                .or(resolve_index(&self.services, &record, "service")),
             route: parent.route.or(resolve_index(route, &record, "route")),
-            consumer: parent.consumer.or(resolve_index(&self.consumers, &record, "consumer")),
-            group: parent.group.or(resolve_index(&self.groups, &record, "consumer_group")),
+            consumer: parent
+                .consumer
+                .or(resolve_index(&self.consumers, &record, "consumer")),
+            group: parent
+                .group
+                .or(resolve_index(&self.groups, &record, "consumer_group")),
         };
         record.ignore(&["protocols", "run_on", "ordering", "partials", "condition"]);
         let is_enabled = record.flag("enabled", true);

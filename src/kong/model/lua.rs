@@ -55,8 +55,9 @@ const RISKY_WORDS: [&str; 24] = [
     "_G",
 ];
 
-static RISKY_CODE: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(&format!(r"(?-u:\b)(?:{})", RISKY_WORDS.join("|"))).expect("a valid pattern"));
+static RISKY_CODE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(&format!(r"(?-u:\b)(?:{})", RISKY_WORDS.join("|"))).expect("a valid pattern")
+});
 
 /// Matches a `require` of a module that only transforms data.
 static SAFE_REQUIRE: LazyLock<Regex> = LazyLock::new(|| {

@@ -108,5 +108,8 @@ pub(crate) fn support(plugin: &Plugin<'_>) -> Support {
 
 /// Whether `plugin` may deny access. Rate limits do not count, because they only deny temporarily.
 pub(crate) fn may_deny(plugin: &Plugin<'_>) -> bool {
-    matches!(support(plugin), Support::ConvertedAccess | Support::AccessControl | Support::Responder)
+    matches!(
+        support(plugin),
+        Support::ConvertedAccess | Support::AccessControl | Support::Responder
+    )
 }

@@ -181,7 +181,11 @@ fn key_sources(config: &Record<'_>) -> Vec<String> {
 /// Returns the name of the anonymous consumer `reference`. Returns `None` if it is unknown or a plugin may deny it access, so
 /// that anonymous clients are rejected.
 fn anonymous_name<'a>(model: &Model<'a>, config: &Record<'_>, reference: &str) -> Option<&'a str> {
-    let Some(index) = model.consumers.iter().position(|consumer| consumer.matches(reference)) else {
+    let Some(index) = model
+        .consumers
+        .iter()
+        .position(|consumer| consumer.matches(reference))
+    else {
         let problem = "unknown consumer";
         config.error("anonymous", problem, "add the consumer, or remove the field");
         return None;

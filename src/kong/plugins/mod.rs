@@ -15,5 +15,5 @@ pub(crate) mod transformers;
 pub(crate) use authentication::{auth, effective};
 pub use rate_limiting::PolicyMapping;
 pub use responses::redirect_to;
-pub(crate) use responses::{redirect, error_reply, termination};
+pub(crate) use responses::{error_reply, redirect, termination};
 pub(crate) use route_options::ROUTE_PLUGINS;

@@ -37,7 +37,12 @@ pub(crate) struct Rule {
 }
 
 /// Converts `plugin` to a rule. The caller restricts it to the routes of the plugin's scope.
-pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut UniqueNames, notes: &Diagnostics) -> Rule {
+pub(crate) fn rule(
+    model: &Model<'_>,
+    plugin: &Plugin<'_>,
+    names: &mut UniqueNames,
+    notes: &Diagnostics,
+) -> Rule {
     let config = &plugin.config;
     let mut item = Item::section(&plugin.location.origin);
     let name = names.unique(&name(model, plugin));
@@ -132,7 +137,8 @@ fn put_windows(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
         };
         // Kong rejects this too.
         if let Some((shorter_limit, unit)) = shorter.filter(|(shorter_limit, _)| *shorter_limit > limit) {
-            let problem = format!("the limit of {limit} makes the limit of {shorter_limit} per {unit} unreachable");
+            let problem =
+                format!("the limit of {limit} makes the limit of {shorter_limit} per {unit} unreachable");
             config.error(period, problem, "use higher limits for longer periods");
         }
         shorter = Some((limit, period));
@@ -290,7 +296,9 @@ impl Rule {
             item.set("name", "");
             item.to_yaml()
         };
-        self.mode == other.mode && self.shared_path == other.shared_path && normalized(self) == normalized(other)
+        self.mode == other.mode
+            && self.shared_path == other.shared_path
+            && normalized(self) == normalized(other)
     }
 
     /// Whether the plugin needs two rules, of which only one counts a given request.

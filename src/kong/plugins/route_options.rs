@@ -154,9 +154,11 @@ fn ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
     config.reject_unknown();
     if item.get("allow").is_none() && item.get("deny").is_none() {
         let remedy = "set `allow` or `deny`, or remove the plugin";
-        config
-            .notes
-            .error(&config.location, "the `ip-restriction` plugin has no addresses", remedy);
+        config.notes.error(
+            &config.location,
+            "the `ip-restriction` plugin has no addresses",
+            remedy,
+        );
     }
     Some(item)
 }

@@ -6,7 +6,7 @@
 use weir_config::document::{Item, Secret};
 use weir_config::{Template, header_change_error, shown};
 
-use crate::input::{Encoding, Diagnostics, Record};
+use crate::input::{Diagnostics, Encoding, Record};
 use crate::model::Plugin;
 use crate::routes::has_template;
 use crate::section::OptionalKeys as _;
@@ -171,7 +171,9 @@ fn changes<'a>(
 fn supported<'a>(config: &Record<'_>, changes: Vec<Change<'a>>, notes: &Diagnostics) -> Vec<Change<'a>> {
     let is_valid = |change: &Change<'_>| {
         let problem = match change.kind {
-            "rename" => header_change_error(change.name, "").or_else(|| header_change_error(change.value, "")),
+            "rename" => {
+                header_change_error(change.name, "").or_else(|| header_change_error(change.value, ""))
+            }
             _ => header_change_error(change.name, change.value),
         };
         if let Some(problem) = &problem {

@@ -6,7 +6,7 @@ use weir_config::document::Item;
 use super::matching::MatchReader;
 use super::path_regex::prefix_regex;
 use super::path_template::has_path_template;
-use super::priority::{Host, Path, Matcher, priorities};
+use super::priority::{Host, Matcher, Path, priorities};
 use crate::input::Diagnostics;
 use crate::model::Model;
 use crate::names::UniqueNames;
@@ -68,7 +68,12 @@ pub(crate) fn drafts(model: &Model<'_>, notes: &Diagnostics) -> Vec<RouteDraft> 
     drafts
 }
 
-fn split_route(model: &Model<'_>, route: usize, names: &mut UniqueNames, notes: &Diagnostics) -> Vec<RouteDraft> {
+fn split_route(
+    model: &Model<'_>,
+    route: usize,
+    names: &mut UniqueNames,
+    notes: &Diagnostics,
+) -> Vec<RouteDraft> {
     let entity = &model.routes[route].entity;
     let record = &entity.record;
     let at = record.location.clone();
@@ -137,14 +142,32 @@ fn split_route(model: &Model<'_>, route: usize, names: &mut UniqueNames, notes: 
             return drafts;
         }
     }
-    let has_paths = prefixes.iter().any(|matcher| matcher.path != Path::Prefix("/".to_owned()));
+    let has_paths = prefixes
+        .iter()
+        .any(|matcher| matcher.path != Path::Prefix("/".to_owned()));
     match (strips, prefixes.is_empty(), patterns.is_empty()) {
         (false, _, _) => add(name, Handling::KeepPath, [prefixes, patterns].concat()),
-        (true, _, true) => add(name, if has_paths { Handling::StripPrefix } else { Handling::KeepPath }, prefixes),
+        (true, _, true) => add(
+            name,
+            if has_paths {
+                Handling::StripPrefix
+            } else {
+                Handling::KeepPath
+            },
+            prefixes,
+        ),
         (true, true, false) => add(name, Handling::StripRegex(regexes(&patterns)), patterns),
         (true, false, false) => {
             let regex_name = names.unique(&format!("{name}-regex"));
-            add(name, if has_paths { Handling::StripPrefix } else { Handling::KeepPath }, prefixes);
+            add(
+                name,
+                if has_paths {
+                    Handling::StripPrefix
+                } else {
+                    Handling::KeepPath
+                },
+                prefixes,
+            );
             add(regex_name, Handling::StripRegex(regexes(&patterns)), patterns);
         }
     }

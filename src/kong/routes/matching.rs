@@ -12,8 +12,8 @@ use weir_config::{Location, Pattern, required_prefix, shown};
 
 use super::expression::{self, Comparison};
 use super::path_regex::for_encoded_paths;
-use super::priority::{Host, Path, Matcher};
-use crate::input::{Encoding, Diagnostics, Record};
+use super::priority::{Host, Matcher, Path};
+use crate::input::{Diagnostics, Encoding, Record};
 
 /// The rank bits that put routes with an expression before all others, ordered by their priority.
 const EXPRESSION_BITS: u64 = 0xff << 56;

@@ -122,7 +122,11 @@ impl Matcher {
                 Path::Regex(_) => (1, 0),
                 Path::Prefix(start) => (0, start.len()),
             };
-            let conditions = (!matcher.methods.is_empty(), matcher.headers.len(), matcher.is_http_only);
+            let conditions = (
+                !matcher.methods.is_empty(),
+                matcher.headers.len(),
+                matcher.is_http_only,
+            );
             (Host::precedence(host), path, conditions)
         };
         let before = |(own, others): (Option<&Host>, Option<&Host>)| {

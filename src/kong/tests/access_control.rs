@@ -176,7 +176,8 @@ fn basic_auth_is_converted_with_its_unhashed_passwords() {
         let auth = config.to_unredacted_json()["routes"][route]["auth"].clone();
         ["from", "hide_credentials", "anonymous"].map(|key| auth[key].clone())
     };
-    let each_kind = [0, 1, 2].map(|route| config.to_unredacted_json()["routes"][route]["auth"]["each_kind"].clone());
+    let each_kind =
+        [0, 1, 2].map(|route| config.to_unredacted_json()["routes"][route]["auth"]["each_kind"].clone());
     assert_eq!(each_kind, [json!(true), json!(false), json!(false)]);
     assert_eq!(
         auth(1),

@@ -15,7 +15,7 @@ mod transformers;
 mod validation;
 
 use proptest::prelude::*;
-use weir_config::{Config, RouteAction, RouteConfig, HostInfo};
+use weir_config::{Config, HostInfo, RouteAction, RouteConfig};
 use weir_rules::SyncMode;
 
 use super::*;
@@ -244,7 +244,9 @@ fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
     assert_eq!(findings.len(), 1, "{findings:?}");
     assert!(findings[0].ends_with("the consumer is skipped, so its credentials are rejected"));
     // As `printf alice-key | sha256sum` has it.
-    let yaml = convert("kong.yml", CONSUMERS, PolicyMapping::Followed).unwrap().yaml;
+    let yaml = convert("kong.yml", CONSUMERS, PolicyMapping::Followed)
+        .unwrap()
+        .yaml;
     assert!(yaml.contains(&weir_auth::CredentialHash::of_key(b"alice-key").to_string()));
     assert!(!yaml.contains("alice-key"), "{yaml}");
 }

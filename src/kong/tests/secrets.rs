@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 use weir_auth::TokenKey;
-use weir_config::{TemplateContext, ConfigErrors, Layer, SecretSources, Template};
+use weir_config::{ConfigErrors, Layer, SecretSources, Template, TemplateContext};
 
 use super::*;
 

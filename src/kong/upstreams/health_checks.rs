@@ -7,7 +7,7 @@ use weir_config::document::{Item, Secret};
 use weir_config::shown;
 
 use super::options::format_millis;
-use crate::input::{Encoding, Diagnostics, Record};
+use crate::input::{Diagnostics, Encoding, Record};
 
 /// Kong's default unhealthy statuses for active checks and, below, for passive checks.
 const ACTIVE_FAILURES: [u16; 8] = [404, 429, 500, 501, 502, 503, 504, 505];
@@ -28,7 +28,8 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnosti
     healthy.ignore(&["http_statuses"]);
     active.ignore(&["concurrency", "https_verify_certificate", "https_sni", "headers"]);
     let interval = |section: &Record<'_>| {
-        section.parse::<f64>("interval", "number of seconds")
+        section
+            .parse::<f64>("interval", "number of seconds")
             .filter(|interval| *interval > 0.0)
     };
     let intervals = [interval(&healthy), interval(&unhealthy)];
@@ -66,12 +67,11 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnosti
     );
     health.set("healthy_after", successes.clamp(1, 100));
     health.set("unhealthy_after", failures.clamp(1, 100));
-    let failed = if checks_statuses {
-        failed
-    } else {
-        BTreeSet::new()
-    };
-    health.put("statuses", Item::texts(&active.location.origin, healthy_ranges(&failed)));
+    let failed = if checks_statuses { failed } else { BTreeSet::new() };
+    health.put(
+        "statuses",
+        Item::texts(&active.location.origin, healthy_ranges(&failed)),
+    );
     item.put("health", health);
 }
 

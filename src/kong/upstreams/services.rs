@@ -70,7 +70,12 @@ struct ServiceUrl<'a> {
 }
 
 /// Converts `service` to an upstream. Returns `None` if it has no usable protocol, address or target.
-fn upstream(model: &Model<'_>, service: &Entity<'_>, names: &mut UniqueNames, notes: &Diagnostics) -> Option<Upstream> {
+fn upstream(
+    model: &Model<'_>,
+    service: &Entity<'_>,
+    names: &mut UniqueNames,
+    notes: &Diagnostics,
+) -> Option<Upstream> {
     let record = &service.record;
     let protocol = protocol(record, notes)?;
     let address = address(record, protocol, notes)?;
@@ -167,12 +172,21 @@ fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Diagnostics) -> Opti
     }
     if address.host.starts_with('_') || address.host.ends_with(".consul") {
         let instead = "Weir uses A and AAAA records with the service's port, unless `dns.srv` is enabled";
-        notes.warn(&record.location, "SRV records are not resolved by default", instead);
+        notes.warn(
+            &record.location,
+            "SRV records are not resolved by default",
+            instead,
+        );
     }
     Some(address)
 }
 
-fn parse_url<'a>(record: &Record<'a>, scheme: &'static str, url: &'a str, notes: &Diagnostics) -> ServiceUrl<'a> {
+fn parse_url<'a>(
+    record: &Record<'a>,
+    scheme: &'static str,
+    url: &'a str,
+    notes: &Diagnostics,
+) -> ServiceUrl<'a> {
     let at = record.location_of("url");
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let (rest, query) = rest.split_at(rest.find(['?', '#']).unwrap_or(rest.len()));
@@ -237,7 +251,11 @@ fn targets(
         let record = &target.record;
         let weight = record.parse::<u64>("weight", "integer").unwrap_or(WEIGHT_MAX);
         let Some(target) = record.text("target").or(record.text("name")) else {
-            notes.error(&record.location, "the target has no address", "set `target: HOST:PORT`");
+            notes.error(
+                &record.location,
+                "the target has no address",
+                "set `target: HOST:PORT`",
+            );
             continue;
         };
         let has_port = target

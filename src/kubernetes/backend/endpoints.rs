@@ -8,7 +8,7 @@ use super::ingress_ports;
 use super::upstream::{parse_target, target};
 use crate::resources::spec::core::{Endpoint, EndpointSlice, Service, ServicePort};
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec};
-use crate::resources::{Kind, Name, Objects, Lenient};
+use crate::resources::{Kind, Lenient, Name, Objects};
 
 /// Returns the sorted addresses behind each Service target of the routes, and behind the `active` targets, which a configuration that
 /// is still being served may use. These are the ready pods or, if there are none, the terminating pods that still serve.
@@ -77,7 +77,8 @@ fn referenced_ports(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
 fn pod_addresses(service: &Service, port: &ServicePort, slices: &[EndpointSlice]) -> Vec<SocketAddr> {
     let first = service.spec.ip_families.first().map_or("IPv4", String::as_str);
     let collect = |(allows_terminating, is_first): (bool, bool)| {
-        let is_wanted = |endpoint: &Endpoint| is_ready(endpoint) || allows_terminating && is_serving(endpoint);
+        let is_wanted =
+            |endpoint: &Endpoint| is_ready(endpoint) || allows_terminating && is_serving(endpoint);
         let slices = slices
             .iter()
             .filter(|slice| (slice.address_type == first) == is_first);

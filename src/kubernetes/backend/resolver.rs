@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use super::kong_annotations::ServiceSettings;
 use super::tls_policy::{BackendTls, TlsPolicies};
-use super::upstream::{UpstreamOptions, Upstream};
+use super::upstream::{Upstream, UpstreamOptions};
 use crate::resources::spec::core::{Service, ServicePort};
 use crate::resources::spec::route::BackendRef;
 use crate::resources::{Hostname, Keychain, Kind, Name, Problem};
@@ -61,20 +61,24 @@ impl Resolver<'_> {
         });
         let numbered = service.spec.ports.iter().filter(|one| one.port == port);
         let service_port = numbered.min_by_key(|one| !one.is_tcp()).or(unlisted.as_ref());
-        let service_port = service_port.ok_or_else(|| missing(format!("Service `{name}` has no port {port}")))?;
+        let service_port =
+            service_port.ok_or_else(|| missing(format!("Service `{name}` has no port {port}")))?;
         let kong = ServiceSettings::read(&name, &service.metadata.annotations, self.keychain)?;
         let annotated = kong.as_ref().and_then(|settings| settings.tls.as_ref());
         // A BackendTLSPolicy decides how the backend is verified, but cannot specify a client certificate.
-        let tls = self.policies.tls(&name, &service_port.name)?.map(|tls| BackendTls {
-            client_cert: annotated.and_then(|annotated| annotated.client_cert.clone()),
-            ..tls
-        });
+        let tls = self
+            .policies
+            .tls(&name, &service_port.name)?
+            .map(|tls| BackendTls {
+                client_cert: annotated.and_then(|annotated| annotated.client_cert.clone()),
+                ..tls
+            });
         let is_plain =
             self.ignores_protocol_hints && !self.expects_tls && tls.is_none() && annotated.is_some();
         let tls = tls.or_else(|| annotated.cloned()).filter(|_| !is_plain);
         let can_use_tls = tls.is_some() || self.expects_tls || self.ignores_protocol_hints;
-        let hints_http2 =
-            is_http2(service_port, can_use_tls, &name)? || kong.as_ref().is_some_and(|settings| settings.is_http2);
+        let hints_http2 = is_http2(service_port, can_use_tls, &name)?
+            || kong.as_ref().is_some_and(|settings| settings.is_http2);
         let is_http2 = from == Kind::GrpcRoute || (hints_http2 && !self.ignores_protocol_hints);
         Ok(Upstream {
             service: name,
@@ -99,7 +103,8 @@ impl Resolver<'_> {
             format!(
                 "Service `{name}` has type ExternalName; set `kubernetes.external_names: true` to allow it"
             )
-        } else if matches!(Hostname::parse(host), Some(Hostname::Exact(_))) || host.parse::<Ipv4Addr>().is_ok()
+        } else if matches!(Hostname::parse(host), Some(Hostname::Exact(_)))
+            || host.parse::<Ipv4Addr>().is_ok()
         {
             return Ok(host.to_owned());
         } else {

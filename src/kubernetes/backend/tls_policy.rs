@@ -124,7 +124,8 @@ impl<'o> TlsPolicies<'o> {
     /// # Errors
     /// The policy is invalid. Connecting without it would leave the backend unverified.
     pub(crate) fn tls(&self, service: &Name, port: &str) -> Result<Option<BackendTls>, Problem> {
-        let lookup = |section: Option<&str>| self.by_target.get(&(service.clone(), section.map(str::to_owned)));
+        let lookup =
+            |section: Option<&str>| self.by_target.get(&(service.clone(), section.map(str::to_owned)));
         let Some(policy) = lookup(Some(port)).or_else(|| lookup(None)) else {
             return Ok(None);
         };

@@ -4,7 +4,7 @@ use weir_config::document::Item;
 
 use super::kong_annotations::ServiceSettings;
 use super::tls_policy::BackendTls;
-use crate::resources::{Certificate, Kind, Name, with_hash, origin};
+use crate::resources::{Certificate, Kind, Name, origin, with_hash};
 
 /// A Service port with its connection settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

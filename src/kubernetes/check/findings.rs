@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::assumptions;
-use super::report::{CheckedObject, CheckResult};
-use crate::ingress::{NGINX_PREFIX, IngressReview};
+use super::report::{CheckResult, CheckedObject};
+use crate::ingress::{IngressReview, NGINX_PREFIX};
 use crate::report::ADVISORY;
 use crate::resources::{Kind, Name, ObjectKey, Objects, invalid_prefix};
-use crate::translate::{Translation, RouteOutcomes};
+use crate::translate::{RouteOutcomes, Translation};
 
 const NO_REQUESTS: &str = "it gets no requests: other routes with the same hosts and matches take precedence, or its listener is not served";
 
@@ -26,11 +26,19 @@ pub(super) struct Findings<'a> {
 }
 
 impl<'a> Findings<'a> {
-    pub(super) fn new(translation: &'a Translation, outcomes: RouteOutcomes, ingresses: BTreeMap<&'a Name, IngressReview>) -> Self {
+    pub(super) fn new(
+        translation: &'a Translation,
+        outcomes: RouteOutcomes,
+        ingresses: BTreeMap<&'a Name, IngressReview>,
+    ) -> Self {
         let mut findings = Self {
             outcomes,
             ingresses,
-            accepted: translation.statuses.iter().map(|one| (one.kind, &one.name)).collect(),
+            accepted: translation
+                .statuses
+                .iter()
+                .map(|one| (one.kind, &one.name))
+                .collect(),
             notes: translation.notes.iter().map(String::as_str).collect(),
             ..Self::default()
         };

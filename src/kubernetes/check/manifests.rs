@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::findings::Findings;
-use super::report::{CheckedObject, ManifestReport, CheckResult};
+use super::report::{CheckResult, CheckedObject, ManifestReport};
 use super::{assumptions, input};
 use crate::ingress::{differences, review};
 use crate::options::Options;
@@ -114,7 +114,11 @@ impl Manifests {
             .extend(findings.notes.into_iter().map(str::to_owned));
         ManifestReport {
             objects,
-            unchecked: assumptions::missing_objects(&self.objects, options, translation.configuration.as_ref()),
+            unchecked: assumptions::missing_objects(
+                &self.objects,
+                options,
+                translation.configuration.as_ref(),
+            ),
             assumptions,
             differences: differences::common()
                 .filter(|_| has_nginx)

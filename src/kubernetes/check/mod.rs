@@ -19,4 +19,4 @@ mod syntax;
 
 pub use input::MANIFEST_BYTES_MAX;
 pub use manifests::Manifests;
-pub use report::{CheckedObject, ManifestReport, CheckResult};
+pub use report::{CheckResult, CheckedObject, ManifestReport};

@@ -23,7 +23,11 @@ pub(crate) struct Attachment {
 
 /// Attaches each of `routes`, which are in order of precedence, to its parents among `gateways`. Returns the attachments of
 /// each route.
-pub(crate) fn attach_routes(routes: &[Route<'_>], gateways: &[Gateway<'_>], objects: &Objects) -> Vec<Vec<Attachment>> {
+pub(crate) fn attach_routes(
+    routes: &[Route<'_>],
+    gateways: &[Gateway<'_>],
+    objects: &Objects,
+) -> Vec<Vec<Attachment>> {
     let mut parents = BTreeMap::new();
     for (position, gateway) in gateways.iter().enumerate() {
         for set in (0..gateway.sets.len()).map(Some).chain([None]) {
@@ -43,7 +47,13 @@ pub(crate) fn attach_routes(routes: &[Route<'_>], gateways: &[Gateway<'_>], obje
             attachments.push(Attachment {
                 parent: parent.clone(),
                 gateway: position,
-                select_listeners: select_listeners(route, parent, (position, &gateways[position], set), objects, &hosts),
+                select_listeners: select_listeners(
+                    route,
+                    parent,
+                    (position, &gateways[position], set),
+                    objects,
+                    &hosts,
+                ),
             });
         }
         hosts.record(route, &attachments, gateways);
@@ -85,14 +95,20 @@ fn select_listeners(
     require_any(&remaining, "NoMatchingListenerHostname", || {
         "no listener hostname matches the route's hostnames".to_owned()
     })?;
-    remaining.retain(|(index, listener)| !hosts.conflicts(route.kind, (position, *index), &common_hosts(route, listener)));
+    remaining.retain(|(index, listener)| {
+        !hosts.conflicts(route.kind, (position, *index), &common_hosts(route, listener))
+    });
     require_any(&remaining, "HostnameConflict", || {
         format!("the hostnames of this {kind} conflict with an older route of a different kind")
     })?;
     Ok(remaining.into_iter().map(|(index, _)| index).collect())
 }
 
-fn require_any<T>(remaining: &[T], reason: &'static str, message: impl Fn() -> String) -> Result<(), Problem> {
+fn require_any<T>(
+    remaining: &[T],
+    reason: &'static str,
+    message: impl Fn() -> String,
+) -> Result<(), Problem> {
     match remaining {
         [] => Err(Problem::new(reason, message())),
         _ => Ok(()),

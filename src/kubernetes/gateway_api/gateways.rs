@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::listener_sets::{self, ListenerSet};
-use super::listeners::{Listener, Namespaces, Protocol, listeners, mark_overlaps, mark_conflicts};
+use super::listeners::{Listener, Namespaces, Protocol, listeners, mark_conflicts, mark_overlaps};
 use crate::options::Options;
 use crate::resources::spec::gateway::{GatewayClassSpec, GatewaySpec};
 use crate::resources::{Certificate, Keychain, Kind, Name, Object, Objects, Problem};
@@ -30,7 +30,11 @@ pub(crate) fn classes<'o>(
     notes: &mut Vec<String>,
 ) -> Vec<Object<'o, GatewayClassSpec>> {
     let mut classes = objects.parse_all::<GatewayClassSpec>(Kind::GatewayClass, notes);
-    classes.retain(|class| options.controllers().any(|controller| controller == class.spec.controller_name));
+    classes.retain(|class| {
+        options
+            .controllers()
+            .any(|controller| controller == class.spec.controller_name)
+    });
     classes
 }
 
@@ -53,27 +57,29 @@ pub(crate) fn read<'o>(
         class.map_or_else(String::new, |class| class.spec.controller_name.clone())
     };
     let mut sets = listener_sets::by_parent(keychain.objects, notes);
-    managed.map(|object| {
-        let owner = (Kind::Gateway, object.name);
-        let mut listeners = listeners(&object.spec.listeners, owner, &object, keychain, notes);
-        mark_conflicts(&mut listeners);
-        let reference = object.spec.tls.backend.client_certificate_ref.as_ref();
-        let from = (Kind::Gateway, &*object.name.namespace);
-        let sets = sets.remove(object.name).unwrap_or_default();
-        let mut gateway = Gateway {
-            problem: spec_problem(&object.spec),
-            controller: controller(&object.spec.gateway_class_name),
-            client_certificate: reference
-                .map(|reference| keychain.certificate_for(reference, from, "InvalidClientCertificateRef")),
-            listeners,
-            sets: Vec::new(),
-            object,
-        };
-        listener_sets::attach(&mut gateway, sets, keychain, notes);
-        mark_overlaps(&mut gateway.listeners);
-        gateway
-    })
-    .collect()
+    managed
+        .map(|object| {
+            let owner = (Kind::Gateway, object.name);
+            let mut listeners = listeners(&object.spec.listeners, owner, &object, keychain, notes);
+            mark_conflicts(&mut listeners);
+            let reference = object.spec.tls.backend.client_certificate_ref.as_ref();
+            let from = (Kind::Gateway, &*object.name.namespace);
+            let sets = sets.remove(object.name).unwrap_or_default();
+            let mut gateway = Gateway {
+                problem: spec_problem(&object.spec),
+                controller: controller(&object.spec.gateway_class_name),
+                client_certificate: reference.map(|reference| {
+                    keychain.certificate_for(reference, from, "InvalidClientCertificateRef")
+                }),
+                listeners,
+                sets: Vec::new(),
+                object,
+            };
+            listener_sets::attach(&mut gateway, sets, keychain, notes);
+            mark_overlaps(&mut gateway.listeners);
+            gateway
+        })
+        .collect()
 }
 
 /// Returns the first unsupported setting of a Gateway, as a problem.

@@ -10,7 +10,7 @@ use weir_config::maxima;
 use super::gateways::Gateway;
 use super::listeners::{Listener, Namespaces, listeners};
 use crate::resources::spec::gateway::{GatewaySpec, ListenerSetSpec};
-use crate::resources::{GATEWAY_API, Keychain, Kind, Name, Object, Objects, Lenient, Problem};
+use crate::resources::{GATEWAY_API, Keychain, Kind, Lenient, Name, Object, Objects, Problem};
 
 /// The maximum number of listeners of a Gateway, including those of its sets. Comparing their hostnames takes quadratic time.
 const LISTENERS_MAX: usize = 1_000;
@@ -78,7 +78,11 @@ pub(crate) fn attach<'o>(
     }
 }
 
-fn check_parent(gateway: &Gateway<'_>, set: &Object<'_, ListenerSetSpec>, objects: &Objects) -> Option<Problem> {
+fn check_parent(
+    gateway: &Gateway<'_>,
+    set: &Object<'_, ListenerSetSpec>,
+    objects: &Objects,
+) -> Option<Problem> {
     let (parent, namespace) = (gateway.object.name, &set.name.namespace);
     if !is_allowed(&gateway.object, namespace, objects) {
         let message =

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::resources::spec::gateway::{self, ClientValidation, GatewaySpec, LabelSelector};
 use crate::resources::{
-    Certificate, GATEWAY_API, Hostname, Keychain, Kind, Name, Object, Objects, Lenient, Problem, origin,
+    Certificate, GATEWAY_API, Hostname, Keychain, Kind, Lenient, Name, Object, Objects, Problem, origin,
     unsupported,
 };
 

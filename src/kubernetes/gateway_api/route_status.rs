@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::attachment::Attachment;
 use super::gateways::Gateway;
 use crate::options::Options;
-use crate::report::{Condition, StatusEntry, Status, shared_status};
+use crate::report::{Condition, Status, StatusEntry, shared_status};
 use crate::resources::unsupported;
 use crate::route_model::Route;
 
@@ -31,7 +31,13 @@ pub(crate) fn route_status(
         conditions: conditions(attachment),
     });
     let current = route.status.to_value();
-    shared_status(route.kind, (route.name, &route.metadata), current, entries, options)
+    shared_status(
+        route.kind,
+        (route.name, &route.metadata),
+        current,
+        entries,
+        options,
+    )
 }
 
 /// Returns the `PartiallyInvalid` condition if some rules of the route are dropped.

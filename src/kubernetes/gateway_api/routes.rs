@@ -7,7 +7,7 @@ use crate::backend::Resolver;
 use crate::kong;
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec, Timeouts};
 use crate::resources::{
-    Hostname, Kind, Object, Objects, Lenient, Problem, is_alphanumeric_or, origin, unsupported,
+    Hostname, Kind, Lenient, Object, Objects, Problem, is_alphanumeric_or, origin, unsupported,
 };
 use crate::route_model::{Action, Match, Route, Rule, validate_rules};
 

@@ -10,7 +10,7 @@ use super::gateways::{Gateway, INGRESS_GATEWAY};
 use crate::options::Options;
 use crate::report::UnenforcedSet;
 use crate::resources::spec::core::{LoadBalancerIngress, Service};
-use crate::resources::{Kind, Name, ObjectKey, Objects, fit_label, with_hash, matches_wildcard};
+use crate::resources::{Kind, Name, ObjectKey, Objects, fit_label, matches_wildcard, with_hash};
 
 /// The pod ports available to Gateways: above Weir's own ports, and below Linux's ephemeral range.
 const POD_PORTS: RangeInclusive<u16> = 10_000..=32_767;
@@ -36,7 +36,11 @@ pub(crate) struct ServiceState {
 
 /// Returns the Service state of each of `gateways`, in order. Existing port mappings are kept, so that no client reaches the
 /// wrong listener.
-pub(crate) fn service_states(gateways: &[Gateway<'_>], objects: &Objects, options: &Options) -> Vec<ServiceState> {
+pub(crate) fn service_states(
+    gateways: &[Gateway<'_>],
+    objects: &Objects,
+    options: &Options,
+) -> Vec<ServiceState> {
     let own_labels = options.service_labels();
     let is_own = |service: &Service| {
         let labels = &service.metadata.labels;
@@ -47,8 +51,8 @@ pub(crate) fn service_states(gateways: &[Gateway<'_>], objects: &Objects, option
     let existing = objects
         .iter(Kind::Service)
         .filter(|(name, _)| name.namespace == options.namespace);
-    let existing =
-        existing.filter_map(|(name, object)| Some((&*name.name, Service::deserialize(object.to_value()).ok()?)));
+    let existing = existing
+        .filter_map(|(name, object)| Some((&*name.name, Service::deserialize(object.to_value()).ok()?)));
     let existing: BTreeMap<&str, Service> = existing.filter(|(_, service)| is_own(service)).collect();
     let recorded = |service: &Service| {
         let ports = service.spec.ports.iter();
@@ -149,7 +153,10 @@ pub(crate) fn service(
     let mut labels = infrastructure.labels.clone();
     labels.retain(|key, _| may_set(key, options));
     let gateway_name = name.name.trim_end_matches('_');
-    labels.insert("gateway.networking.k8s.io/gateway-name".to_owned(), fit_label(gateway_name));
+    labels.insert(
+        "gateway.networking.k8s.io/gateway-name".to_owned(),
+        fit_label(gateway_name),
+    );
     labels.extend(options.service_labels());
     let mut annotations = options.service_annotations.clone();
     if !options.is_trial {

@@ -87,9 +87,9 @@ pub(crate) fn reserve_hosts(
                     served.map(|host| (attachment.gateway, host.clone(), tenancy.tenant(host, namespace))),
                 );
             }
-            let conflict = hosts
-                .iter()
-                .find_map(|(gateway, host, tenant)| Some((host, owners[*gateway].other_owner(host, tenant)?)));
+            let conflict = hosts.iter().find_map(|(gateway, host, tenant)| {
+                Some((host, owners[*gateway].other_owner(host, tenant)?))
+            });
             if let Some((host, owner)) = conflict {
                 route.warnings.push(format!(
                     "host `{host}` is not served, because `kubernetes.exclusive_hosts` reserves it for namespace `{owner}`"

@@ -9,7 +9,7 @@ use super::gateways::{Gateway, INGRESS_GATEWAY};
 use super::services::ingress_service;
 use crate::backend::{TlsPolicies, TlsPolicy, is_service};
 use crate::options::Options;
-use crate::report::{ANCESTORS_MAX, Condition, StatusEntry, Status, shared_status};
+use crate::report::{ANCESTORS_MAX, Condition, Status, StatusEntry, shared_status};
 use crate::resources::{GATEWAY_API, Kind, Name};
 use crate::route_model::Route;
 

@@ -90,7 +90,11 @@ pub(crate) fn common() -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns the additional differences for an Ingress of ingress-nginx with these `paths`.
-pub(crate) fn for_ingress(ingress: &Ingress<'_>, paths: &[PathEntry<'_>], options: &Options) -> Vec<&'static str> {
+pub(crate) fn for_ingress(
+    ingress: &Ingress<'_>,
+    paths: &[PathEntry<'_>],
+    options: &Options,
+) -> Vec<&'static str> {
     let applies = |row: &&Difference| match row.scope {
         All => false,
         Paths(_, test) => paths.iter().any(|path| test(ingress, path, options)),

@@ -182,7 +182,10 @@ impl<'i> Hosts<'i> {
                     (local.is_nginx, groups.get(&keys[0]), groups.get(&keys[1]))
                 {
                     let has_patterns = nginx.has_patterns || other.has_patterns;
-                    let closed = nginx.closed_reason.clone().or_else(|| other.closed_reason.clone());
+                    let closed = nginx
+                        .closed_reason
+                        .clone()
+                        .or_else(|| other.closed_reason.clone());
                     for key in keys {
                         groups.entry(key).and_modify(|host| {
                             host.has_patterns = has_patterns;
@@ -239,7 +242,9 @@ fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
         for (is_nginx, host) in hosts {
             older.older_ingress = older.older_ingress.or(host.oldest);
             older.older_has_tls |= host.has_tls;
-            older.passthrough_by = older.passthrough_by.or(host.passthrough.owner(name).ok().flatten());
+            older.passthrough_by = older
+                .passthrough_by
+                .or(host.passthrough.owner(name).ok().flatten());
             if is_nginx {
                 older.inherit(host);
             }
@@ -288,7 +293,8 @@ impl<'i> HostSettings<'i> {
         self.is_covered |= ingress.object.spec.default_backend.is_some()
             || paths.iter().any(|one| is_root(one) && one.path_type != "Exact");
         self.passthrough.add(ingress, paths);
-        self.has_patterns |= options.uses_regex || paths.iter().any(|path| options.target_for(path).is_some());
+        self.has_patterns |=
+            options.uses_regex || paths.iter().any(|path| options.target_for(path).is_some());
         self.has_tls |= ingress.has_tls_for(name);
         self.tls_age = self.tls_age.or(self.has_tls.then_some(ingress.order));
         self.may_redirect |= self.has_tls || options.is_https_forced;

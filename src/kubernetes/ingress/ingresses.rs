@@ -47,7 +47,11 @@ impl<'o> Ingresses<'o> {
         let mut all = Vec::new();
         for object in objects.parse_all::<IngressSpec>(Kind::Ingress, notes) {
             let annotations = &object.metadata.annotations;
-            let class = object.spec.ingress_class_name.as_ref().or(annotations.get(CLASS_ANNOTATION));
+            let class = object
+                .spec
+                .ingress_class_name
+                .as_ref()
+                .or(annotations.get(CLASS_ANNOTATION));
             let Some(controller) = classes.controller(class.map(String::as_str)) else {
                 continue;
             };
@@ -118,19 +122,28 @@ impl<'o> Ingresses<'o> {
 
     /// Returns the advisory messages, which do not describe a difference from the previous controller.
     pub(crate) fn advice(&self) -> impl Iterator<Item = (ObjectKey, String)> {
-        self.all
-            .iter()
-            .flat_map(|one| one.options.advisories.iter().map(|text| (one.key(), text.clone())))
+        self.all.iter().flat_map(|one| {
+            one.options
+                .advisories
+                .iter()
+                .map(|text| (one.key(), text.clone()))
+        })
     }
 
     /// Returns the referenced Secrets.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = Name> {
-        self.all.iter().flat_map(|Ingress { object, options: settings, .. }| {
-            let tls = object.spec.tls.iter();
-            tls.map(|tls| Name::new(&*object.name.namespace, &*tls.secret_name))
-                .chain(settings.htpasswd_secret.clone())
-                .chain(settings.proxy_tls.secret.clone())
-        })
+        self.all.iter().flat_map(
+            |Ingress {
+                 object,
+                 options: settings,
+                 ..
+             }| {
+                let tls = object.spec.tls.iter();
+                tls.map(|tls| Name::new(&*object.name.namespace, &*tls.secret_name))
+                    .chain(settings.htpasswd_secret.clone())
+                    .chain(settings.proxy_tls.secret.clone())
+            },
+        )
     }
 
     /// Returns the paths of all Ingresses as routes of the shared `gateway`, and advisories about hosts that namespaces share.

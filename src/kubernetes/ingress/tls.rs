@@ -39,9 +39,15 @@ impl Ingresses<'_> {
                 served.contains(&host) || host.wildcards().iter().any(|one| served.contains(one))
             })
         };
-        for Ingress { object, options, .. } in self.all.iter().filter(|ingress| !ingress.options.is_passthrough) {
+        for Ingress { object, options, .. } in
+            self.all.iter().filter(|ingress| !ingress.options.is_passthrough)
+        {
             let mut hosts = object.spec.rules.iter().map(|rule| &rule.host);
-            if options.is_nginx && options.is_https_forced && object.spec.tls.is_empty() && !hosts.all(is_served) {
+            if options.is_nginx
+                && options.is_https_forced
+                && object.spec.tls.is_empty()
+                && !hosts.all(is_served)
+            {
                 let message = format!(
                     "HTTP is redirected to HTTPS, but a host has no certificate; {remedy}, or `proxy.trusted_proxies` if a load balancer terminates TLS"
                 );
@@ -129,7 +135,10 @@ impl Certificates {
         /// The maximum length of a list in a configuration.
         const HOSTS_MAX: usize = 1_000;
         let key = (secret, hosts.is_empty());
-        let existing = self.last_index.get(&key).and_then(|index| self.list.get_mut(*index));
+        let existing = self
+            .last_index
+            .get(&key)
+            .and_then(|index| self.list.get_mut(*index));
         if let Some(existing) = existing.filter(|existing| existing.hosts.len() + hosts.len() <= HOSTS_MAX) {
             existing.hosts.extend(hosts);
         } else if self.list.len() < maxima::CERTIFICATES - 1 {
@@ -207,12 +216,14 @@ impl<'i> CertificateClaims<'i> {
             .other_owner(&host, self.tenancy.tenant(&host, namespace))
             .is_some();
         // A newer namespace must not replace the default or wildcard certificate that an older namespace relies on.
-        let has_fallback = || self.has_default || host.wildcards().iter().any(|one| self.claimed_hosts.contains(one));
-        let displaces = self
-            .hosts
-            .get(ingress, name)
-            .is_some_and(|own| own.older_has_tls)
-            && has_fallback();
+        let has_fallback = || {
+            self.has_default
+                || host
+                    .wildcards()
+                    .iter()
+                    .any(|one| self.claimed_hosts.contains(one))
+        };
+        let displaces = self.hosts.get(ingress, name).is_some_and(|own| own.older_has_tls) && has_fallback();
         (is_user && !is_reserved && !displaces && !self.claimed_hosts.contains(&host)).then_some(host)
     }
 }

@@ -124,7 +124,13 @@ impl Consumers {
         for object in oldest_first::<Consumer>(objects, Kind::KongConsumer, options, notes) {
             let key = (Kind::KongConsumer, object.name.clone());
             let name = object.spec.name();
-            register(&mut consumers, &key, &object.metadata.annotations, "consumer", name);
+            register(
+                &mut consumers,
+                &key,
+                &object.metadata.annotations,
+                "consumer",
+                name,
+            );
             let item = consumer_item(&object, objects, plugins, &mut consumers);
             consumers.consumers.push((key, item));
         }
@@ -192,13 +198,17 @@ impl Consumers {
         let references = self.references.get(plugin).into_iter().flatten();
         let references = references.filter(|(.., caller)| is_selected(&caller.1.namespace));
         // A consumer must not switch off the plugin of a group in another namespace.
-        let consumers = references.clone().filter(|(scope_key, ..)| *scope_key == "consumer");
+        let consumers = references
+            .clone()
+            .filter(|(scope_key, ..)| *scope_key == "consumer");
         let with_consumers: BTreeSet<_> = consumers.map(|(.., caller)| &caller.1.namespace).collect();
         let named = references.filter(|(scope_key, _, caller)| {
             (*scope_key == "consumer" || !with_consumers.contains(&caller.1.namespace))
                 && !invalid.contains_key(caller)
         });
-        named.map(|(scope_key, name, _)| Some((*scope_key, name.clone()))).collect()
+        named
+            .map(|(scope_key, name, _)| Some((*scope_key, name.clone())))
+            .collect()
     }
 
     /// Returns the plugins that consumers and groups reference.

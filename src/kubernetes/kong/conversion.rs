@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_config::document::Item;
 use weir_config::{ConfigError, Origin};
-use weir_kong::{TreeConversion, PolicyMapping, convert_tree};
+use weir_kong::{PolicyMapping, TreeConversion, convert_tree};
 
-use super::declarative_config::{PluginLevels, KongFileBuilder};
+use super::declarative_config::{KongFileBuilder, PluginLevels};
 use super::plugin_set::PluginLevel;
 use crate::document::{elements_at, section_of, text_at, texts_at};
-use crate::resources::{ObjectKey, Problem, with_hash, origin_key};
+use crate::resources::{ObjectKey, Problem, origin_key, with_hash};
 use crate::validation::error_message;
 
 /// The result of translating Kong's objects.
@@ -49,7 +49,8 @@ impl KongConfig {
                 Err(errors) => {
                     let mut by_object = BTreeMap::<ObjectKey, Vec<&ConfigError>>::new();
                     for error in errors.as_slice() {
-                        if let Some(key) = origin_key(&error.origin).filter(|key| !invalid.contains_key(key)) {
+                        if let Some(key) = origin_key(&error.origin).filter(|key| !invalid.contains_key(key))
+                        {
                             by_object.entry(key).or_default().push(error);
                         }
                     }
@@ -102,7 +103,10 @@ impl KongConfig {
                 (plugins.protects(&key) || closing.contains(&key)) && !(plugins.is_limit(&key) && is_note);
             is_gap.then(|| (key, error_message(finding)))
         });
-        let partial = plugins.dropped_settings.iter().chain(&builder.consumers.unenforced);
+        let partial = plugins
+            .dropped_settings
+            .iter()
+            .chain(&builder.consumers.unenforced);
         let partial = partial.cloned().chain(findings);
         self.unenforced
             .extend(invalid.chain(partial.filter(|(key, _)| is_valid(key))));
@@ -124,7 +128,12 @@ impl KongConfig {
         self.error = Some(message);
     }
 
-    fn store_converted(&mut self, TreeConversion { document, findings }: TreeConversion, levels: &PluginLevels, classes: usize) {
+    fn store_converted(
+        &mut self,
+        TreeConversion { document, findings }: TreeConversion,
+        levels: &PluginLevels,
+        classes: usize,
+    ) {
         self.classes = vec![Item::section(&Origin::Nowhere); classes];
 
         let text = |item: &Item, key| text_at(item, key).map(str::to_owned);
@@ -187,7 +196,9 @@ impl KongConfig {
     /// Whether routes with the plugin set at index `class` require authentication.
     pub(crate) fn requires_auth(&self, class: usize) -> bool {
         let of_all = self.sections.iter().find(|(key, _)| *key == "all_routes");
-        let of_class = self.route_settings(class).and_then(|settings| settings.get("auth"));
+        let of_class = self
+            .route_settings(class)
+            .and_then(|settings| settings.get("auth"));
         let auth = of_class.or_else(|| of_all?.1.get("auth"));
         auth.is_some_and(|auth| auth.as_text() != Some("off"))
     }
@@ -221,7 +232,10 @@ fn rule_name((_, name): &ObjectKey, level: PluginLevel, selector: Option<&str>) 
     }
     if let Some(selector) = selector {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-.".contains(c);
-        let readable: String = selector.chars().map(|c| if is_plain(c) { c } else { '-' }).collect();
+        let readable: String = selector
+            .chars()
+            .map(|c| if is_plain(c) { c } else { '-' })
+            .collect();
         let consumer = selector.split_once(':').map_or(selector, |(_, name)| name);
         let part = if consumer.chars().all(is_plain) {
             readable

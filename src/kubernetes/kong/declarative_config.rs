@@ -7,8 +7,8 @@ use weir_config::{ConfigErrors, Origin};
 use weir_kong::{PolicyMapping, convert_tree};
 
 use super::consumers::Consumers;
-use super::plugin_set::{PluginSet, PluginLevel};
-use super::plugins::{Plugins, INVALID_PLUGIN};
+use super::plugin_set::{PluginLevel, PluginSet};
+use super::plugins::{INVALID_PLUGIN, Plugins};
 use crate::document::section_of;
 use crate::resources::{ObjectKey, Problem};
 use crate::validation::error_message;
@@ -65,7 +65,9 @@ impl KongFileBuilder<'_> {
                     &class.service
                 };
                 for key in named {
-                    let callers = self.consumers.route_scopes(key, class.namespace.as_deref(), invalid);
+                    let callers = self
+                        .consumers
+                        .route_scopes(key, class.namespace.as_deref(), invalid);
                     for caller in &callers {
                         let kind = self.plugins.kind(key);
                         if !self.plugins.is_active(key, invalid) {
@@ -81,7 +83,12 @@ impl KongFileBuilder<'_> {
                 }
             }
         }
-        for (number, _) in self.plugin_sets.iter().enumerate().filter(|(_, class)| class.is_closed) {
+        for (number, _) in self
+            .plugin_sets
+            .iter()
+            .enumerate()
+            .filter(|(_, class)| class.is_closed)
+        {
             let route = format!("r{number}");
             plugin_instances.push(section_of(
                 &Origin::Nowhere,
@@ -98,7 +105,8 @@ impl KongFileBuilder<'_> {
     /// of another namespace cannot switch off a plugin that limits or restricts the consumer.
     fn consumer_plugins(&self, invalid: &BTreeMap<ObjectKey, Problem>) -> Vec<Item> {
         let attached: BTreeSet<_> = self.referrers.iter().map(|(key, _)| key).collect();
-        let (shared, own): (Vec<_>, Vec<_>) = self.consumers.plugins().partition(|key| attached.contains(key));
+        let (shared, own): (Vec<_>, Vec<_>) =
+            self.consumers.plugins().partition(|key| attached.contains(key));
         let (mut plugin_instances, mut taken) = (Vec::new(), BTreeSet::new());
         for key in own
             .into_iter()
@@ -125,7 +133,10 @@ impl KongFileBuilder<'_> {
         invalid: &BTreeMap<ObjectKey, Problem>,
         errors: &ConfigErrors,
     ) -> Option<(ObjectKey, Problem)> {
-        let problem = Problem::new("Invalid", errors.as_slice().first().map(error_message).unwrap_or_default());
+        let problem = Problem::new(
+            "Invalid",
+            errors.as_slice().first().map(error_message).unwrap_or_default(),
+        );
         let mut others = self
             .used_objects(levels)
             .into_iter()

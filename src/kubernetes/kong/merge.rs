@@ -38,7 +38,9 @@ pub(crate) fn merge_plugin_settings(route: &mut Item, settings: &Item) {
     {
         let existing = route.get(key).filter(|existing| existing.as_text().is_none());
         let merged = match existing.cloned() {
-            Some(existing) if added.as_text().is_none() && MODIFIER_KEYS.contains(&key) => merge_modifiers(existing, added),
+            Some(existing) if added.as_text().is_none() && MODIFIER_KEYS.contains(&key) => {
+                merge_modifiers(existing, added)
+            }
             Some(mut existing) if added.as_text().is_none() && key == "rewrite" => {
                 // Only one of the two rewrites may change the path.
                 if added
@@ -69,11 +71,16 @@ fn merge_modifiers(mut existing: Item, added: &Item) -> Item {
     let is_changed = |name: &str| changed.iter().any(|other| other.eq_ignore_ascii_case(name));
     let kinds: Vec<String> = existing.entries().map(|(kind, _)| kind.to_owned()).collect();
     for kind in kinds {
-        let Some(previous) = existing.take(&kind) else { continue };
+        let Some(previous) = existing.take(&kind) else {
+            continue;
+        };
         let origin = previous.origin().clone();
         let mut remaining = if previous.elements().is_empty() {
             let mut remaining = Item::section(&origin);
-            put_all(&mut remaining, previous.entries().filter(|(name, _)| !is_changed(name)));
+            put_all(
+                &mut remaining,
+                previous.entries().filter(|(name, _)| !is_changed(name)),
+            );
             remaining
         } else {
             let names = previous.elements().iter().filter_map(Item::as_text);
@@ -83,7 +90,10 @@ fn merge_modifiers(mut existing: Item, added: &Item) -> Item {
             if new.elements().is_empty() {
                 put_all(&mut remaining, new.entries());
             } else {
-                remaining = Item::list(&origin, remaining.elements().iter().chain(new.elements()).cloned());
+                remaining = Item::list(
+                    &origin,
+                    remaining.elements().iter().chain(new.elements()).cloned(),
+                );
             }
         }
         put_unless_empty(&mut existing, &kind, remaining);

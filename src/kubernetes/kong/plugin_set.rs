@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::consumers::Consumers;
-use super::plugins::{Plugins, PluginRef};
+use super::plugins::{PluginRef, Plugins};
 use crate::resources::ObjectKey;
 
 /// The level at which a plugin is attached. Kong keeps separate counters for each.

@@ -10,8 +10,8 @@ use weir_kong::{LIMIT_PLUGINS, OBSERVABILITY};
 use crate::options::Options;
 use crate::resources::spec::core::DataObject;
 use crate::resources::spec::kong::{ConfigSource, Plugin};
-use crate::resources::{Grants, Kind, Name, ObjectKey, Objects, Problem, array_items, split_list, origin};
-use crate::validation::{has_all_addresses, error_message};
+use crate::resources::{Grants, Kind, Name, ObjectKey, Objects, Problem, array_items, origin, split_list};
+use crate::validation::{error_message, has_all_addresses};
 
 /// The annotation that lists the plugins of an object.
 const PLUGINS_ANNOTATION: &str = "konghq.com/plugins";
@@ -211,9 +211,12 @@ impl Plugins {
             config.retain(|setting, _| WINDOW_SETTINGS.contains(&&**setting));
             effect = "the plugin's windows are enforced with default settings";
         }
-        let is_reduced = config.len() < before && config.keys().any(|setting| WINDOW_SETTINGS.contains(&&**setting));
+        let is_reduced =
+            config.len() < before && config.keys().any(|setting| WINDOW_SETTINGS.contains(&&**setting));
         if is_reduced {
-            let messages = errors.iter().map(|error| format!("{} ({effect})", error_message(error)));
+            let messages = errors
+                .iter()
+                .map(|error| format!("{} ({effect})", error_message(error)));
             self.dropped_settings
                 .extend(messages.map(|message| (key.clone(), message)));
         }
@@ -229,7 +232,14 @@ impl Plugins {
         };
         let is_broken = invalid.contains_key(key);
         let closes_routes = is_broken && !self.is_limit(key);
-        item.set("name", if closes_routes { INVALID_PLUGIN } else { &plugin.kind });
+        item.set(
+            "name",
+            if closes_routes {
+                INVALID_PLUGIN
+            } else {
+                &plugin.kind
+            },
+        );
         item.set("enabled", self.is_active(key, invalid));
         if !is_broken && plugin.config.is_object() {
             item.put("config", Item::of_json(&origin(key.0, &key.1), &plugin.config));

@@ -11,7 +11,7 @@ use weir_config::{Origin, Pattern};
 use super::service_annotations;
 use crate::document::section_of;
 use crate::resources::{Hostname, Kind, split_list, unsupported, with_prefix};
-use crate::route_model::{Action, ValueMatch, Match, Path, Route, Rule};
+use crate::route_model::{Action, Match, Path, Route, Rule, ValueMatch};
 use crate::validation::dry_run;
 
 const PREFIX: &str = "konghq.com/";
@@ -31,9 +31,10 @@ pub(crate) fn apply(route: &mut Route<'_>) {
     let (origin, all) = (route.origin(), &route.metadata.annotations);
     let own = with_prefix(all, PREFIX);
     let is_ingress = route.kind == Kind::Ingress;
-    route
-        .warnings
-        .extend(own.iter().filter_map(|(key, value)| annotation_warning(key, value, is_ingress)));
+    route.warnings.extend(
+        own.iter()
+            .filter_map(|(key, value)| annotation_warning(key, value, is_ingress)),
+    );
     let hosts = route_hosts(&own, &route.hostnames, &mut route.warnings).map(|hosts| route.hostnames = hosts);
     let is = |key, value: &str| own.get(key).is_some_and(|text| text.eq_ignore_ascii_case(value));
     for rule in &mut route.rules {
@@ -74,7 +75,9 @@ fn annotation_warning(key: &str, value: &str, is_ingress: bool) -> Option<String
         | ("regex-priority", "0") => return None,
         ("rewrite" | "regex-prefix", _) if is_ingress => return None,
         _ if key.starts_with("headers.") => return None,
-        ("protocols", protocols) if split_list(protocols).any(|one| matches!(one, "https" | "grpcs" | "wss")) => {
+        ("protocols", protocols)
+            if split_list(protocols).any(|one| matches!(one, "https" | "grpcs" | "wss")) =>
+        {
             return None;
         }
         ("protocols", _) => "does not exclude HTTPS: the route also matches HTTPS requests",
@@ -129,7 +132,11 @@ fn route_hosts(
 }
 
 /// Intersects the matches of a rule with `methods` and `headers.*`.
-fn narrow_matches(annotations: &Annotations<'_>, own: &[Match], origin: &Origin) -> Result<Vec<Match>, String> {
+fn narrow_matches(
+    annotations: &Annotations<'_>,
+    own: &[Match],
+    origin: &Origin,
+) -> Result<Vec<Match>, String> {
     let mut matches = own.to_vec();
     let mut applied = Vec::new();
     let separator = annotations.get("headers-separator").copied().unwrap_or(",");

@@ -42,9 +42,7 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
     match host {
         _ if preserves_host || has_host => {}
         Some(host) => filters.rewrite(origin).set("host", host),
-        None => filters
-            .forward
-            .push(("preserve_host", Item::text(origin, false))),
+        None => filters.forward.push(("preserve_host", Item::text(origin, false))),
     }
 }
 

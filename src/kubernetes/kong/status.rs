@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::options::Options;
-use crate::report::{Condition, UnenforcedSet, Status, merge_conditions, updated_status};
+use crate::report::{Condition, Status, UnenforcedSet, merge_conditions, updated_status};
 use crate::resources::{Kind, Name, Objects, Problem};
 
 /// Returns the desired status of each Kong plugin, consumer and group in `results`.
@@ -20,9 +20,12 @@ pub(crate) fn statuses<'a>(
         let metadata = object.metadata()?;
         let current = object.status().to_value();
         let mut conditions = vec![Condition::new("Programmed", problem.as_ref())];
-        let issue = unenforced.message_for(&(*kind, name.clone())).filter(|_| problem.is_none());
-        conditions
-            .extend(issue.map(|message| Condition::true_with("PartiallyInvalid", Problem::new("Invalid", message))));
+        let issue = unenforced
+            .message_for(&(*kind, name.clone()))
+            .filter(|_| problem.is_none());
+        conditions.extend(
+            issue.map(|message| Condition::true_with("PartiallyInvalid", Problem::new("Invalid", message))),
+        );
         let merged = merge_conditions(&current["conditions"], conditions, metadata.generation, options);
         let new = json!({ "conditions": merged });
         Some(updated_status(*kind, (name, &metadata), current, new))

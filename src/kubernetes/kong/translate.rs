@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::consumers::Consumers;
 use super::conversion::KongConfig;
 use super::declarative_config::KongFileBuilder;
-use super::plugin_set::{PluginSet, PluginLevel};
+use super::plugin_set::{PluginLevel, PluginSet};
 use super::plugins::Plugins;
 use crate::options::Options;
 use crate::resources::{Grants, Name, Objects};

@@ -67,7 +67,10 @@ impl<'o> LimitPolicies<'o> {
             }
             policies.push(Policy::new(object));
         }
-        Self { policies, by_target: attached }
+        Self {
+            policies,
+            by_target: attached,
+        }
     }
 
     /// Returns the policies of `listener` of `gateway`. A `sectionName` never selects a listener of a `ListenerSet`.

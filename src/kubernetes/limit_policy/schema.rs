@@ -57,8 +57,7 @@ pub(crate) fn spec_schema() -> Value {
 /// Returns the first reason for which the API server, with kubectl's strict field validation, would reject this `spec`.
 pub(crate) fn validate(spec: &Value) -> Result<(), String> {
     static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema);
-    let rejected =
-        |(path, problem): (String, String)| format!("the API server rejects `{path}`: {problem}");
+    let rejected = |(path, problem): (String, String)| format!("the API server rejects `{path}`: {problem}");
     check_schema(spec, &SCHEMA, "spec")
         .and_then(|()| check_cel_rules(spec))
         .map_err(rejected)

@@ -81,7 +81,9 @@ impl LimitPolicies<'_> {
                 .iter()
                 .filter(|(policy, _)| self.policies[**policy].has_rules());
             let deepest = effective.map(|(_, (level, _))| *level).max();
-            let by_route = attached.iter().filter(|(_, (level, _))| *level != TargetLevel::Service);
+            let by_route = attached
+                .iter()
+                .filter(|(_, (level, _))| *level != TargetLevel::Service);
             for (policy, (level, targets)) in by_route {
                 for (index, rule) in self.policies[*policy].rules.iter().enumerate() {
                     if rule.is_default && deepest > Some(*level) {
@@ -147,7 +149,9 @@ impl LimitPolicies<'_> {
         };
         let first: Option<Vec<_>> = services.map(has_limits).collect();
         for (policy, _) in first.unwrap_or_default() {
-            attached.entry(policy).or_insert((TargetLevel::Service, Vec::new()));
+            attached
+                .entry(policy)
+                .or_insert((TargetLevel::Service, Vec::new()));
         }
         attached
     }
@@ -217,7 +221,8 @@ impl RuleScope {
         let name = text_at(rule, "name").unwrap_or_default();
         for (service, upstreams) in &self.upstreams {
             // The rule applies to all upstreams of the Service, but is validated against the one that it names.
-            let Some((upstream, _)) = upstreams.iter().min_by_key(|(_, requires_auth)| !**requires_auth) else {
+            let Some((upstream, _)) = upstreams.iter().min_by_key(|(_, requires_auth)| !**requires_auth)
+            else {
                 continue;
             };
             let mut rule = rule.clone();

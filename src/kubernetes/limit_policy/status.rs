@@ -8,7 +8,7 @@ use super::policies::{LimitPolicies, Policy, target_kind};
 use super::scope::PolicyEffects;
 use crate::gateway_api::Gateway;
 use crate::options::Options;
-use crate::report::{ANCESTORS_MAX, Condition, StatusEntry, UnenforcedSet, Status, shared_status};
+use crate::report::{ANCESTORS_MAX, Condition, Status, StatusEntry, UnenforcedSet, shared_status};
 use crate::resources::spec::gateway::PolicyTarget;
 use crate::resources::spec::limit_policy::LimitPolicySpec;
 use crate::resources::{Kind, Name, Object, Objects, Problem, array_items};
@@ -36,8 +36,7 @@ fn policy_status(
                 })
         })
     };
-    let entries =
-        entries.filter(|(reference, _, is_used)| *is_used || !is_enforced_by_another(reference));
+    let entries = entries.filter(|(reference, _, is_used)| *is_used || !is_enforced_by_another(reference));
     let entries = entries
         .take(ANCESTORS_MAX)
         .map(|(reference, conditions, _)| StatusEntry {
@@ -53,7 +52,10 @@ impl LimitPolicies<'_> {
     /// Reports the invalid parts of the policies that apply to a route.
     pub(crate) fn report_problems(&self, effects: &PolicyEffects, unenforced: &mut UnenforcedSet) {
         let indexes: BTreeSet<usize> = effects.used_targets.iter().map(|(policy, _)| *policy).collect();
-        for policy in indexes.into_iter().map(|policy_index| &self.policies[policy_index]) {
+        for policy in indexes
+            .into_iter()
+            .map(|policy_index| &self.policies[policy_index])
+        {
             let key = (Kind::LimitPolicy, policy.object.name.clone());
             for problem in &policy.problems {
                 unenforced.add(key.clone(), problem.clone());
@@ -89,8 +91,8 @@ impl LimitPolicies<'_> {
             let invalid = invalid.map(|message| Problem::new("Invalid", message));
             let entries = policy.object.spec.target_refs.iter().enumerate();
             let entries = entries.map(|(index, target)| {
-                let missing =
-                    target_problem(target, namespace, objects).or_else(|| foreign_gateway(target, namespace, gateways));
+                let missing = target_problem(target, namespace, objects)
+                    .or_else(|| foreign_gateway(target, namespace, gateways));
                 let rejection = missing.as_ref().or(invalid.as_ref());
                 let is_used = effects.used_targets.contains(&(policy_index, index));
                 (
@@ -117,8 +119,9 @@ fn conditions(rejection: Option<&Problem>, is_used: bool, issue: Option<&str>) -
         Condition::new("Enforced", rejection.or(unused.as_ref()).or(partial.as_ref())),
     ];
     let invalid = issue.filter(|_| rejection.is_none());
-    conditions
-        .extend(invalid.map(|message| Condition::true_with("PartiallyInvalid", Problem::new("Invalid", message))));
+    conditions.extend(
+        invalid.map(|message| Condition::true_with("PartiallyInvalid", Problem::new("Invalid", message))),
+    );
     conditions
 }
 

@@ -56,11 +56,17 @@ impl Condition {
 
 /// Replaces Weir's conditions in `current` with `new`. `lastTransitionTime` changes only when the status does, and the
 /// conditions of other controllers keep their content and order.
-pub(crate) fn merge_conditions(current: &Value, new: Vec<Condition>, generation: i64, options: &Options) -> Value {
+pub(crate) fn merge_conditions(
+    current: &Value,
+    new: Vec<Condition>,
+    generation: i64,
+    options: &Options,
+) -> Value {
     let type_of = |condition: &Value| condition["type"].as_str().unwrap_or_default().to_owned();
     let mut conditions = current.as_array().cloned().unwrap_or_default();
-    let is_wanted =
-        |r#type: &str| !MANAGED_TYPES.contains(&r#type) || new.iter().any(|condition| condition.r#type == r#type);
+    let is_wanted = |r#type: &str| {
+        !MANAGED_TYPES.contains(&r#type) || new.iter().any(|condition| condition.r#type == r#type)
+    };
     conditions.retain(|condition| is_wanted(&type_of(condition)));
     for wanted in new {
         let (r#type, problem) = (wanted.r#type, wanted.problem);

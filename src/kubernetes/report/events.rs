@@ -114,7 +114,11 @@ fn problems<'s>(status: &'s Value, options: &Options) -> impl Iterator<Item = (&
     own.flat_map(move |part| array_items(&part["conditions"]))
         .filter_map(|condition| {
             let text = |key: &str| condition[key].as_str().unwrap_or_default();
-            let bad_types: &[&str] = if text("status") == "True" { &BAD_IF_TRUE } else { &BAD_IF_FALSE };
+            let bad_types: &[&str] = if text("status") == "True" {
+                &BAD_IF_TRUE
+            } else {
+                &BAD_IF_FALSE
+            };
             let is_wrong = bad_types.contains(&text("type")) && !TRANSIENT_REASONS.contains(&text("reason"));
             (is_wrong && condition["message"] != "").then(|| (text("reason"), text("message")))
         })

@@ -18,5 +18,5 @@ pub use events::Event;
 pub(crate) use events::{ADVISORY, StatusCollector};
 pub use status::Status;
 pub(crate) use status::{ANCESTORS_MAX, StatusEntry, shared_status, updated_status};
-pub(crate) use unenforced::UnenforcedSet;
 pub use unenforced::Unenforced;
+pub(crate) use unenforced::UnenforcedSet;

@@ -31,7 +31,9 @@ impl UnenforcedSet {
     }
 
     pub(crate) fn extend(&mut self, entries: impl IntoIterator<Item = (ObjectKey, String)>) {
-        entries.into_iter().for_each(|(key, message)| self.add(key, message));
+        entries
+            .into_iter()
+            .for_each(|(key, message)| self.add(key, message));
     }
 
     /// Returns all messages about the object `key`, joined into one.

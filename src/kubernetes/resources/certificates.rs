@@ -143,15 +143,14 @@ impl Keychain<'_> {
         let secret = self.objects.parse::<DataObject>(Kind::Secret, name);
         let secret = secret
             .ok_or_else(|| Problem::new("InvalidCertificateRef", format!("Secret `{name}` not found")))?;
-        let authorities = secret.decoded("ca.crt").and_then(|text| extract_pem(text.into_bytes()));
+        let authorities = secret
+            .decoded("ca.crt")
+            .and_then(|text| extract_pem(text.into_bytes()));
         let client = secret
             .data
             .contains_key("tls.crt")
             .then(|| self.named_certificate(name));
-        Ok((
-            authorities.filter(|pem| is_ca_bundle(pem)),
-            client.transpose()?,
-        ))
+        Ok((authorities.filter(|pem| is_ca_bundle(pem)), client.transpose()?))
     }
 
     /// Loads the certificate in the Secret `name`. The caller must be permitted to use that Secret.

@@ -128,8 +128,16 @@ mod tests {
             ("", "*.example.com", Some("*.example.com")),
         ] {
             let intersection = intersection.map(read);
-            assert_eq!(read(one).intersection(&read(other)), intersection.as_ref(), "{one} {other}");
-            assert_eq!(read(other).intersection(&read(one)), intersection.as_ref(), "{other} {one}");
+            assert_eq!(
+                read(one).intersection(&read(other)),
+                intersection.as_ref(),
+                "{one} {other}"
+            );
+            assert_eq!(
+                read(other).intersection(&read(one)),
+                intersection.as_ref(),
+                "{other} {one}"
+            );
         }
     }
 

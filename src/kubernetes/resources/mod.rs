@@ -27,9 +27,11 @@ pub(crate) use hostname::Hostname;
 pub(crate) use kind::{GATEWAY_API, WEIR_GROUP};
 pub use kind::{Kind, Resource};
 pub use manifest::{Json, Manifest};
-pub(crate) use names::{fit_label, has_name_characters, with_hash, is_alphanumeric_or, matches_wildcard};
+pub(crate) use names::{fit_label, has_name_characters, is_alphanumeric_or, matches_wildcard, with_hash};
 pub use objects::{Name, Objects};
-pub(crate) use objects::{ObjectKey, origin_key, origin};
-pub(crate) use parse::{Metadata, Object, Lenient, Reference, array_items, invalid_prefix, split_list, with_prefix};
+pub(crate) use objects::{ObjectKey, origin, origin_key};
+pub(crate) use parse::{
+    Lenient, Metadata, Object, Reference, array_items, invalid_prefix, split_list, with_prefix,
+};
 pub(crate) use problem::{Problem, unsupported};
 pub(crate) use reference_grants::Grants;

@@ -76,7 +76,11 @@ impl Objects {
     }
 
     /// Parses all objects of `kind`. Invalid ones are skipped, and reported in `notes`.
-    pub(crate) fn parse_all<S: DeserializeOwned>(&self, kind: Kind, notes: &mut Vec<String>) -> Vec<Object<'_, S>> {
+    pub(crate) fn parse_all<S: DeserializeOwned>(
+        &self,
+        kind: Kind,
+        notes: &mut Vec<String>,
+    ) -> Vec<Object<'_, S>> {
         self.parse_each(kind, notes).collect()
     }
 

@@ -69,7 +69,8 @@ impl Route<'_> {
 /// Validates all rules. A rule with an invalid action rejects its requests, and a rule with invalid matches is omitted.
 pub(crate) fn validate_rules(routes: &mut [Route<'_>]) {
     let all = routes.iter().enumerate();
-    let all = all.flat_map(|(route_index, route)| (0..route.rules.len()).map(move |index| (route_index, index)));
+    let all =
+        all.flat_map(|(route_index, route)| (0..route.rules.len()).map(move |index| (route_index, index)));
     let all: Vec<_> = all.collect();
     let chunks = all.chunks(dry_run::BATCH_SIZE);
     let rejected: BTreeMap<_, _> = chunks.flat_map(|some| rule_problems(routes, some)).collect();

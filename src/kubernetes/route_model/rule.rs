@@ -179,7 +179,10 @@ impl Action {
         {
             route.set("upstream", upstream.name());
         } else {
-            let backends = self.backends.iter().map(|one| one.to_item(self.error_status, &origin));
+            let backends = self
+                .backends
+                .iter()
+                .map(|one| one.to_item(self.error_status, &origin));
             route.put("upstreams", Item::list(&origin, backends));
         }
         if !self.mirrors.is_empty() {

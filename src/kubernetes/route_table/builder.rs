@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::host_precedence::HostClaims;
-use super::table::{PolicyTargetId, ProxyRoute, GatewayPort, RouteTable};
+use super::table::{GatewayPort, PolicyTargetId, ProxyRoute, RouteTable};
 use crate::backend::Upstream;
-use crate::gateway_api::{Attachment, ServiceState, Gateway, INGRESS_GATEWAY, Listener};
+use crate::gateway_api::{Attachment, Gateway, INGRESS_GATEWAY, Listener, ServiceState};
 use crate::resources::{Hostname, Kind, Name, with_hash};
 use crate::route_model::{Route, Rule};
 
@@ -107,7 +107,11 @@ pub(crate) fn build<'r>(
 }
 
 /// Returns the ports to listen on, and adds the Gateways that exceed the maximum to `unserved`.
-fn sockets(gateways: &[Gateway<'_>], entrances: &[ServiceState], unserved: &mut BTreeSet<usize>) -> Vec<GatewayPort> {
+fn sockets(
+    gateways: &[Gateway<'_>],
+    entrances: &[ServiceState],
+    unserved: &mut BTreeSet<usize>,
+) -> Vec<GatewayPort> {
     let mut sockets = Vec::new();
     for (position, (gateway, entrance)) in gateways.iter().zip(entrances).enumerate() {
         for (port, pod_port) in &entrance.ports {
@@ -116,7 +120,8 @@ fn sockets(gateways: &[Gateway<'_>], entrances: &[ServiceState], unserved: &mut 
             let listeners: Vec<_> = listeners.map(|(index, _)| index).collect();
             let is_served = gateway.problem.is_none() && !listeners.is_empty();
             // The two ports of the Ingresses come last, and capacity is reserved for them.
-            if is_served && sockets.len() >= LISTENERS_MAX - 2 && gateway.object.name.name != INGRESS_GATEWAY {
+            if is_served && sockets.len() >= LISTENERS_MAX - 2 && gateway.object.name.name != INGRESS_GATEWAY
+            {
                 unserved.insert(position);
             } else if is_served {
                 sockets.push(GatewayPort {

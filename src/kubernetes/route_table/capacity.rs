@@ -65,7 +65,11 @@ impl Capacity {
             patterns.values().filter(|pattern| pattern.is_large()).count(),
             upstreams.len(),
         ];
-        if needed.iter().zip(&self.remaining).any(|(needed, left)| needed > left) {
+        if needed
+            .iter()
+            .zip(&self.remaining)
+            .any(|(needed, left)| needed > left)
+        {
             return false;
         }
         for (left, needed) in self.remaining.iter_mut().zip(needed) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use weir_config::Origin;
 
-use super::table::{ProxyRoute, GatewayPort};
+use super::table::{GatewayPort, ProxyRoute};
 use crate::gateway_api::{Attachment, Gateway, attached_listeners};
 use crate::resources::Hostname;
 use crate::route_model::{Action, Match, Route, Rule};
@@ -63,7 +63,8 @@ impl HostClaims {
             }
         }
         let closed = hostnames.iter().filter(|hostname| {
-            hostnames.iter()
+            hostnames
+                .iter()
                 .any(|other| other != *hostname && other.covers(hostname))
         });
         let closed =
@@ -143,8 +144,11 @@ fn priorities(
 ) -> BTreeMap<HostPrecedence, u16> {
     let all = || levels.values().flatten();
     let mut by_host = BTreeMap::new();
-    let is_host_order_enough =
-        all().all(|(host, level)| by_host.insert(host, level).is_none_or(|existing| existing == level));
+    let is_host_order_enough = all().all(|(host, level)| {
+        by_host
+            .insert(host, level)
+            .is_none_or(|existing| existing == level)
+    });
     if is_host_order_enough {
         return BTreeMap::new();
     }

@@ -168,7 +168,11 @@ impl RouteTable<'_> {
         document.put("upstreams", Item::list(&origin, upstreams));
         let routes = self.routes.iter().map(|route| {
             let item = route.to_item(kong);
-            if is_closed(route) { closed_route(&item) } else { item }
+            if is_closed(route) {
+                closed_route(&item)
+            } else {
+                item
+            }
         });
         let mut routes: Vec<Item> = routes.collect();
         if routes.is_empty() {
@@ -192,7 +196,9 @@ impl ProxyRoute<'_> {
             .iter()
             .map(|one| one.to_item(&self.origin, self.priority));
         item.put("matches", Item::list(&self.origin, matches));
-        let kong = kong.route_settings(self.plugin_set).filter(|_| self.source.is_some());
+        let kong = kong
+            .route_settings(self.plugin_set)
+            .filter(|_| self.source.is_some());
         let is_answered = kong.is_some_and(|kong| kong.get("respond").or(kong.get("redirect")).is_some());
         if is_answered {
             self.action.put_common(&mut item);

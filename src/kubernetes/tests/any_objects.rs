@@ -9,7 +9,7 @@ use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 
 use weir_config::{Config, RouteConfig};
-use weir_kubernetes::{Translation, ControllerOptions as Options, Kind, Name, Objects, translate};
+use weir_kubernetes::{ControllerOptions as Options, Kind, Name, Objects, Translation, translate};
 
 /// Panics if a node would reject the configuration that `objects` translate to.
 fn assert_resolves(objects: &Objects, options: &Options, context: &str) -> Translation {
@@ -123,7 +123,8 @@ impl Generator {
             }
             one
         };
-        let mut rule = json!({"matches": self.list_of(3, r#match), "backendRefs": self.list_of(3, Self::backend)});
+        let mut rule =
+            json!({"matches": self.list_of(3, r#match), "backendRefs": self.list_of(3, Self::backend)});
         if self.chance(0.4) {
             rule["filters"] = self.list_of(3, Self::filter);
         }

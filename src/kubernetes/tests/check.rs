@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::check::Manifests;
 use crate::options::Options;
-use crate::{ManifestReport, CheckResult};
+use crate::{CheckResult, ManifestReport};
 
 fn ingress(name: &str, class: Option<&str>, annotations: &Value) -> Value {
     let prefixed =

@@ -70,7 +70,8 @@ fn an_ingress_wildcard_covers_one_label() {
         "
 - {kind: Ingress, name: a, spec: {ingressClassName: weir, rules: [{host: '*.a.test', http: {paths: [{path: /, pathType: Prefix, backend: to(one)}]}}]}}",
     );
-    let answers = ["x.a.test/", "y.x.a.test/", "a.test/"].map(|request| cluster.send(INGRESS_LISTENER, request));
+    let answers =
+        ["x.a.test/", "y.x.a.test/", "a.test/"].map(|request| cluster.send(INGRESS_LISTENER, request));
     assert_eq!(answers, ["infra_one_8080", "404", "404"]);
 }
 
@@ -82,7 +83,8 @@ fn a_default_backend_serves_the_hosts_of_its_own_ingress() {
 - {kind: Ingress, name: b, spec: {ingressClassName: weir, defaultBackend: to(two), rules: [{host: b.test}]}}
 - {kind: Ingress, name: c, spec: {ingressClassName: weir, rules: [{host: c.test, http: {paths: [{path: /, pathType: Prefix, backend: to(three)}]}}]}}",
     );
-    let answers = ["a.test/", "b.test/", "c.test/", "d.test/"].map(|request| cluster.send(INGRESS_LISTENER, request));
+    let answers =
+        ["a.test/", "b.test/", "c.test/", "d.test/"].map(|request| cluster.send(INGRESS_LISTENER, request));
     assert_eq!(
         answers,
         ["infra_one_8080", "infra_two_8080", "infra_three_8080", "404"]

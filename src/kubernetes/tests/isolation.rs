@@ -13,7 +13,10 @@ fn a_request_transformer_is_valid_on_any_route() {
             "- {{kind: HTTPRoute, name: a, annotations: {{konghq.com/plugins: p, konghq.com/strip-path: 'true'}},
     spec: {{parentRefs: [{{name: same}}], rules: [{{matches: [{{path: {{value: /old}}}}], {rule}}}]}}}}{plugins}"
         ));
-        assert!(!cluster.conditions("HTTPRoute a").contains("Unsupported"), "{rule}");
+        assert!(
+            !cluster.conditions("HTTPRoute a").contains("Unsupported"),
+            "{rule}"
+        );
         cluster.route("http_infra_a_0")
     };
     assert_eq!(

@@ -103,6 +103,10 @@ fn the_timeouts_of_ingress_nginx_override_the_defaults() {
         ("proxy-send-timeout: '5'", 60),
         ("proxy-send-timeout: '600', proxy-read-timeout: '5'", 5),
     ] {
-        assert_eq!(timeout_seconds(&single_ingress(annotations).0), [expected; 2], "{annotations}");
+        assert_eq!(
+            timeout_seconds(&single_ingress(annotations).0),
+            [expected; 2],
+            "{annotations}"
+        );
     }
 }

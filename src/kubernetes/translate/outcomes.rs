@@ -42,7 +42,11 @@ impl RouteOutcomes {
         let mut outcomes = BTreeMap::<_, RouteOutcome>::new();
         for (index, (route, parents)) in routes.iter().zip(attachments).enumerate() {
             let is_attached = parents.iter().any(|parent| parent.select_listeners.is_ok());
-            let fits = table.omitted_rules.range((index, 0)..(index + 1, 0)).next().is_none();
+            let fits = table
+                .omitted_rules
+                .range((index, 0)..(index + 1, 0))
+                .next()
+                .is_none();
             let outcome = outcomes.entry(route.key()).or_default();
             outcome.is_accepted |= is_attached && fits && route.rejection().is_none();
         }

@@ -10,14 +10,14 @@ use super::outcomes::RouteOutcomes;
 use crate::backend::{Resolver, TlsPolicies};
 use crate::document::put_all;
 use crate::gateway_api::{
-    Gateway, INGRESS_GATEWAY, Listener, attachment, class_status, gateway_statuses, gateways, route_status, routes,
-    services, tenancy,
+    Gateway, INGRESS_GATEWAY, Listener, attachment, class_status, gateway_statuses, gateways, route_status,
+    routes, services, tenancy,
 };
 use crate::ingress::{self, Ingresses};
 use crate::kong;
 use crate::limit_policy::LimitPolicies;
 use crate::options::Options;
-use crate::report::{Diagnostics, Event, UnenforcedSet, StatusCollector, Status, Unenforced};
+use crate::report::{Diagnostics, Event, Status, StatusCollector, Unenforced, UnenforcedSet};
 use crate::resources::{Grants, Keychain, Kind, Name, Objects, origin_key, unsupported};
 use crate::route_model::Route;
 use crate::route_table::{self, ProxyRoute};
@@ -52,7 +52,10 @@ pub fn translate(objects: &Objects, options: &Options) -> Translation {
 /// Translates `objects`, and also returns the outcome of each object's routes.
 pub(crate) fn translate_with_outcomes(objects: &Objects, options: &Options) -> (Translation, RouteOutcomes) {
     let mut outcomes = RouteOutcomes::default();
-    (run_pipeline(objects, options, None, Some(&mut outcomes)), outcomes)
+    (
+        run_pipeline(objects, options, None, Some(&mut outcomes)),
+        outcomes,
+    )
 }
 
 /// Translates `objects`, and also returns the configuration as a document that can be serialized.
@@ -130,7 +133,11 @@ fn run_pipeline(
     diagnostics.unenforced.extend(kong_config.unenforced.drain(..));
     let policies_of = |gateway: &Name, listener: &Listener| limits.for_listener(gateway, listener);
     let mut table = route_table::build(&gateways, &entrances, &routes, &attachments, policies_of);
-    for gateway in table.unserved_gateways.iter().map(|index| gateways[*index].object.name) {
+    for gateway in table
+        .unserved_gateways
+        .iter()
+        .map(|index| gateways[*index].object.name)
+    {
         let message =
             "some of its ports are not served: the maximum number of listeners or routes has been reached";
         diagnostics.warn((Kind::Gateway, gateway.clone()), message);
@@ -138,7 +145,11 @@ fn run_pipeline(
     let restricted = ingresses.restricted();
     let exposed = table.close_exposed(&routes, &restricted);
     let mut common = options.sync_sections();
-    for (key, item) in kong_config.sections.iter().filter(|(key, _)| *key != "all_routes") {
+    for (key, item) in kong_config
+        .sections
+        .iter()
+        .filter(|(key, _)| *key != "all_routes")
+    {
         common.put(*key, item.clone());
     }
     let requires_auth = |route: &ProxyRoute<'_>| kong_config.requires_auth(route.plugin_set);
@@ -152,7 +163,10 @@ fn run_pipeline(
     let rules = rule_names::make_unique(rules, objects, options, &mut diagnostics.unenforced);
     let assemble = || {
         let mut document = table.to_document(&gateways, &kong_config, |route| effects.closes(route), options);
-        let all_routes = kong_config.sections.iter().filter(|(key, _)| *key == "all_routes");
+        let all_routes = kong_config
+            .sections
+            .iter()
+            .filter(|(key, _)| *key == "all_routes");
         put_all(&mut document, common.entries());
         put_all(&mut document, all_routes.map(|(key, item)| (*key, item)));
         document.put("rules", Item::list(&Origin::Nowhere, rules.iter().cloned()));
@@ -270,7 +284,11 @@ fn report_rejections(
 }
 
 /// Reports the invalid paths of the `restricted` Ingresses, whose address lists are not enforced as written.
-fn report_restricted_paths(routes: &[Route<'_>], restricted: &BTreeSet<&Name>, unenforced: &mut UnenforcedSet) {
+fn report_restricted_paths(
+    routes: &[Route<'_>],
+    restricted: &BTreeSet<&Name>,
+    unenforced: &mut UnenforcedSet,
+) {
     let is_restricted = |route: &&Route<'_>| route.kind == Kind::Ingress && restricted.contains(route.name);
     for route in routes.iter().filter(is_restricted) {
         let problems = route.rules.iter().filter_map(|rule| rule.problem.as_ref());

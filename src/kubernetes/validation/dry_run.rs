@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use weir_config::document::Item;
-use weir_config::{Config, ConfigError, ConfigErrors, Origin, PathStep, HostInfo};
+use weir_config::{Config, ConfigError, ConfigErrors, HostInfo, Origin, PathStep};
 
 use super::salvage::{root_causes, salvage};
 use crate::document::section_of;
@@ -86,7 +86,11 @@ fn repair(rules: &mut [CheckedRule], common: &Item) {
 }
 
 /// Reduces `rules` to their valid parts, each by itself, and passes the problems to `report`. They must have no `deny` list.
-pub(crate) fn salvage_rules(rules: Vec<Item>, common: &Item, mut report: impl FnMut(&Origin, String)) -> Vec<Item> {
+pub(crate) fn salvage_rules(
+    rules: Vec<Item>,
+    common: &Item,
+    mut report: impl FnMut(&Origin, String),
+) -> Vec<Item> {
     let alone = rules.iter().map(|rule| {
         let mut rule = rule.clone();
         rule.take("one_of");

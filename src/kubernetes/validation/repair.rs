@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use weir_config::document::Item;
-use weir_config::{Config, ConfigErrors, Origin, PathStep, HostInfo, maxima};
+use weir_config::{Config, ConfigErrors, HostInfo, Origin, PathStep, maxima};
 
 use super::dry_run::error_message;
 use super::salvage::{root_causes, salvage, without_paths};
@@ -102,7 +102,10 @@ pub(crate) fn closed_route(route: &Item) -> Item {
             closed.put(key, value.clone());
         }
     }
-    closed.put("respond", section_of(route.origin(), &[("status", &CLOSED_STATUS)]));
+    closed.put(
+        "respond",
+        section_of(route.origin(), &[("status", &CLOSED_STATUS)]),
+    );
     closed
 }
 
@@ -228,7 +231,11 @@ impl Draft {
             self.edit("routes", |_, route| {
                 let closes = routes.contains(name(route))
                     || upstreams_of(route).any(|one| services.contains(service_key(one)));
-                Some(if closes { closed_route(route) } else { route.clone() })
+                Some(if closes {
+                    closed_route(route)
+                } else {
+                    route.clone()
+                })
             });
         }
     }
@@ -281,7 +288,9 @@ fn excess_range(list: &str, length: usize) -> Range<usize> {
 /// another TLS setting would make the listener less secure.
 fn repaired_listener(listener: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     let certificates = paths.iter().map(|path| match path {
-        [tls, list, PathStep::Index(_), ..] if tls.is_key("tls") && list.is_key("certificates") => path.get(..3),
+        [tls, list, PathStep::Index(_), ..] if tls.is_key("tls") && list.is_key("certificates") => {
+            path.get(..3)
+        }
         _ => None,
     });
     let rest = without_paths(listener, &certificates.collect::<Option<Vec<_>>>()?)?;

@@ -7,7 +7,7 @@ use weir_config::document::Item;
 use crate::document::text_at;
 use crate::options::Options;
 use crate::report::UnenforcedSet;
-use crate::resources::{Objects, with_hash, origin_key};
+use crate::resources::{Objects, origin_key, with_hash};
 
 /// Makes the names of `rules` unique, and removes `one_of` from a rule that is alone in its set. Counters are keyed by rule name,
 /// so the configuration file, and then the older object, keeps a contested name. The other rule gets a suffix, and so does one whose

@@ -71,10 +71,15 @@ fn weakens_deny(rule: &Item, path: &[PathStep]) -> bool {
         [_, PathStep::Index(index)] => Some(*index),
         _ => (listed.len() == 1).then_some(0),
     };
-    let Some((index, Some(selector))) = index.and_then(|index: usize| Some((index, listed.get(index)?))) else {
+    let Some((index, Some(selector))) = index.and_then(|index: usize| Some((index, listed.get(index)?)))
+    else {
         return true;
     };
-    let is_redundant = listed.iter().take(index).flatten().any(|other| other.covers(selector));
+    let is_redundant = listed
+        .iter()
+        .take(index)
+        .flatten()
+        .any(|other| other.covers(selector));
     // A consumer or group that does not exist matches no request.
     let denies_audience = key == "deny" && entries("for").iter().flatten().any(|only| selector.covers(only));
     let matches_nobody = matches!(selector, Selector::Consumer(_) | Selector::Group(_)) && !denies_audience;

@@ -26,7 +26,7 @@ use weir_telemetry::problem::EVENT_TTL;
 
 use ban_log::BanLog;
 use denials::DenialCounters;
-use sharded::{ShardedMap, Sharded};
+use sharded::{Sharded, ShardedMap};
 use unenforced::UnenforcedRules;
 use waits::WaitCounts;
 

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use weir_config::{BoundedConfig, Config};
 use weir_core::UnixMillis;
-use weir_core::decide::{Admission, Charge, Decision, SyncAction, Limiter};
+use weir_core::decide::{Admission, Charge, Decision, Limiter, SyncAction};
 use weir_telemetry::clock::wall_clock;
 
 use crate::counts::DecisionCounts;
@@ -95,7 +95,12 @@ impl WaitBudget {
 impl Decider {
     /// Creates a decider that wakes replication with `wake_gossip`, and records waits in `counts`.
     #[must_use]
-    pub fn new(config: &Config, limiter: Arc<Limiter>, wake_gossip: GossipWaker, counts: Arc<DecisionCounts>) -> Self {
+    pub fn new(
+        config: &Config,
+        limiter: Arc<Limiter>,
+        wake_gossip: GossipWaker,
+        counts: Arc<DecisionCounts>,
+    ) -> Self {
         Self {
             limiter,
             gossip_waker: wake_gossip,

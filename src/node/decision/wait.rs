@@ -18,7 +18,7 @@ use weir_telemetry::clock::wall_clock;
 
 use super::announce::GossipWaker;
 use super::slots::Slots;
-use crate::counts::waits::{WaitOutcome, WaitLog};
+use crate::counts::waits::{WaitLog, WaitOutcome};
 
 /// Waits for tokens and leases on behalf of a request, using this node's limiter and, through replication, its peers.
 #[derive(Clone, Copy)]

@@ -159,10 +159,12 @@ impl ClusterState {
 
 impl AuditedLimit {
     fn problem(&self) -> Option<Problem> {
-        (self.mode != SyncMode::Local && self.excess_ratio > EXCESS_RATIO_MAX).then(|| Problem::LimitExceeded {
-            rule: self.rule.clone(),
-            period: self.period.clone(),
-            percent: (self.excess_ratio * 100.0).round() as u64,
+        (self.mode != SyncMode::Local && self.excess_ratio > EXCESS_RATIO_MAX).then(|| {
+            Problem::LimitExceeded {
+                rule: self.rule.clone(),
+                period: self.period.clone(),
+                percent: (self.excess_ratio * 100.0).round() as u64,
+            }
         })
     }
 }
@@ -212,7 +214,9 @@ fn credential_mismatches(members: &[Member], digests: &BTreeMap<ReplicaId, Strin
         return BTreeSet::new();
     };
     let others = members.iter().filter(|member| {
-        digests.get(&member.replica).is_some_and(|digest| digest != local_digest)
+        digests
+            .get(&member.replica)
+            .is_some_and(|digest| digest != local_digest)
             && !identity_keys_differ(&this.attributes.config_digest, &member.attributes.config_digest)
     });
     others.map(|member| peers::incarnation(&member.replica)).collect()

@@ -19,7 +19,11 @@ pub(crate) struct WorkerListener {
 impl WorkerListener {
     /// Returns the listeners of `plan` in order, reusing the `existing` handles where possible. The other handles are marked as
     /// removed, with `previous` as their last plan.
-    pub(crate) fn reconcile(existing: &[Rc<Self>], previous: &Rc<WorkerConfig>, plan: &WorkerConfig) -> Vec<Rc<Self>> {
+    pub(crate) fn reconcile(
+        existing: &[Rc<Self>],
+        previous: &Rc<WorkerConfig>,
+        plan: &WorkerConfig,
+    ) -> Vec<Rc<Self>> {
         let listeners = plan.listeners.iter().enumerate();
         let updated = listeners.map(|(index, listening)| {
             let found = existing.iter().find(|old| Arc::ptr_eq(&old.listening, listening));

@@ -29,10 +29,10 @@ use crate::protocol::http2::{RecentValues, detach_values};
 use crate::runtime::memory_budget::Pressure;
 use crate::state::connection_limit::ClientSlot;
 use crate::state::generation::WorkerConfig;
-use crate::upstream::{TunnelStream, PinnedConnection};
+use crate::upstream::{PinnedConnection, TunnelStream};
 use io_state::ConnectionIo;
 use listener::WorkerListener;
-use timeouts::{TimeoutTicks, TimeoutStatus, ActivityTracker};
+use timeouts::{ActivityTracker, TimeoutStatus, TimeoutTicks};
 
 /// The estimated buffer sizes of a blocked body, of incomplete request headers, and of an idle connection. They only rank
 /// connections and size one round of load shedding; the next memory sample shows the real effect.
@@ -209,7 +209,10 @@ impl Connection {
         if self.is_draining() {
             timeouts.discard = timeouts.discard_draining;
         }
-        match self.activity.check(&self.io_state, self.in_flight.get(), now, &timeouts) {
+        match self
+            .activity
+            .check(&self.io_state, self.in_flight.get(), now, &timeouts)
+        {
             // Polling a blocked connection records how much the client has received.
             TimeoutStatus::Active if self.io_state.is_blocked() => self.wake(),
             // Its upload window may grow again.
@@ -251,7 +254,10 @@ impl Connection {
         if io_state.is_aborted() {
             return 0;
         }
-        let responses = self.activity.waiting_bodies().max(u32::from(io_state.is_blocked()));
+        let responses = self
+            .activity
+            .waiting_bodies()
+            .max(u32::from(io_state.is_blocked()));
         let requests = u32::from(io_state.is_in_body() && !io_state.awaits_body());
         let blocked = u64::from(responses + requests) * BLOCKED_BODY_BYTES + self.upload_bytes.get() as u64;
         match self.in_flight.get() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use weir_config::ProxyConfig;
 
 use super::io_state::ConnectionIo;
-use crate::protocol::body::{CLOSING_TIMEOUT, RateCheck, LINGER_TIMEOUT};
+use crate::protocol::body::{CLOSING_TIMEOUT, LINGER_TIMEOUT, RateCheck};
 use crate::protocol::http1::Violation;
 
 /// How long a connection stays open after its request body was rejected as too slow, so that the client can notice.
@@ -220,7 +220,10 @@ impl ActivityTracker {
         if !waits || is_blocked != was_blocked {
             self.send_rate.restart(acked);
         }
-        waits && !self.send_rate.is_met(acked, timeouts.send, timeouts.send_bytes_min)
+        waits
+            && !self
+                .send_rate
+                .is_met(acked, timeouts.send, timeouts.send_bytes_min)
     }
 
     fn check_activity(&self, io_count: u32, now: u32, timeout: u32) -> TimeoutStatus {
@@ -249,7 +252,11 @@ impl ActivityTracker {
             let since = self.head_since.get().unwrap_or(now);
             self.head_since.set(Some(since));
             let is_late = now.wrapping_sub(since) > timeouts.head;
-            return if is_late { TimeoutStatus::Expired } else { TimeoutStatus::Active };
+            return if is_late {
+                TimeoutStatus::Expired
+            } else {
+                TimeoutStatus::Active
+            };
         }
         if idle_ticks > idle.saturating_add(timeouts.head) {
             TimeoutStatus::Expired
@@ -271,7 +278,11 @@ impl ActivityTracker {
             self.slow_body_ticks.set(0);
             return TimeoutStatus::Active;
         }
-        if !io_state.awaits_body() || self.receive_rate.is_met(bytes, timeouts.body, timeouts.body_bytes_min) {
+        if !io_state.awaits_body()
+            || self
+                .receive_rate
+                .is_met(bytes, timeouts.body, timeouts.body_bytes_min)
+        {
             return TimeoutStatus::Active;
         }
         // The body fails once; the connection is closed if it is still open after the grace period.
@@ -305,23 +316,42 @@ mod tests {
     };
 
     /// Returns the number of ticks from `begin` until the first timeout, and its status.
-    fn first_timeout(activity: &ActivityTracker, io_state: &ConnectionIo, in_flight: u32, begin: u32) -> (u32, TimeoutStatus) {
+    fn first_timeout(
+        activity: &ActivityTracker,
+        io_state: &ConnectionIo,
+        in_flight: u32,
+        begin: u32,
+    ) -> (u32, TimeoutStatus) {
         let check = |tick| (tick, activity.check(io_state, in_flight, begin + tick, &TIMEOUTS));
         let mut ticks = (1..100).map(check);
-        ticks.find(|(_, status)| *status != TimeoutStatus::Active).unwrap()
+        ticks
+            .find(|(_, status)| *status != TimeoutStatus::Active)
+            .unwrap()
     }
 
     #[test]
     fn a_silent_client_is_stuck_before_its_first_request_and_idle_after() {
         let (activity, io_state) = (ActivityTracker::new(0), ConnectionIo::default());
-        assert_eq!(first_timeout(&activity, &io_state, 0, 0), (4, TimeoutStatus::Expired));
+        assert_eq!(
+            first_timeout(&activity, &io_state, 0, 0),
+            (4, TimeoutStatus::Expired)
+        );
         activity.end_request(&io_state, 20);
-        assert_eq!(first_timeout(&activity, &io_state, 0, 20), (11, TimeoutStatus::Idle));
-        assert_eq!(activity.check(&io_state, 0, 34, &TIMEOUTS), TimeoutStatus::Expired);
+        assert_eq!(
+            first_timeout(&activity, &io_state, 0, 20),
+            (11, TimeoutStatus::Idle)
+        );
+        assert_eq!(
+            activity.check(&io_state, 0, 34, &TIMEOUTS),
+            TimeoutStatus::Expired
+        );
         // A head that arrives has its own time.
         activity.end_request(&io_state, 40);
         io_state.count_read();
-        assert_eq!(first_timeout(&activity, &io_state, 0, 40), (5, TimeoutStatus::Expired));
+        assert_eq!(
+            first_timeout(&activity, &io_state, 0, 40),
+            (5, TimeoutStatus::Expired)
+        );
     }
 
     #[test]
@@ -344,7 +374,10 @@ mod tests {
         io_state.set_body_state(true, true);
         assert_eq!(check(), TimeoutStatus::SlowBody);
         io_state.fail_body(Violation::BodyTooSlow);
-        assert_eq!(first_timeout(&activity, &io_state, 1, 0).1, TimeoutStatus::Expired);
+        assert_eq!(
+            first_timeout(&activity, &io_state, 1, 0).1,
+            TimeoutStatus::Expired
+        );
     }
 
     #[test]
@@ -377,7 +410,10 @@ mod tests {
             io_state.set_blocked(untaken);
             assert_eq!(check(), TimeoutStatus::Active);
         }
-        assert_eq!(first_timeout(&activity, &io_state, 1, 0).1, TimeoutStatus::Expired);
+        assert_eq!(
+            first_timeout(&activity, &io_state, 1, 0).1,
+            TimeoutStatus::Expired
+        );
         // As long as room comes and goes, it moves.
         for _ in 0..20 {
             io_state.count_write(0);
@@ -387,7 +423,10 @@ mod tests {
         }
         // Its request has ended, and the client still has to take the response.
         activity.end_request(&io_state, 0);
-        assert_eq!(first_timeout(&activity, &io_state, 0, 0).1, TimeoutStatus::Expired);
+        assert_eq!(
+            first_timeout(&activity, &io_state, 0, 0).1,
+            TimeoutStatus::Expired
+        );
     }
 
     #[test]
@@ -398,9 +437,15 @@ mod tests {
             if tick % 5 == 0 {
                 io_state.count_write(1);
             }
-            assert_eq!(activity.check(&io_state, 1, tick, &TIMEOUTS), TimeoutStatus::Active);
+            assert_eq!(
+                activity.check(&io_state, 1, tick, &TIMEOUTS),
+                TimeoutStatus::Active
+            );
         }
-        assert_eq!(first_timeout(&activity, &io_state, 1, 15), (7, TimeoutStatus::Expired));
+        assert_eq!(
+            first_timeout(&activity, &io_state, 1, 15),
+            (7, TimeoutStatus::Expired)
+        );
     }
 
     #[test]
@@ -408,12 +453,18 @@ mod tests {
         let (activity, io_state) = (ActivityTracker::new(0), ConnectionIo::default());
         activity.check(&io_state, 0, 1, &TIMEOUTS);
         io_state.start_lingering();
-        assert_eq!(first_timeout(&activity, &io_state, 0, 1), (3, TimeoutStatus::Expired));
+        assert_eq!(
+            first_timeout(&activity, &io_state, 0, 1),
+            (3, TimeoutStatus::Expired)
+        );
         let (activity, io_state) = (ActivityTracker::new(0), ConnectionIo::default());
         io_state.start_lingering();
         for tick in 0..9 {
             io_state.count_read();
-            assert_eq!(activity.check(&io_state, 0, tick, &TIMEOUTS), TimeoutStatus::Active);
+            assert_eq!(
+                activity.check(&io_state, 0, tick, &TIMEOUTS),
+                TimeoutStatus::Active
+            );
         }
         io_state.count_read();
         assert_eq!(activity.check(&io_state, 0, 9, &TIMEOUTS), TimeoutStatus::Expired);

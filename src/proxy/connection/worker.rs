@@ -25,7 +25,7 @@ use super::{Connection, Signal};
 use crate::protocol::headers::correlation_id::CorrelationIds;
 use crate::protocol::headers::date::DateCache;
 use crate::protocol::headers::forwarded::ClientPeer;
-use crate::route::{WeightedSplit, SplitBalancer};
+use crate::route::{SplitBalancer, WeightedSplit};
 use crate::runtime::memory_budget::{MemoryBudget, Pressure};
 use crate::runtime::ticks::TickClock;
 use crate::state::connection_limit::ClientSlots;

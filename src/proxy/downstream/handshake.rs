@@ -19,7 +19,7 @@ use crate::state::generation::ListenerOptions;
 use crate::telemetry::metrics::TransportFailure;
 use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
-use crate::transport::tls::{ALPN_HTTP2, ALPN_HTTP11, TlsConnection, ClientCertificate, TlsTerminator};
+use crate::transport::tls::{ALPN_HTTP2, ALPN_HTTP11, ClientCertificate, TlsConnection, TlsTerminator};
 
 /// How long a handshake in progress may continue once the worker drains. The client's first request may be on its way, and even
 /// the slowest links finish the handshake in this time.

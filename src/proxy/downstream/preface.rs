@@ -19,20 +19,26 @@ use crate::transport::write_through::write_through;
 const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Reads until the HTTP version is known. Returns `None` if the client or the worker closes the connection first.
-pub(crate) async fn read_preface(connection: &Connection, mut stream: ClientStream) -> Option<PrefixedStream> {
+pub(crate) async fn read_preface(
+    connection: &Connection,
+    mut stream: ClientStream,
+) -> Option<PrefixedStream> {
     if poll_fn(|cx| Poll::Ready(connection.poll_signal(cx))).await == Signal::Drain {
         // The runtime must poll its sockets to find the request of a client that was just accepted.
         tokio::task::yield_now().await;
     }
     let mut input = ReadBuffer::for_requests();
-    let is_read = poll_fn(
-        |cx| match (poll_preface(&mut input, &mut stream, cx), connection.poll_signal(cx)) {
+    let is_read = poll_fn(|cx| {
+        match (
+            poll_preface(&mut input, &mut stream, cx),
+            connection.poll_signal(cx),
+        ) {
             (Poll::Ready(is_read), _) => Poll::Ready(is_read),
             (Poll::Pending, Signal::Close) => Poll::Ready(false),
             (Poll::Pending, Signal::Drain) if input.bytes.is_empty() => Poll::Ready(false),
             (Poll::Pending, _) => Poll::Pending,
-        },
-    );
+        }
+    });
     if !is_read.await || !stream.alpn_allows(input.bytes.starts_with(PREFACE)) {
         return None;
     }

@@ -342,7 +342,10 @@ mod tests {
     fn the_client_is_known_before_extensions_have_come() {
         let largest = v2(0x21, 0x21, &[0; u16::MAX as usize]);
         let known = complete(Some("[::]:0"), HEADER_BYTES_MAX);
-        assert_eq!(parse_partial(&largest[..V2_FIXED_BYTES + V6_ADDRESS_BYTES]), known);
+        assert_eq!(
+            parse_partial(&largest[..V2_FIXED_BYTES + V6_ADDRESS_BYTES]),
+            known
+        );
         assert_eq!(
             parse_partial(&largest[..V2_FIXED_BYTES + V6_ADDRESS_BYTES - 1]),
             Ok(ParseStatus::Partial)

@@ -11,7 +11,7 @@ use weir_config::ProxyConfig;
 
 use super::handshake::{Established, establish};
 use super::http1::Http1Connection;
-use super::http2::{Shutdown, Http2Connection};
+use super::http2::{Http2Connection, Shutdown};
 use super::linger::await_delivery;
 use super::preface::read_preface;
 use super::tls_passthrough::relay;
@@ -25,7 +25,11 @@ use crate::state::generation::ListenerOptions;
 /// Serves a connection from its first byte to its last.
 ///
 /// The future holds only the state that each HTTP/1 request uses. Everything else is boxed.
-pub(crate) fn serve(guard: ConnectionGuard, stream: TcpStream, options: Rc<ListenerOptions>) -> impl Future<Output = ()> {
+pub(crate) fn serve(
+    guard: ConnectionGuard,
+    stream: TcpStream,
+    options: Rc<ListenerOptions>,
+) -> impl Future<Output = ()> {
     let opening = Box::pin(open(Rc::clone(&guard.connection), stream, options));
     async move {
         let connection = &guard.connection;
@@ -71,7 +75,10 @@ async fn open(
     let plan = connection.plan();
     let config = &plan.shared.config().proxy;
     if !io.is_http2() {
-        return Some((Http1Connection::new(&connection, io, request_limits(config)), slot));
+        return Some((
+            Http1Connection::new(&connection, io, request_limits(config)),
+            slot,
+        ));
     }
     connection.set_http2();
     let http = Http2Connection::new(&connection, io, config);

@@ -91,7 +91,11 @@ impl ClientHello {
 }
 
 /// Routes the connection like `GET /` for its server name. `None` if that route terminates TLS, or if there is none.
-pub(crate) fn find_target(connection: &Connection, hello: &ClientHello, client: std::net::IpAddr) -> Option<PassthroughTarget> {
+pub(crate) fn find_target(
+    connection: &Connection,
+    hello: &ClientHello,
+    client: std::net::IpAddr,
+) -> Option<PassthroughTarget> {
     let plan = connection.plan();
     let (route, _) = plan.shared.route(&MatchInput {
         listener: connection.listener().index(),
@@ -145,7 +149,11 @@ async fn connect_and_copy(connection: &Rc<Connection>, passthrough: Passthrough)
     let connected = upstream.connect_tcp(hash).await;
     // A reload can now free it.
     drop(upstream);
-    count(connected.as_ref().map_or(AccessOutcome::Failed, |_| AccessOutcome::Allowed));
+    count(
+        connected
+            .as_ref()
+            .map_or(AccessOutcome::Failed, |_| AccessOutcome::Allowed),
+    );
     let mut server = connected.map_err(|error| io::Error::other(error.to_string()))?;
     server.write_all(&passthrough.hello).await?;
     let mut client = TrackedStream {

@@ -114,7 +114,11 @@ fn log_decision(context: &RequestContext<'_>, limits: &RateLimitState<'_>) {
 
 /// Logs the final status and its source. `origin` is `None` if the client disconnected before there was a response.
 #[inline]
-pub(super) fn request_finished(context: &RequestContext<'_>, status: StatusCode, origin: Option<&ResponseOrigin>) {
+pub(super) fn request_finished(
+    context: &RequestContext<'_>,
+    status: StatusCode,
+    origin: Option<&ResponseOrigin>,
+) {
     if_debug(move || {
         let (source, rejection) = match origin {
             Some(ResponseOrigin::Upstream(_)) => ("upstream", None),

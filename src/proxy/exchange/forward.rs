@@ -18,16 +18,16 @@ use super::llm::admit;
 use super::mirror::mirror;
 use super::report::RequestReport;
 use super::request::context::RequestContext;
-use super::response::reply::{LocalReply, ForwardedResponse, UpstreamTimes};
+use super::response::reply::{ForwardedResponse, LocalReply, UpstreamTimes};
 use crate::local_reply::Rejection;
-use crate::protocol::body::{InboundBody, UploadMonitor, RequestBody};
+use crate::protocol::body::{InboundBody, RequestBody, UploadMonitor};
 use crate::protocol::headers::forwarded::X_FORWARDED_PREFIX;
 use crate::protocol::headers::hop_by_hop;
 use crate::protocol::headers::writer::{ADDED_HEADER_BYTES, HeaderLines};
 use crate::protocol::http1::Violation;
 use crate::route::policy::authentication;
 use crate::runtime::memory_budget::Pressure;
-use crate::upstream::{ForwardParams, SendOptions, HashInput, Attempts, UpstreamError};
+use crate::upstream::{Attempts, ForwardParams, HashInput, SendOptions, UpstreamError};
 
 /// A request that is ready to be sent to its upstream.
 pub(super) struct OutboundRequest<'r> {
@@ -40,7 +40,11 @@ pub(super) struct OutboundRequest<'r> {
 
 impl<'r> OutboundRequest<'r> {
     /// Builds the upstream request from a client's request.
-    pub(super) fn new(target: &'r ForwardTarget<'r>, request: Request<InboundBody>, report: &RequestReport<'r>) -> Self {
+    pub(super) fn new(
+        target: &'r ForwardTarget<'r>,
+        request: Request<InboundBody>,
+        report: &RequestReport<'r>,
+    ) -> Self {
         let (route, forwarding) = (target.route, target.forwarding);
         let context = report.context();
         let upgrade = hop_by_hop::requested_upgrade(&request);
@@ -67,7 +71,8 @@ impl<'r> OutboundRequest<'r> {
         });
         let version = std::mem::replace(&mut parts.version, Version::HTTP_11);
         let is_inspected = route.needs_request_headers() || forwarding.needs_headers();
-        let mut lines = (upstream.is_http1() && !is_inspected).then(|| HeaderLines::with_capacity(ADDED_HEADER_BYTES));
+        let mut lines =
+            (upstream.is_http1() && !is_inspected).then(|| HeaderLines::with_capacity(ADDED_HEADER_BYTES));
         hop_by_hop::prepare_request(
             (&mut parts.headers, lines.as_mut()),
             version,
@@ -162,7 +167,10 @@ impl<'r> OutboundRequest<'r> {
     ///
     /// # Errors
     /// The upstream gave no usable response, or the request body failed.
-    pub(super) async fn send(&mut self, context: &RequestContext<'_>) -> Result<ForwardedResponse, LocalReply> {
+    pub(super) async fn send(
+        &mut self,
+        context: &RequestContext<'_>,
+    ) -> Result<ForwardedResponse, LocalReply> {
         let sent_at = self.attempts.started();
         let answer = self.attempts.response().await;
         let (attempts, upload) = (&self.attempts, self.upload.as_deref());
@@ -210,7 +218,11 @@ fn set_caller_headers<'r>(
 }
 
 /// Converts `error` to the rejection that the client receives. `upload` is the progress of an HTTP/2 request body.
-fn to_rejection(context: &RequestContext<'_>, error: UpstreamError, upload: Option<&UploadMonitor>) -> Rejection {
+fn to_rejection(
+    context: &RequestContext<'_>,
+    error: UpstreamError,
+    upload: Option<&UploadMonitor>,
+) -> Rejection {
     let is_too_slow = upload.is_some_and(UploadMonitor::is_too_slow);
     let body_error = if is_too_slow {
         Some(Violation::BodyTooSlow)

@@ -17,7 +17,7 @@ use super::response::body::discard;
 use crate::connection::worker::Worker;
 use crate::protocol::body::RequestBody;
 use crate::route::Forwarding;
-use crate::upstream::{MirrorPermit, ForwardParams, SendOptions, PinnedConnection, HashInput, Attempts};
+use crate::upstream::{Attempts, ForwardParams, HashInput, MirrorPermit, PinnedConnection, SendOptions};
 
 /// How long a mirror's response is read so that its connection can be reused. Most responses end within this time.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);

@@ -67,7 +67,10 @@ where
 }
 
 /// Runs the authentication steps that may wait, and then admits the request.
-async fn authenticate<'c>(routed: RoutedRequest<'_, 'c>, report: &mut RequestReport<'c>) -> Result<ForwardTarget<'c>, LocalReply> {
+async fn authenticate<'c>(
+    routed: RoutedRequest<'_, 'c>,
+    report: &mut RequestReport<'c>,
+) -> Result<ForwardTarget<'c>, LocalReply> {
     let (context, request, route) = (routed.context, routed.request, routed.route);
     let mut attempt = None;
     if failed_logins::is_limited(&routed) {
@@ -133,7 +136,11 @@ pub(crate) fn serve(
                 .await;
             let mut is_read = false;
             let reply = match decided.unwrap_or_else(|| Err(context.reject_for_memory().into())) {
-                Ok(target) => OutboundRequest::new(&target, request, &report).send(&context).await,
+                Ok(target) => {
+                    OutboundRequest::new(&target, request, &report)
+                        .send(&context)
+                        .await
+                }
                 Err(local) => {
                     is_read = discard(request, connection.uploads()).await;
                     Err(local)

@@ -145,7 +145,10 @@ impl<'c> RequestReport<'c> {
         }
         if let Some(responses) = self.response_counters() {
             responses.add(status, response.ready_at - self.context.started);
-            if matches!(response.origin, ResponseOrigin::Rejection(Rejection::RateLimited(_))) {
+            if matches!(
+                response.origin,
+                ResponseOrigin::Rejection(Rejection::RateLimited(_))
+            ) {
                 responses.rate_limited.add(1);
             }
         }

@@ -12,12 +12,12 @@ use super::report::RequestReport;
 use super::request::context::RequestContext;
 use super::response::reply::LocalReply;
 use crate::local_reply::Rejection;
-use crate::protocol::body::{InboundBody, Http1Body};
+use crate::protocol::body::{Http1Body, InboundBody};
 use crate::protocol::headers::forwarded::client_scheme;
 use crate::rate_limit::charge::RequestAttrs;
 use crate::route::{
-    ActionInput, Destination, ResolvedRoute, PathForm, RouteState, RouteOutcome, PolicyContext, MatchInput, covers_decoded, has_encoding,
-    are_harmless, may_keep_dots, route_with_parameters,
+    ActionInput, Destination, MatchInput, PathForm, PolicyContext, ResolvedRoute, RouteOutcome, RouteState,
+    are_harmless, covers_decoded, has_encoding, may_keep_dots, route_with_parameters,
 };
 use crate::state::shared::ProxyShared;
 
@@ -139,9 +139,9 @@ fn check_decoded<'c>(
         },
     )?;
     match other {
-        Some(other) if !covers_decoded(sent, (&decoded, other), routes, slashes) => Err(Rejection::BadRequest(
-            "the request path is ambiguous because of encoded punctuation",
-        )),
+        Some(other) if !covers_decoded(sent, (&decoded, other), routes, slashes) => Err(
+            Rejection::BadRequest("the request path is ambiguous because of encoded punctuation"),
+        ),
         _ => Ok(()),
     }
 }
@@ -196,7 +196,9 @@ impl<'c> RoutedRequest<'_, 'c> {
             may_keep_dots: self.may_keep_dots,
         };
         let slashes = self.context.shared().config().routing.escaped_slashes;
-        destination.resolve(self.path_match, &original, slashes).map_err(bad_path)
+        destination
+            .resolve(self.path_match, &original, slashes)
+            .map_err(bad_path)
     }
 }
 

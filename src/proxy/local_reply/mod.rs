@@ -10,4 +10,4 @@ pub(crate) mod refusal;
 mod render;
 
 pub(crate) use refusal::Rejection;
-pub(crate) use render::{ReplyFormat, LlmError, render_rejection};
+pub(crate) use render::{LlmError, ReplyFormat, render_rejection};

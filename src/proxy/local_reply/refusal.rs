@@ -50,7 +50,10 @@ pub(crate) enum Rejection {
     /// The request body has a transfer coding that Weir cannot forward.
     UnsupportedCoding,
     /// The route's `ip_restriction` does not allow the client's address.
-    IpRestricted { status: StatusCode, default_message: Box<str> },
+    IpRestricted {
+        status: StatusCode,
+        default_message: Box<str>,
+    },
     /// A route with `llm` rejects the request's body or model, with this status and message.
     Llm(StatusCode, Box<str>),
     /// The route has no upstream for the request, and responds with this status.
@@ -68,7 +71,9 @@ impl Rejection {
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
             Self::AccessDenied(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::JwksUnavailable | Self::Overloaded | Self::AuthService(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::JwksUnavailable | Self::Overloaded | Self::AuthService(_) => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             Self::RateLimited(response) => response.status,
             Self::TooManyHeaders => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
             Self::ServerOptions => StatusCode::OK,
@@ -119,7 +124,11 @@ impl Rejection {
     /// Returns the message for the client: the custom one if there is one, or else the default.
     pub(crate) fn client_message(&self) -> &str {
         match self {
-            Self::IpRestricted { default_message: message, .. } | Self::Llm(_, message) => message,
+            Self::IpRestricted {
+                default_message: message,
+                ..
+            }
+            | Self::Llm(_, message) => message,
             Self::RateLimited(response) => &response.message,
             _ => self.default_message(),
         }
@@ -136,7 +145,9 @@ impl Rejection {
             Self::Overloaded => "the gateway is overloaded",
             Self::JwksUnavailable => "the token issuer's signing keys are not available yet",
             Self::AccessDenied(DenyReason::Denylist) => "Access denied",
-            Self::AccessDenied(DenyReason::MissingKey) => "the request is missing a value required for rate limiting",
+            Self::AccessDenied(DenyReason::MissingKey) => {
+                "the request is missing a value required for rate limiting"
+            }
             Self::RateLimited(_) => "API rate limit exceeded",
             Self::TooManyHeaders => "too many request headers",
             Self::ServerOptions => "see the Allow header for supported methods",

@@ -107,7 +107,12 @@ pub(crate) fn render_rejection<B>(
         _ => {
             let (content_type, text) = match llm {
                 Some(error) => error.render(rejection.status(), request_id),
-                None => render(format.format, rejection.client_message(), rejection.fault(), request_id),
+                None => render(
+                    format.format,
+                    rejection.client_message(),
+                    rejection.fault(),
+                    request_id,
+                ),
             };
             (Some(HeaderValue::from_static(content_type)), text)
         }

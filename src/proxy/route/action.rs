@@ -7,7 +7,9 @@ use http::StatusCode;
 use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::{PathAndQuery, Uri};
 use weir_auth::Caller;
-use weir_config::request::path::{EscapedSlashes, PathError, RequestPath, RawPath, normalize, with_leading_slash};
+use weir_config::request::path::{
+    EscapedSlashes, PathError, RawPath, RequestPath, normalize, with_leading_slash,
+};
 use weir_config::{
     Forward, HeaderChanges, Mirror, PathChange, PathMatch, QueryChanges, Redirect, RouteAction, RouteConfig,
     RouteMatch, Target, UpstreamConfig, UpstreamHost, UrlScheme,
@@ -17,7 +19,7 @@ use super::destination::NO_UPSTREAM_STATUS;
 use super::direct_response::{DirectResponse, StaticResponse};
 use super::matching::host::without_port;
 use super::rewrite::headers::apply;
-use super::rewrite::path::{rewrite_path, removed_prefix};
+use super::rewrite::path::{removed_prefix, rewrite_path};
 use super::rewrite::query::rewrite_query;
 use super::rewrite::template::{TemplateInput, Templates};
 use crate::upstream::Timeouts;

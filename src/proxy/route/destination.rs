@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::{HeaderMap, StatusCode, Uri};
 use weir_auth::Caller;
 use weir_config::request::path::{EscapedSlashes, PathError};
-use weir_config::{SplitAction, PathMatch, RouteConfig, WeightedAction};
+use weir_config::{PathMatch, RouteConfig, SplitAction, WeightedAction};
 use weir_node::Sharded;
 
 use super::action::{Action, ActionInput, Forwarding, RouteOutcome, UpstreamsByName};

@@ -35,7 +35,9 @@ pub(crate) use matching::host::normalize_host;
 pub(crate) use matching::router::{MatchedRoute, Router};
 pub(crate) use path::dot_segments::may_keep_dots;
 pub(crate) use path::escaped_slashes::are_harmless;
-pub(crate) use path::parameters::{ResolvedRoute, PathForm, covers_decoded, has_encoding, route_with_parameters};
-pub(crate) use policy::checks::{PolicyState, PolicyContext};
+pub(crate) use path::parameters::{
+    PathForm, ResolvedRoute, covers_decoded, has_encoding, route_with_parameters,
+};
+pub(crate) use policy::checks::{PolicyContext, PolicyState};
 pub(crate) use state::RouteState;
 pub(crate) use weighted_split::SplitBalancer;

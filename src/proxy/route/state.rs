@@ -13,7 +13,7 @@ use crate::route::destination::{Accounting, Destination, WeightedSplit};
 use crate::route::direct_response::DirectResponse;
 use crate::route::llm::LlmRoute;
 use crate::route::policy::authentication::RouteAuth;
-use crate::route::policy::checks::{PolicyState, PolicyChecks, PolicyContext};
+use crate::route::policy::checks::{PolicyChecks, PolicyContext, PolicyState};
 use crate::route::rewrite;
 
 /// A route, compiled from its configuration.
@@ -85,7 +85,10 @@ impl RouteState {
     }
 
     /// Returns the destination of the next request. For a weighted split, `pick` selects its index.
-    pub(crate) fn next_destination(&self, pick: impl FnOnce(&WeightedSplit) -> Option<usize>) -> &Destination {
+    pub(crate) fn next_destination(
+        &self,
+        pick: impl FnOnce(&WeightedSplit) -> Option<usize>,
+    ) -> &Destination {
         let Some(split) = &self.split else {
             return &self.destination;
         };

@@ -21,7 +21,11 @@ pub(crate) struct ListenerSocket {
 
 /// Runs the accept loop once `open` becomes true or its sender is dropped. At the connection limit it stops accepting, and new
 /// clients wait in the kernel's backlog.
-pub(crate) async fn accept(worker: Rc<Worker>, listener: Rc<ListenerSocket>, mut open: watch::Receiver<bool>) {
+pub(crate) async fn accept(
+    worker: Rc<Worker>,
+    listener: Rc<ListenerSocket>,
+    mut open: watch::Receiver<bool>,
+) {
     let _ = open.wait_for(|is_open| *is_open).await;
     let mut is_exhausted = false;
     loop {

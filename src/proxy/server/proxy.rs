@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
 use crate::server;
-use crate::state::generation::{ConfigGeneration, ActiveConfig};
+use crate::state::generation::{ActiveConfig, ConfigGeneration};
 use crate::state::jwks::JwksRefresher;
-use crate::state::listeners::{ListenerSet, BoundListener};
+use crate::state::listeners::{BoundListener, ListenerSet};
 use crate::state::shared::ProxyShared;
 use crate::transport::tls::{TlsListeners, TlsWatcher};
 use crate::upstream::MaintenanceThread;

@@ -14,12 +14,12 @@ use weir_telemetry::clock::wall_clock;
 
 use super::proxy::addresses;
 use crate::Proxy;
-use crate::state::generation::{ConfigGeneration, ActiveConfig};
+use crate::state::generation::{ActiveConfig, ConfigGeneration};
 use crate::state::jwks::JwksRefresher;
-use crate::state::listeners::{BoundListener, BindError};
-use crate::state::shared::{ProxyShared, LookupTables};
+use crate::state::listeners::{BindError, BoundListener};
+use crate::state::shared::{LookupTables, ProxyShared};
 use crate::telemetry::access_log::AccessLog;
-use crate::transport::tls::{TlsListeners, TlsError, TlsWatcher};
+use crate::transport::tls::{TlsError, TlsListeners, TlsWatcher};
 use crate::upstream::{MaintenanceThread, Upstreams};
 
 /// The longest time that a reload waits for new host names to resolve. Requests to an upstream that is still unresolved wait
@@ -160,11 +160,12 @@ impl Reloader {
         upstreams.load_tls()?;
         let upstreams = Arc::new(upstreams);
         let access_log = open_log(shared, &config)?;
-        let upstream_tasks = MaintenanceThread::start(&upstreams, shared.metrics()).map_err(ReloadError::Thread)?;
+        let upstream_tasks =
+            MaintenanceThread::start(&upstreams, shared.metrics()).map_err(ReloadError::Thread)?;
         let mut tables = LookupTables::new(&config);
         let published = tables.inherit_keys(shared);
-        let issuers =
-            JwksRefresher::start(published, &config.dns, shared.key_signals()).map_err(ReloadError::Thread)?;
+        let issuers = JwksRefresher::start(published, &config.dns, shared.key_signals())
+            .map_err(ReloadError::Thread)?;
         let (current, metrics) = (Some(&*previous.certificates), shared.metrics());
         let certificates = TlsListeners::load(&config.listen, current, metrics)?;
         // Clients can connect once the listeners are bound, so no step that is likely to fail follows.
@@ -215,9 +216,10 @@ impl NextGeneration {
     /// call it on a thread that serves requests.
     pub fn publish(self) {
         let previous = self.active.current();
-        let shared = previous
-            .shared
-            .next_generation(self.config, self.tables, self.upstreams, self.access_log);
+        let shared =
+            previous
+                .shared
+                .next_generation(self.config, self.tables, self.upstreams, self.access_log);
         shared
             .metrics()
             .track_upstreams(&shared.upstreams, shared.consumers.published());

@@ -15,7 +15,7 @@ use weir_config::Config;
 use weir_node::memory::deferred_drop::DeferredArc;
 
 use super::jwks::JwksRefresher;
-use super::listeners::{ListenerSet, BoundListener};
+use super::listeners::{BoundListener, ListenerSet};
 use super::shared::ProxyShared;
 use crate::runtime::ticks::TickClock;
 use crate::transport::tls::{TlsTerminator, TlsWatcher};
@@ -149,7 +149,12 @@ pub(crate) struct WorkerConfig {
 impl WorkerConfig {
     /// Builds the view of worker `index` from the active configuration. Reuses the `known` upstreams that the configuration
     /// retains, with their connections.
-    pub(crate) fn new(active: &ActiveConfig, index: usize, ticks: &Rc<TickClock>, known: &[Rc<Upstream>]) -> Self {
+    pub(crate) fn new(
+        active: &ActiveConfig,
+        index: usize,
+        ticks: &Rc<TickClock>,
+        known: &[Rc<Upstream>],
+    ) -> Self {
         // The number must be read before the configuration.
         let generation = active.generation();
         let current = active.current();

@@ -65,7 +65,9 @@ impl ListenerSet {
     ) -> Result<Vec<Arc<BoundListener>>, BindError> {
         let mut previous: Vec<_> = previous.iter().collect();
         let keep = |listener: &ListenerConfig| {
-            let index = previous.iter().position(|known| known.configured == listener.address)?;
+            let index = previous
+                .iter()
+                .position(|known| known.configured == listener.address)?;
             Some(Arc::clone(previous.remove(index)))
         };
         let kept: Vec<_> = listeners.iter().map(keep).collect();
@@ -166,7 +168,11 @@ mod tests {
         let bound = ListenerSet::default();
         let any = listeners(&[([127, 0, 0, 1], 0).into()]);
         let listening = bound.reconcile(&[], &any, 2).unwrap().remove(0);
-        assert!(listening.take_socket(1).is_some() && listening.take_socket(1).is_none() && listening.take_socket(2).is_none());
+        assert!(
+            listening.take_socket(1).is_some()
+                && listening.take_socket(1).is_none()
+                && listening.take_socket(2).is_none()
+        );
         listening.close();
         assert!(listening.take_socket(0).is_none());
         std::net::TcpStream::connect(listening.address()).unwrap_err();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use http::HeaderValue;
 use tokio::sync::{Semaphore, watch};
-use weir_auth::{ConsumerIndex, JwksCache, CredentialSource};
+use weir_auth::{ConsumerIndex, CredentialSource, JwksCache};
 use weir_config::{Config, RouteConfig};
 use weir_core::IdentityHasher;
 use weir_core::decide::{HeaderNames, Limiter, Rules};
@@ -17,7 +17,7 @@ use super::jwks::KeySignals;
 use crate::rate_limit::charge::{ChargePlan, RuleIndex};
 use crate::rate_limit::metering::Metering;
 use crate::route::policy::authentication::{RouteAuth, sources_in_queries};
-use crate::route::{Destination, MatchedRoute, LlmRoute, RouteState, Router, MatchInput, index_upstreams};
+use crate::route::{Destination, LlmRoute, MatchInput, MatchedRoute, RouteState, Router, index_upstreams};
 use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::metrics::ProxyMetrics;
 use crate::telemetry::trace::RequestTracer;
@@ -86,7 +86,12 @@ impl ProxyShared {
     /// # Panics
     /// If a route names an upstream that `config` lacks, which validation rules out.
     #[must_use]
-    pub fn new(config: Arc<Config>, limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: GossipWaker) -> Self {
+    pub fn new(
+        config: Arc<Config>,
+        limiter: Arc<Limiter>,
+        hasher: IdentityHasher,
+        on_due: GossipWaker,
+    ) -> Self {
         let upstreams = Upstreams::new(&config.upstreams, &config.dns, config.proxy.workers);
         let connections_max = config.proxy.connections_max;
         let metrics = Arc::new(ProxyMetrics::new(config.proxy.workers));

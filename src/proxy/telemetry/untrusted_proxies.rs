@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
 use weir_config::Config;
-use weir_core::{CountBy, UnixMillis, Selector};
+use weir_core::{CountBy, Selector, UnixMillis};
 
 /// The interval after which the evidence is reset, so that old traffic does not dilute it.
 const WINDOW_MILLIS: u64 = 60_000;
@@ -39,8 +39,11 @@ impl UntrustedProxies {
     /// certainly a proxy if `config` trusts none.
     pub(crate) fn record(&self, address: Option<IpAddr>, config: &Config) {
         if let Ok(mut state) = self.0.try_lock() {
-            let is_private =
-                |address: IpAddr| Selector::Private.networks().any(|network| network.contains(&address));
+            let is_private = |address: IpAddr| {
+                Selector::Private
+                    .networks()
+                    .any(|network| network.contains(&address))
+            };
             let trusts_none = config.proxy.trusted_proxies.is_empty();
             state.suspect = address.map(|address| (address, trusts_none && is_private(address)));
         }

@@ -148,7 +148,10 @@ async fn every_request_has_one_line_that_says_what_became_of_it() {
     }
     gateway.proxy.stop(Duration::ZERO).await;
     drop(gateway.shared);
-    assert!(lines.recv_timeout(TEST_TIMEOUT).is_err(), "one line for each request");
+    assert!(
+        lines.recv_timeout(TEST_TIMEOUT).is_err(),
+        "one line for each request"
+    );
 }
 
 #[tokio::test]

@@ -61,7 +61,8 @@ impl UpstreamError {
     pub(crate) fn may_be_processed(&self) -> bool {
         matches!(
             self,
-            Self::InvalidResponse | Self::Broken(TransportError::Closed | TransportError::Io(_) | TransportError::Http2(_))
+            Self::InvalidResponse
+                | Self::Broken(TransportError::Closed | TransportError::Io(_) | TransportError::Http2(_))
         )
     }
 

@@ -20,7 +20,7 @@ mod timeouts;
 
 pub(crate) use client::body_timeout::{BodyTimeoutError, BodyTimer};
 pub(crate) use client::http1::TunnelStream;
-pub(crate) use client::message::{UpstreamBody, SendOptions};
+pub(crate) use client::message::{SendOptions, UpstreamBody};
 pub(crate) use cluster::manager::Upstreams;
 pub(crate) use cluster::state::UpstreamState;
 pub(crate) use cluster::stats::UpstreamStats;
@@ -34,5 +34,5 @@ pub(crate) use pool::lease::Lease;
 pub(crate) use pool::pinned::{PinnedConnection, requests_connection_auth};
 pub(crate) use request::attempt::UpstreamResponse;
 pub(crate) use request::mirror_permit::MirrorPermit;
-pub(crate) use request::retry::{ForwardParams, Attempts};
+pub(crate) use request::retry::{Attempts, ForwardParams};
 pub(crate) use timeouts::Timeouts;

@@ -118,7 +118,9 @@ impl CheckRequest {
             }
         }
         params.hits = parse_optional(hits, |_| CheckParseError::Hits)?;
-        params.queue = parse_optional(queue, |text| CheckParseError::Unknown(format!("queue={text:.64}")))?;
+        params.queue = parse_optional(queue, |text| {
+            CheckParseError::Unknown(format!("queue={text:.64}"))
+        })?;
         params.denied_status = parse_optional(denied_status, |_| CheckParseError::DeniedStatus)?;
         let has_domain = params.domain.is_some() && params.rule.is_none();
         match (has_domain, entries.is_empty()) {
@@ -139,7 +141,8 @@ impl CheckRequest {
     /// # Errors
     /// [`CheckParseError`] if the body is invalid.
     pub fn from_json(body: &[u8]) -> Result<Self, CheckParseError> {
-        let params = serde_json::from_slice(body).map_err(|error| CheckParseError::Json(error.to_string()))?;
+        let params =
+            serde_json::from_slice(body).map_err(|error| CheckParseError::Json(error.to_string()))?;
         Self::new(params, &HeaderMap::new())
     }
 
@@ -158,7 +161,9 @@ impl CheckRequest {
         let has_no_descriptors = params.descriptors.is_empty();
         let target = match (params.rule, params.name, params.limit, params.domain) {
             (Some(name), None, None, None) if has_no_descriptors => CheckTarget::Rule { name, client, queue },
-            (None, Some(name), Some(limit), None) if has_no_descriptors => CheckTarget::Limit { name, limit, client },
+            (None, Some(name), Some(limit), None) if has_no_descriptors => {
+                CheckTarget::Limit { name, limit, client }
+            }
             (None, None, None, Some(domain)) if !has_client => {
                 let convert = |one: Descriptor| CheckDescriptor {
                     hits: one.hits.or(hits).unwrap_or(1),
@@ -169,7 +174,10 @@ impl CheckRequest {
                         .collect(),
                 };
                 let convert = params.descriptors.into_iter().map(convert).collect();
-                CheckTarget::Descriptors { domain, descriptors: convert }
+                CheckTarget::Descriptors {
+                    domain,
+                    descriptors: convert,
+                }
             }
             _ => return Err(CheckParseError::Which),
         };
@@ -183,18 +191,30 @@ impl CheckRequest {
     /// Evaluates the check, records it in the metrics and the log, and returns the HTTP response.
     pub(crate) async fn evaluate(&self, evaluator: &Evaluator, log: &RequestLog) -> Response<Body> {
         let result = match &self.target {
-            CheckTarget::Rule { name, client, queue } => evaluator.check_rule(name, client, self.hits, *queue).await,
-            CheckTarget::Limit { name, limit, client } => evaluator.check_limit((name, limit), client, self.hits).await,
-            CheckTarget::Descriptors { domain, descriptors } => evaluator.check_descriptors(domain, descriptors).await,
+            CheckTarget::Rule { name, client, queue } => {
+                evaluator.check_rule(name, client, self.hits, *queue).await
+            }
+            CheckTarget::Limit { name, limit, client } => {
+                evaluator.check_limit((name, limit), client, self.hits).await
+            }
+            CheckTarget::Descriptors { domain, descriptors } => {
+                evaluator.check_descriptors(domain, descriptors).await
+            }
         };
         match result {
             Ok(result) => {
                 evaluator.metrics.record_call(Api::Check, result.outcome());
                 let (domain, descriptors) = match &self.target {
                     CheckTarget::Rule { .. } | CheckTarget::Limit { .. } => (None, &[][..]),
-                    CheckTarget::Descriptors { domain, descriptors } => (Some(domain.as_str()), &descriptors[..]),
+                    CheckTarget::Descriptors { domain, descriptors } => {
+                        (Some(domain.as_str()), &descriptors[..])
+                    }
                 };
-                log.log_result(&result, domain, descriptors.iter().map(|descriptors| &descriptors.entries[..]));
+                log.log_result(
+                    &result,
+                    domain,
+                    descriptors.iter().map(|descriptors| &descriptors.entries[..]),
+                );
                 self.respond(&result)
             }
             Err(error) => {
@@ -310,7 +330,10 @@ fn parse_entry(text: &str, headers: &HeaderMap) -> Result<DescriptorEntry, Check
     Ok(DescriptorEntry { key, value })
 }
 
-fn parse_optional<T: FromStr>(text: Option<String>, invalid: fn(&str) -> CheckParseError) -> Result<Option<T>, CheckParseError> {
+fn parse_optional<T: FromStr>(
+    text: Option<String>,
+    invalid: fn(&str) -> CheckParseError,
+) -> Result<Option<T>, CheckParseError> {
     text.map(|text| text.parse().map_err(|_| invalid(&text)))
         .transpose()
 }

@@ -106,7 +106,9 @@ impl Router {
 
     async fn check(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
         let malformed = |status, message: &str| {
-            self.evaluator.metrics.record_call(Api::Check, CallOutcome::Malformed);
+            self.evaluator
+                .metrics
+                .record_call(Api::Check, CallOutcome::Malformed);
             check::error_response(status, message)
         };
         let parsed = match *request.method() {
@@ -145,7 +147,9 @@ impl Router {
 
     /// Returns whether the request has the bearer token, or none is required.
     fn is_authorized(&self, headers: &HeaderMap) -> bool {
-        let Some(token) = &self.token_hash else { return true };
+        let Some(token) = &self.token_hash else {
+            return true;
+        };
         let given = headers
             .get(AUTHORIZATION)
             .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));

@@ -99,7 +99,10 @@ impl LimitStatus {
                 });
             }
             ResolvedLimit::Rule(rule_index) => {
-                status.rule = rules.get(rule_index).map(|rule| rule.name.clone()).unwrap_or_default();
+                status.rule = rules
+                    .get(rule_index)
+                    .map(|rule| rule.name.clone())
+                    .unwrap_or_default();
                 let tightest = windows
                     .iter()
                     .min_by_key(|w| (w.remaining, std::cmp::Reverse(w.period.nominal())));

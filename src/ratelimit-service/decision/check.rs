@@ -12,7 +12,7 @@ use weir_core::{Hits, Identity, KeyHash, UnixMillis};
 use weir_node::WaitBudget;
 use weir_telemetry::clock::wall_clock;
 
-use super::answer::{ServiceDecision, LimitStatus};
+use super::answer::{LimitStatus, ServiceDecision};
 use crate::decision::state::{ActiveConfig, Evaluator, SHARD};
 use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit, drop_replaced};
 use crate::validation::{CheckDescriptor, RequestError, validate_descriptors};
@@ -84,10 +84,7 @@ impl Evaluator {
             .await;
         let now = wall_clock();
         let peeked = self.limiter().peek(&read_only, now);
-        let has_zero_limit = items
-            .iter()
-            .filter(enforcing)
-            .any(CheckItem::is_zero_limit);
+        let has_zero_limit = items.iter().filter(enforcing).any(CheckItem::is_zero_limit);
         let decision = if has_zero_limit || peeked.outcome != Outcome::Admitted {
             self.limiter().peek(&counted, now)
         } else {
@@ -145,7 +142,11 @@ impl Evaluator {
         let peeked_states = states_by_key(&read_only, &peeked);
         let status = |(at, item): (usize, &CheckItem<'_>)| {
             let shadow = shadowed.get(&at).map(|decision| decision.windows.as_slice());
-            let states = if item.hits == 0 { &peeked_states } else { &counted_states };
+            let states = if item.hits == 0 {
+                &peeked_states
+            } else {
+                &counted_states
+            };
             let windows = shadow.or_else(|| states.get(&item.rule_and_key()?).copied());
             let windows = windows.unwrap_or_default();
             let status = |known| LimitStatus::new(known, &config.rules, windows, is_denied, now);

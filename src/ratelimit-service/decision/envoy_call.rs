@@ -10,14 +10,14 @@ use weir_core::Identity;
 use weir_core::decide::{Decision, Limiter, Outcome as Verdict};
 use weir_telemetry::clock::wall_clock;
 
-use super::answer::{ServiceDecision, LimitStatus};
-use super::envoy_counting::{CounterAction, UpdateResult, CounterUpdate};
+use super::answer::{LimitStatus, ServiceDecision};
+use super::envoy_counting::{CounterAction, CounterUpdate, UpdateResult};
 use super::envoy_response;
 use super::request_log::RequestLog;
-use super::state::{ResponseOptions, ActiveConfig, Evaluator, SHARD};
-use crate::descriptors::matcher::{DescriptorMatcher, MatchedLimit, ResolvedLimit, Match, drop_replaced};
+use super::state::{ActiveConfig, Evaluator, ResponseOptions, SHARD};
+use crate::descriptors::matcher::{DescriptorMatcher, Match, MatchedLimit, ResolvedLimit, drop_replaced};
 use crate::descriptors::tree::{Entry, NodeId};
-use crate::envoy_stats::{HitSample, LimitStat, ServiceStat, EnvoyStats};
+use crate::envoy_stats::{EnvoyStats, HitSample, LimitStat, ServiceStat};
 use crate::metrics::Api;
 use crate::protocol::call::{Call, CallDescriptor, Reply};
 use crate::protocol::unit::Unit;
@@ -58,12 +58,18 @@ impl Evaluator {
                 .add(LimitStat::DomainNotFound, call.descriptors.len() as u64);
         }
         let limits = limits(self.limiter(), &config, descriptors, domain, call);
-        let updates = limits.iter().flatten().filter_map(|limited| self.counter_update(limited));
+        let updates = limits
+            .iter()
+            .flatten()
+            .filter_map(|limited| self.counter_update(limited));
         let default = ResponseOptions::default();
         let behavior = standalone.map_or(&default, |standalone| &standalone.behavior);
         let has_zero_limit = limits.iter().flatten().any(LimitedDescriptor::exceeds_zero_limit);
         let stop_increment = behavior.stop_increment.then_some(has_zero_limit);
-        let mut counts = self.count_each(updates.collect(), stop_increment).await.into_iter();
+        let mut counts = self
+            .count_each(updates.collect(), stop_increment)
+            .await
+            .into_iter();
 
         let (mut statuses, mut enforced) = (Vec::with_capacity(limits.len()), Decision::default());
         for (limited, descriptor) in limits.iter().zip(&call.descriptors) {
@@ -140,11 +146,19 @@ impl Evaluator {
     }
 
     /// Records the decision for a descriptor in its rule's metrics, and the client's name for the admin API.
-    fn record_decision(&self, config: &ActiveConfig, limited: &LimitedDescriptor<'_>, counted: &UpdateResult, is_shadow: bool) {
+    fn record_decision(
+        &self,
+        config: &ActiveConfig,
+        limited: &LimitedDescriptor<'_>,
+        counted: &UpdateResult,
+        is_shadow: bool,
+    ) {
         let UpdateResult { key, decision, .. } = counted;
         let mut is_new = decision.created;
         match (limited.matched.limit, limited.action) {
-            (ResolvedLimit::Rule(_), CounterAction::Add(_) | CounterAction::Check) if counted.is_over() && !is_shadow => {
+            (ResolvedLimit::Rule(_), CounterAction::Add(_) | CounterAction::Check)
+                if counted.is_over() && !is_shadow =>
+            {
                 is_new |= config.counters.record_denied(decision, Some(*key), SHARD);
             }
             (ResolvedLimit::Rule(rule_index), CounterAction::Add(_) | CounterAction::Check) => {
@@ -229,14 +243,18 @@ fn limits<'a>(
         // envoyproxy/ratelimit has one counter per descriptor and window, whichever limit applies.
         let (known_limit, counted_entries) = match configured(descriptor).map(|found| found.limit) {
             _ if limit == 0 => (ResolvedLimit::Zero(unit.period()), Cow::default()),
-            Some(ResolvedLimit::Rule(rule_index)) if config.accepts_limit(rule_index, unit, limiter.mode()) => {
+            Some(ResolvedLimit::Rule(rule_index))
+                if config.accepts_limit(rule_index, unit, limiter.mode()) =>
+            {
                 (ResolvedLimit::Rule(rule_index), Cow::from(&descriptor.entries))
             }
             _ => {
                 let domain = ("domain".to_owned(), call.domain.clone());
                 (
                     ResolvedLimit::Rule(config.request_rule(unit.period())?),
-                    std::iter::once(domain).chain(descriptor.entries.clone()).collect(),
+                    std::iter::once(domain)
+                        .chain(descriptor.entries.clone())
+                        .collect(),
                 )
             }
         };
@@ -259,7 +277,8 @@ fn limits<'a>(
 impl LimitedDescriptor<'_> {
     /// Returns whether a limit of zero denies the descriptor. Such a limit has no counter, and denies everything but refunds.
     fn exceeds_zero_limit(&self) -> bool {
-        matches!(self.matched.limit, ResolvedLimit::Zero(_)) && !matches!(self.action, CounterAction::Refund(_))
+        matches!(self.matched.limit, ResolvedLimit::Zero(_))
+            && !matches!(self.action, CounterAction::Refund(_))
     }
 
     fn record_stats(

@@ -13,7 +13,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use weir_core::decide::{Adjustment, Charge, Decision, SyncAction, Outcome};
+use weir_core::decide::{Adjustment, Charge, Decision, Outcome, SyncAction};
 use weir_core::{Hits, KeyHash, UnixMillis};
 use weir_node::WaitBudget;
 use weir_telemetry::clock::wall_clock;
@@ -87,7 +87,8 @@ impl Evaluator {
         stop_increment: Option<bool>,
     ) -> Vec<UpdateResult> {
         let (evaluator, started) = (Arc::clone(self), Instant::now());
-        let mut counting = Box::pin(async move { evaluator.count_all(updates, stop_increment, started).await });
+        let mut counting =
+            Box::pin(async move { evaluator.count_all(updates, stop_increment, started).await });
         // Most calls need no wait. The others continue in a task of their own, so that their hits count even if Envoy
         // cancels the call.
         let counts = match poll_fn(|context| Poll::Ready(counting.as_mut().poll(context))).await {
@@ -165,7 +166,8 @@ impl Evaluator {
                 .windows
                 .iter()
                 .any(|state| state.remaining < update.action.hits());
-            !matches!(update.action, CounterAction::Refund(_)) && (is_full || decision.outcome != Outcome::Admitted)
+            !matches!(update.action, CounterAction::Refund(_))
+                && (is_full || decision.outcome != Outcome::Admitted)
         };
         let exceeding: Vec<_> = updates.iter().map(would_exceed).collect();
         if is_any_over || exceeding.contains(&true) {

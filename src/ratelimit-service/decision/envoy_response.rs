@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::answer::{ServiceDecision, LimitStatus};
+use super::answer::{LimitStatus, ServiceDecision};
 use crate::protocol::call::{Call, CallDescriptor};
 use crate::protocol::messages::{
     Code, DescriptorStatus, Duration, HeaderValue, RateLimit, RateLimitResponse,

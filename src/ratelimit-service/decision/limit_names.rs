@@ -19,7 +19,12 @@ impl LimitNames {
     ///
     /// # Errors
     /// The name is new, and too many others are in use.
-    pub(crate) fn register(&self, name: &str, until: UnixMillis, now: UnixMillis) -> Result<(), RequestError> {
+    pub(crate) fn register(
+        &self,
+        name: &str,
+        until: UnixMillis,
+        now: UnixMillis,
+    ) -> Result<(), RequestError> {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = names.get_mut(name) {
             *known = until.max(*known);

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use http::{HeaderMap, Response};
 use weir_telemetry::log::{debug, debug_enabled, truncated};
 
-use super::answer::{ServiceDecision, LimitStatus};
+use super::answer::{LimitStatus, ServiceDecision};
 use crate::descriptors::tree::Entry;
 
 const TARGET: &str = "weir::request::ratelimit";

@@ -3,15 +3,15 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use weir_config::request::path::RequestPath;
-use weir_config::{DenyReason, Config, OnMissingKey};
+use weir_config::{Config, DenyReason, OnMissingKey};
 use weir_core::decide::{Adjustment, DenialReason};
 use weir_core::{CountBy, Identity, LimitKind, MissingPolicy, Period, Rule, WindowLimit};
 use weir_node::RuleCounters;
 use weir_telemetry::clock::wall_clock;
 
-use super::answer::{ServiceDecision, LimitStatus};
+use super::answer::{LimitStatus, ServiceDecision};
 use super::check::CheckItem;
-use super::rule_selection::{TierSet, CheckAttributes, Tier};
+use super::rule_selection::{CheckAttributes, Tier, TierSet};
 use super::state::{ActiveConfig, Evaluator};
 use crate::client_lookup::identity;
 use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit};
@@ -131,7 +131,11 @@ impl Evaluator {
         let mut result = self.decide(&config, &items, false).await?;
         // A request's limit is set for one window only. If the wait for a lease outlasted that window, the check was admitted
         // without a limit.
-        let is_unlimited = |status: &LimitStatus| status.window.is_some_and(|window| window.limit == PLACEHOLDER_LIMIT);
+        let is_unlimited = |status: &LimitStatus| {
+            status
+                .window
+                .is_some_and(|window| window.limit == PLACEHOLDER_LIMIT)
+        };
         if !result.is_denied && result.statuses.iter().any(is_unlimited) {
             let now = wall_clock();
             drop(

@@ -9,7 +9,9 @@ use std::net::IpAddr;
 use std::ops::Range;
 
 use http::HeaderName;
-use weir_config::{DenyReason, SelectableRule, Config, OnMissingKey, RuleDefinition, RuleMatch, RuleSelector, select};
+use weir_config::{
+    Config, DenyReason, OnMissingKey, RuleDefinition, RuleMatch, RuleSelector, SelectableRule, select,
+};
 use weir_core::decide::{Networks, Rules};
 use weir_core::{CountBy, IpPrefixes, MissingPolicy, RequestHits, Rule, RuleScope, Selector};
 
@@ -84,7 +86,10 @@ enum Attribute {
 impl RuleMatcher {
     /// Compiles the selectors of `config`. `rules` must be the limiter's rules for that configuration.
     pub(crate) fn new(config: &Config, rules: &Rules) -> Self {
-        let indices: HashMap<_, _> = rules.iter().map(|(rule_index, rule)| (&rule.name, rule_index)).collect();
+        let indices: HashMap<_, _> = rules
+            .iter()
+            .map(|(rule_index, rule)| (&rule.name, rule_index))
+            .collect();
         let mut known: Vec<(&RuleDefinition, usize)> = (config.limits.rules.iter())
             .filter(|rule| rule.count_by != CountBy::Descriptor)
             .filter_map(|rule| Some((rule, *indices.get(&rule.name)?)))
@@ -168,7 +173,9 @@ impl RuleMatcher {
             }
             match lists(tier) {
                 RuleMatch::Applies if tier.key_settings != named.key_settings => {
-                    attrs.unresolved.set(Some(("one_of", "the key of the other rule")));
+                    attrs
+                        .unresolved
+                        .set(Some(("one_of", "the key of the other rule")));
                     RuleMatch::Unselected
                 }
                 found => found,
@@ -223,7 +230,9 @@ impl RuleMatcher {
             }
             unknown = unknown.max(found.err());
         }
-        let Some(attribute) = unknown else { return Some(false) };
+        let Some(attribute) = unknown else {
+            return Some(false);
+        };
         attrs.unresolved.set(Some((list.key, attribute)));
         None
     }
@@ -285,13 +294,18 @@ impl SelectorList {
                 }
                 RuleSelector::Basic(Selector::Consumer(name)) => (Attribute::Consumer, name),
                 RuleSelector::Basic(Selector::Group(name)) => (Attribute::Group, name),
-                RuleSelector::Basic(Selector::Header(name, value)) => (Attribute::Header(name.clone()), value),
+                RuleSelector::Basic(Selector::Header(name, value)) => {
+                    (Attribute::Header(name.clone()), value)
+                }
                 RuleSelector::Basic(Selector::Path(path)) => (Attribute::Path, path),
                 RuleSelector::Claim { value, .. } => (Attribute::Other("a claim"), value),
                 RuleSelector::ClientCert(name) => (Attribute::Other("a client certificate"), name),
                 RuleSelector::Model(name) => (Attribute::Other("the model"), name),
             };
-            values.entry(attribute).or_default().insert(value.clone().into_bytes());
+            values
+                .entry(attribute)
+                .or_default()
+                .insert(value.clone().into_bytes());
         }
         Self {
             key,

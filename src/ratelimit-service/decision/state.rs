@@ -52,7 +52,8 @@ impl ActiveConfig {
         let hidden = rules
             .iter()
             .filter(|(_, rule)| rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
-        let request_rules = hidden.filter_map(|(rule_index, rule)| Some((rule.windows.first()?.period, rule_index)));
+        let request_rules =
+            hidden.filter_map(|(rule_index, rule)| Some((rule.windows.first()?.period, rule_index)));
         Self {
             request_rules: request_rules.collect(),
             selection: RuleMatcher::new(config, &rules),

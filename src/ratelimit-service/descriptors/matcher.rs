@@ -6,7 +6,7 @@ use std::sync::Arc;
 use weir_core::decide::Rules;
 use weir_core::{CountBy, Period};
 
-use super::tree::{ConfiguredLimit, Entry, NodeId, LimitPolicy, Tree};
+use super::tree::{ConfiguredLimit, Entry, LimitPolicy, NodeId, Tree};
 
 /// Matches request descriptors against the configured descriptors of all domains.
 #[derive(Debug)]
@@ -92,6 +92,8 @@ pub(crate) fn drop_replaced(matches: &mut [Option<Match<'_>>]) {
         .flat_map(|found| &found.policy.replaces)
         .collect();
     for found in matches.iter_mut().filter(|_| !replaced.is_empty()) {
-        found.take_if(|found| found.limit != ResolvedLimit::Unlimited && replaced.contains(&found.policy.name));
+        found.take_if(|found| {
+            found.limit != ResolvedLimit::Unlimited && replaced.contains(&found.policy.name)
+        });
     }
 }

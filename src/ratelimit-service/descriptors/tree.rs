@@ -262,7 +262,10 @@ impl Wildcard {
 
     fn matches(&self, key: &str, value: &str) -> bool {
         match self {
-            Self::Value { key: expected, pattern } => expected == key && pattern.matches(value),
+            Self::Value {
+                key: expected,
+                pattern,
+            } => expected == key && pattern.matches(value),
             Self::KeyAndValue(pattern) => pattern.matches(&format!("{key}_{value}")),
         }
     }

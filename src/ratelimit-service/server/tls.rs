@@ -61,7 +61,8 @@ impl ServerTls {
     pub(crate) fn reload(&self) -> io::Result<()> {
         let material = TlsMaterial::read(&self.files)?;
         if material != self.loaded.load().material {
-            self.loaded.store(Arc::new(LoadedTls::new(material, &self.files)?));
+            self.loaded
+                .store(Arc::new(LoadedTls::new(material, &self.files)?));
             weir_telemetry::log::info!("TLS certificate reloaded");
         }
         Ok(())

@@ -74,7 +74,9 @@ impl Handlers {
             "/healthcheck" if self.is_healthy() => text(StatusCode::OK, "OK"),
             "/healthcheck" => text(StatusCode::INTERNAL_SERVER_ERROR, ""),
             "/json" => self.json(request).await.unwrap_or_else(|problem| {
-                self.evaluator.metrics.record_call(Api::Envoy, CallOutcome::Malformed);
+                self.evaluator
+                    .metrics
+                    .record_call(Api::Envoy, CallOutcome::Malformed);
                 text(StatusCode::BAD_REQUEST, format!("Bad Request: {problem}\n"))
             }),
             _ => not_found("/healthcheck or /json"),
@@ -86,7 +88,10 @@ impl Handlers {
         match request.uri().path() {
             "/rlconfig" => text(
                 StatusCode::OK,
-                self.evaluator.tree().map(|tree| dump_limits(&tree)).unwrap_or_default(),
+                self.evaluator
+                    .tree()
+                    .map(|tree| dump_limits(&tree))
+                    .unwrap_or_default(),
             ),
             "/stats" => {
                 let counters = self.service.stats.counters();

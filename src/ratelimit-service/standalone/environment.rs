@@ -151,7 +151,8 @@ impl EnvReader {
         let has_stats = !self.flag("DISABLE_STATS", false);
         let statsd = self.statsd().filter(|_| has_stats);
         let is_ignored = |name: &&String| {
-            IGNORED_PREFIXES.iter().any(|start| name.starts_with(start)) || (*name == "EXTRA_TAGS" && statsd.is_none())
+            IGNORED_PREFIXES.iter().any(|start| name.starts_with(start))
+                || (*name == "EXTRA_TAGS" && statsd.is_none())
         };
         Environment {
             ignored: self.variables.keys().filter(is_ignored).cloned().collect(),

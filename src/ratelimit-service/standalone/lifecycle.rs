@@ -12,14 +12,14 @@ use weir_node::admission::GossipWaker;
 use weir_telemetry::problem::ServiceProblem as Problem;
 
 use super::endpoints::Handlers;
-use super::environment::{Environment, PrometheusSettings, ConfigSource};
+use super::environment::{ConfigSource, Environment, PrometheusSettings};
 use super::problems::Problems;
 use super::prometheus::MetricMapper;
 use super::sockets::Sockets;
 use super::state::Standalone;
 use crate::RatelimitService;
 use crate::decision::state::{Evaluator, StandaloneInputs};
-use crate::envoy_stats::{ServiceStat, EnvoyStats};
+use crate::envoy_stats::{EnvoyStats, ServiceStat};
 use crate::server::listener::Server;
 use crate::server::tls::ServerTls;
 use crate::standalone::config::loader::ConfigUpdate;
@@ -143,7 +143,12 @@ impl Standalone {
         on_due: GossipWaker,
         replica: Arc<dyn Replica>,
     ) -> io::Result<RatelimitService> {
-        let evaluator = Arc::new(Evaluator::new(limiter, on_due, config, Some(self.decision_inputs())));
+        let evaluator = Arc::new(Evaluator::new(
+            limiter,
+            on_due,
+            config,
+            Some(self.decision_inputs()),
+        ));
         let endpoints = Arc::new(Handlers {
             service: Arc::clone(self),
             evaluator: Arc::clone(&evaluator),

@@ -8,7 +8,7 @@ use std::{fmt, io};
 
 use weir_io::sockets;
 
-use super::environment::{HostPort, Environment};
+use super::environment::{Environment, HostPort};
 use crate::server::listener::Socket;
 
 /// The sockets of `weir ratelimit`, which are bound but not yet accepting connections.
@@ -95,7 +95,10 @@ fn resolve(endpoint: &HostPort) -> io::Result<SocketAddr> {
             Err(_) => (Ipv4Addr::UNSPECIFIED, endpoint.port).into(),
         });
     }
-    let address = endpoint.as_tuple().to_socket_addrs()?.min_by_key(SocketAddr::is_ipv6);
+    let address = endpoint
+        .as_tuple()
+        .to_socket_addrs()?
+        .min_by_key(SocketAddr::is_ipv6);
     address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
 }
 

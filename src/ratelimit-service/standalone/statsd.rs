@@ -9,7 +9,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpStream, UdpSocket};
 
 use super::environment::StatsdSettings;
-use crate::envoy_stats::{RESPONSE_TIME, EnvoyStats};
+use crate::envoy_stats::{EnvoyStats, RESPONSE_TIME};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 

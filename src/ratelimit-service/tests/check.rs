@@ -242,7 +242,9 @@ async fn a_concurrency_limit_is_reported_and_the_other_limits_of_its_rule_apply(
             );
             assert_eq!(answer["remaining"], remaining);
         }
-        let response = service.should_rate_limit(&request_for(&[descriptor(&[("all", "a")])])).await;
+        let response = service
+            .should_rate_limit(&request_for(&[descriptor(&[("all", "a")])]))
+            .await;
         assert_eq!(summarize(&response), (code, vec![(code, 2, remaining)]));
     }
     let metrics = service.service.metrics();

@@ -206,7 +206,10 @@ async fn a_descriptor_is_limited_by_the_values_of_its_entries_in_all_windows() {
     let denied = service
         .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.7")])]))
         .await;
-    assert_eq!(summarize(&denied), (Code::OverLimit, vec![(Code::OverLimit, 3, 0)]));
+    assert_eq!(
+        summarize(&denied),
+        (Code::OverLimit, vec![(Code::OverLimit, 3, 0)])
+    );
     assert!(denied.statuses[0].duration_until_reset.unwrap().seconds >= 1);
     let headers: HashMap<_, _> = denied
         .response_headers_to_add
@@ -238,7 +241,10 @@ async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
     let nothing = service
         .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.9")])]))
         .await;
-    assert_eq!(summarize(&nothing), (Code::OverLimit, vec![(Code::OverLimit, 0, 0)]));
+    assert_eq!(
+        summarize(&nothing),
+        (Code::OverLimit, vec![(Code::OverLimit, 0, 0)])
+    );
     // By the beginning of the value; each value has a limit of its own.
     for (address, code) in [
         ("10.0.0.1", Code::Ok),
@@ -260,14 +266,23 @@ async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
         &[("path", "/login")],
         &[("path", "/other"), ("address", "a")],
     ] {
-        let response = service.should_rate_limit(&request_for(&[descriptor(entries)])).await;
-        assert_eq!(summarize(&response), (Code::Ok, vec![(Code::Ok, 0, 0)]), "{entries:?}");
+        let response = service
+            .should_rate_limit(&request_for(&[descriptor(entries)]))
+            .await;
+        assert_eq!(
+            summarize(&response),
+            (Code::Ok, vec![(Code::Ok, 0, 0)]),
+            "{entries:?}"
+        );
     }
     let elsewhere = RateLimitRequest {
         domain: "other".to_owned(),
         ..request_for(&[descriptor(&[("all", "")])])
     };
-    assert_eq!(service.should_rate_limit(&elsewhere).await.overall_code(), Code::Ok);
+    assert_eq!(
+        service.should_rate_limit(&elsewhere).await.overall_code(),
+        Code::Ok
+    );
     let nested = request_for(&[descriptor(&[("path", "/login"), ("address", "a")])]);
     assert_eq!(
         summarize(&service.should_rate_limit(&nested).await),
@@ -284,7 +299,10 @@ async fn each_descriptor_counts_even_when_another_is_over() {
     ]);
     for left in [(3, 1), (2, 0)] {
         let response = service.should_rate_limit(&both).await;
-        assert_eq!(summarize(&response).1, [(Code::Ok, 4, left.0), (Code::Ok, 2, left.1)]);
+        assert_eq!(
+            summarize(&response).1,
+            [(Code::Ok, 4, left.0), (Code::Ok, 2, left.1)]
+        );
     }
     for left in [1, 0] {
         let response = service.should_rate_limit(&both).await;
@@ -306,7 +324,13 @@ async fn wildcards_options_and_limits_in_the_request_apply() {
     ));
     let export = |id: &str| descriptor(&[("url", &format!("/api/{id}/export"))]);
     for (id, code) in [("1", Code::Ok), ("2", Code::Ok), ("3", Code::OverLimit)] {
-        assert_eq!(service.should_rate_limit(&request_for(&[export(id)])).await.overall_code(), code);
+        assert_eq!(
+            service
+                .should_rate_limit(&request_for(&[export(id)]))
+                .await
+                .overall_code(),
+            code
+        );
     }
     let replaced = service
         .should_rate_limit(&request_for(&[export("4"), descriptor(&[("vip", "")])]))
@@ -326,7 +350,11 @@ async fn wildcards_options_and_limits_in_the_request_apply() {
             ..descriptor(&[(key, "")])
         }]);
         for expected in [(Code::Ok, 2, 1), (Code::Ok, 2, 0), (Code::OverLimit, 2, 0)] {
-            assert_eq!(summarize(&service.should_rate_limit(&request).await).1, [expected], "{key}");
+            assert_eq!(
+                summarize(&service.should_rate_limit(&request).await).1,
+                [expected],
+                "{key}"
+            );
         }
     }
 }
@@ -355,7 +383,10 @@ async fn hits_come_from_the_request_or_descriptor_and_zero_only_checks() {
         hits_addend: 2,
         ..request_for(&[all(None)])
     };
-    assert_eq!(summarize(&service.should_rate_limit(&of_question).await).1, [(Code::Ok, 4, 2)]);
+    assert_eq!(
+        summarize(&service.should_rate_limit(&of_question).await).1,
+        [(Code::Ok, 4, 2)]
+    );
     for _ in 0..2 {
         assert_eq!(
             summarize(&service.should_rate_limit(&request_for(&[all(Some(0))])).await).1,
@@ -366,7 +397,10 @@ async fn hits_come_from_the_request_or_descriptor_and_zero_only_checks() {
         hits_addend: 9,
         ..request_for(&[all(Some(2))])
     };
-    assert_eq!(summarize(&service.should_rate_limit(&overriding).await).1, [(Code::Ok, 4, 0)]);
+    assert_eq!(
+        summarize(&service.should_rate_limit(&overriding).await).1,
+        [(Code::Ok, 4, 0)]
+    );
     // A check passes at exactly the limit, until a cost that does not fit has been counted.
     for (hits, code) in [(0, Code::Ok), (6_000, Code::OverLimit), (0, Code::OverLimit)] {
         assert_eq!(
@@ -380,7 +414,9 @@ async fn hits_come_from_the_request_or_descriptor_and_zero_only_checks() {
 async fn a_shadow_limit_counts_but_never_denies() {
     let service = Service::start(DOMAIN);
     for left in [0, 0, 0] {
-        let response = service.should_rate_limit(&request_for(&[descriptor(&[("watched", "x")])])).await;
+        let response = service
+            .should_rate_limit(&request_for(&[descriptor(&[("watched", "x")])]))
+            .await;
         assert_eq!(summarize(&response), (Code::Ok, vec![(Code::Ok, 1, left)]));
     }
     assert_eq!(service.service.metrics().snapshot().shadow_denied, 2);
@@ -406,7 +442,10 @@ async fn an_invalid_call_is_rejected_with_a_reason_and_not_counted() {
     for (request, words) in [
         (no_domain, "missing domain"),
         (request_for(&[]), "missing descriptors"),
-        (request_for(&vec![all.clone(); 4097]), "too many descriptors: got 4097"),
+        (
+            request_for(&vec![all.clone(); 4097]),
+            "too many descriptors: got 4097",
+        ),
     ] {
         let (status, message) = service.call_error(&request).await;
         let message = message.replace("%20", " ");
@@ -417,7 +456,10 @@ async fn an_invalid_call_is_rejected_with_a_reason_and_not_counted() {
         .await;
     assert_ne!(fields["grpc-status"], "0");
     assert_eq!(service.outcomes(Api::Envoy), [0, 0, 0, 4, 0]);
-    assert_eq!(summarize(&service.should_rate_limit(&request_for(&[all])).await).1, [(Code::Ok, 4, 3)]);
+    assert_eq!(
+        summarize(&service.should_rate_limit(&request_for(&[all])).await).1,
+        [(Code::Ok, 4, 3)]
+    );
 }
 
 #[tokio::test]
@@ -505,7 +547,10 @@ async fn only_health_checks_succeed_without_the_token() {
 async fn a_reload_applies_the_new_configuration_and_preserves_counts() {
     let service = Service::start(DOMAIN);
     let all = request_for(&[descriptor(&[("all", "")])]);
-    assert_eq!(summarize(&service.should_rate_limit(&all).await).1, [(Code::Ok, 4, 3)]);
+    assert_eq!(
+        summarize(&service.should_rate_limit(&all).await).1,
+        [(Code::Ok, 4, 3)]
+    );
     let yaml = "node_id: a\nratelimit:\n  listen: 127.0.0.1:0\n  domains:\n    - domain: edge\n      descriptors:\n        \
                 - {key: new, windows: [1/year]}\n        - {key: all, windows: [2/year]}\n";
     let config = Config::from_yaml("w.yaml", yaml).unwrap();
@@ -513,10 +558,19 @@ async fn a_reload_applies_the_new_configuration_and_preserves_counts() {
         .limiter
         .set_rules(config.limiter_rules(), weir_telemetry::clock::wall_clock());
     service.service.reload(&config);
-    assert_eq!(summarize(&service.should_rate_limit(&all).await).1, [(Code::Ok, 2, 0)]);
-    assert_eq!(service.should_rate_limit(&all).await.overall_code(), Code::OverLimit);
+    assert_eq!(
+        summarize(&service.should_rate_limit(&all).await).1,
+        [(Code::Ok, 2, 0)]
+    );
+    assert_eq!(
+        service.should_rate_limit(&all).await.overall_code(),
+        Code::OverLimit
+    );
     let new = request_for(&[descriptor(&[("new", "")])]);
-    assert_eq!(summarize(&service.should_rate_limit(&new).await).1, [(Code::Ok, 1, 0)]);
+    assert_eq!(
+        summarize(&service.should_rate_limit(&new).await).1,
+        [(Code::Ok, 1, 0)]
+    );
     let gone = request_for(&[descriptor(&[("address", "192.0.2.9")])]);
     assert_eq!(service.should_rate_limit(&gone).await.overall_code(), Code::Ok);
 }
@@ -538,7 +592,9 @@ async fn of_two_descriptors_of_one_rule_a_denial_is_counted_for_the_one_that_is_
     let service = Service::start(DOMAIN);
     let [fresh, full] = ["192.0.2.6", "192.0.2.7"].map(|address| descriptor(&[("address", address)]));
     for _ in 0..4 {
-        service.should_rate_limit(&request_for(std::slice::from_ref(&full))).await;
+        service
+            .should_rate_limit(&request_for(std::slice::from_ref(&full)))
+            .await;
     }
     service.should_rate_limit(&request_for(&[fresh, full])).await;
     let denied = service.limiter.denied_keys().read(weir_core::UnixMillis(0));
@@ -552,7 +608,9 @@ async fn replication_takes_in_small_counts_in_small_batches() {
     let service = Service::start(&DOMAIN.replace("[3/month, 5/year]", "[1000000/year]"));
     for call in 0..crate::decision::envoy_counting::DESCRIPTORS_PER_WAKE / 2 {
         let client = |host| descriptor(&[("address", &format!("172.16.{call}.{host}"))]);
-        service.should_rate_limit(&request_for(&[1, 2, 3, 4].map(client))).await;
+        service
+            .should_rate_limit(&request_for(&[1, 2, 3, 4].map(client)))
+            .await;
     }
     assert_eq!(service.wakeups.len(), 2);
 }

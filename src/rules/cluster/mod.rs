@@ -14,6 +14,6 @@ mod significance;
 
 pub use frame::{FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, WINDOW_MILLIS_MAX};
 pub use link::{LinkHealth, LinkState, WAIT_MAX, token_wait};
-pub use mode::{OverflowPolicy, SyncMode, NoSharePolicy};
-pub use replica::{Generation, NodeIdError, NodeId, ReplicaId};
+pub use mode::{NoSharePolicy, OverflowPolicy, SyncMode};
+pub use replica::{Generation, NodeId, NodeIdError, ReplicaId};
 pub use significance::SendThresholds;

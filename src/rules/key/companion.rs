@@ -50,7 +50,10 @@ impl CompanionKind {
     /// Returns whether the value of a row is the maximum of the replicas' counts instead of their sum.
     #[must_use]
     pub fn is_register(self) -> bool {
-        matches!(self, Self::BucketLevel | Self::Ban | Self::Unban | Self::HoldGeneration)
+        matches!(
+            self,
+            Self::BucketLevel | Self::Ban | Self::Unban | Self::HoldGeneration
+        )
     }
 }
 
@@ -70,7 +73,9 @@ impl RuleId {
         if tag >> 8 != PREFIX {
             return None;
         }
-        CompanionKind::ALL.into_iter().find(|kind| *kind as u64 == tag & 0xff)
+        CompanionKind::ALL
+            .into_iter()
+            .find(|kind| *kind as u64 == tag & 0xff)
     }
 
     /// Returns whether this ID denotes companion rows, such as refunds, bans or bucket levels, instead of the hits of a window.
@@ -99,7 +104,10 @@ mod tests {
     #[test]
     fn companion_ids_are_the_same_in_every_build() {
         let id = RuleId(0x0102_0304_0506_0708);
-        assert_eq!(id.companion(CompanionKind::Refunds).to_string(), "773a660405060708");
+        assert_eq!(
+            id.companion(CompanionKind::Refunds).to_string(),
+            "773a660405060708"
+        );
         for kind in CompanionKind::ALL {
             assert_eq!(id.companion(kind).companion_kind(), Some(kind));
         }

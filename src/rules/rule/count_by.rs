@@ -188,7 +188,8 @@ impl CountBy {
     }
 
     fn parse_single(text: &str) -> Result<Self, RuleError> {
-        let invalid_name = |kind: &str, name: &str| RuleError(format!("invalid {kind} name `{name}` in `{text}`"));
+        let invalid_name =
+            |kind: &str, name: &str| RuleError(format!("invalid {kind} name `{name}` in `{text}`"));
         Ok(match text.split_once(':') {
             Some(("header", name)) => Self::Header(name.parse().map_err(|_| invalid_name("header", name))?),
             // Cookie names have the same syntax as header names (RFC 6265 §4.1.1), but are case-sensitive.
@@ -219,7 +220,9 @@ impl CountBy {
 fn unknown_key_error(text: &str) -> RuleError {
     let similarity = |name: &str| strsim::jaro_winkler(&text.to_ascii_lowercase(), name);
     let forms = [&CountBy::FORMS[..], &KeyPart::FORMS].concat();
-    let nearest = forms.iter().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+    let nearest = forms
+        .iter()
+        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
     let nearest = nearest.filter(|name| similarity(name) > 0.7);
     let hint = nearest.map_or(String::new(), |name| format!("; did you mean `{name}`?"));
     let forms = forms.join("`, `");

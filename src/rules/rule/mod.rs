@@ -27,7 +27,7 @@ use crate::cluster::SyncMode;
 use crate::key::{IpPrefixes, RuleId};
 use crate::time::Period;
 
-pub use client_options::{RuleProperties, PropertiesByRule, has_service_key, family_name};
+pub use client_options::{PropertiesByRule, RuleProperties, family_name, has_service_key};
 pub use count_by::{CompositeKey, CountBy, KeyPart};
 pub use error::RuleError;
 pub use header_style::{HeaderSettings, HeaderStyle};
@@ -38,7 +38,7 @@ pub use money::Money;
 pub use options::{Algorithm, DenialResponse, FailPolicy, RuleOptions};
 pub use request_hits::{RequestHits, StatusRange};
 pub use selector::Selector;
-pub use token_cost::{Price, TokenCost, LlmTokens, is_model_match};
+pub use token_cost::{LlmTokens, Price, TokenCost, is_model_match};
 
 /// The windows of a rule.
 pub type Windows = SmallVec<[WindowLimit; 4]>;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 
 use super::{HeaderStyle, Hits, RequestHits, Rule, RuleError};
-use crate::cluster::{OverflowPolicy, SyncMode, NoSharePolicy};
+use crate::cluster::{NoSharePolicy, OverflowPolicy, SyncMode};
 
 /// The window algorithm, which determines whether the previous window still counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

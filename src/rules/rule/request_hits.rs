@@ -68,7 +68,8 @@ impl RequestHits {
         let parts = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b','));
         let declared = parts.map(|part| parse_integer(part).unwrap_or(u64::MAX)).max();
         // A value that is too large saturates.
-        let declared = declared.map(|declared| u32::try_from(declared).unwrap_or(u32::MAX).clamp(1, Hits::MAX));
+        let declared =
+            declared.map(|declared| u32::try_from(declared).unwrap_or(u32::MAX).clamp(1, Hits::MAX));
         let declared = declared.and_then(Hits::try_new).unwrap_or(min);
         declared.max(min).min(max)
     }
@@ -86,8 +87,11 @@ impl RequestHits {
     /// Returns the actual cost, according to its response, of a request that was admitted for `hits`.
     #[must_use]
     pub fn by_response(&self, hits: Hits, status: StatusCode, headers: &HeaderMap) -> u64 {
-        let counts =
-            self.statuses.is_empty() || self.statuses.iter().any(|range| range.0.contains(&status.as_u16()));
+        let counts = self.statuses.is_empty()
+            || self
+                .statuses
+                .iter()
+                .any(|range| range.0.contains(&status.as_u16()));
         if !counts {
             return 0;
         }

@@ -202,8 +202,14 @@ mod tests {
     fn a_network_covers_what_lies_in_it() {
         assert!(selector("10.0.0.0/8").covers(&selector("10.1.0.0/16")));
         assert!(!selector("10.1.0.0/16").covers(&selector("10.0.0.0/8")));
-        assert!(selector("private").covers(&selector("192.168.0.7")) && selector("private").covers(&selector("private")));
-        assert!(!selector("private").covers(&selector("group:a")) && !selector("group:a").covers(&selector("group:b")));
+        assert!(
+            selector("private").covers(&selector("192.168.0.7"))
+                && selector("private").covers(&selector("private"))
+        );
+        assert!(
+            !selector("private").covers(&selector("group:a"))
+                && !selector("group:a").covers(&selector("group:b"))
+        );
     }
 
     #[test]

@@ -155,7 +155,9 @@ impl TableChecker {
 
     /// Returns whether any node has evicted `row`. That node then relays the row's log positions as empty.
     pub(crate) fn was_evicted(&self, row: &RowKey) -> bool {
-        self.histories.values().any(|history| history.lost_rows.contains(row))
+        self.histories
+            .values()
+            .any(|history| history.lost_rows.contains(row))
     }
 
     fn check_row(&mut self, node: &Node, oracle: &Oracle, row: &RowKey, now: Duration) -> Result<(), String> {
@@ -171,7 +173,8 @@ impl TableChecker {
         for (replica, count) in node.replication.counts(found) {
             let truth = oracle.admitted_by(row, &replica);
             let history = self.histories.get(&replica);
-            let inherits = view.mode == Some(SyncMode::Local) && history.is_some_and(|history| history.evictions > 0);
+            let inherits =
+                view.mode == Some(SyncMode::Local) && history.is_some_and(|history| history.evictions > 0);
             if history.is_some_and(|history| !history.is_hostile) && !inherits && count > truth {
                 return Err(format!(
                     "{me} holds {count} of {replica} on {row:?}, which admitted {truth}"

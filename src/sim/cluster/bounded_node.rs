@@ -10,7 +10,9 @@ use weir_core::bounded::{Escrow, HandoffRecord, RosterConfig, RosterRecord, Shar
 use weir_core::decide::Limiter;
 use weir_core::gossip::Replication;
 use weir_core::gossip::codec::FRAME_VERSION_NEWEST;
-use weir_core::membership::{ModeAnnouncement, Attributes, MemberTable, ModeVersion, Presence, MemberReport, ClusterView};
+use weir_core::membership::{
+    Attributes, ClusterView, MemberReport, MemberTable, ModeAnnouncement, ModeVersion, Presence,
+};
 use weir_core::replica::ReplicaId;
 use weir_core::{Now, SyncMode};
 
@@ -143,7 +145,10 @@ impl BoundedNode {
                 self.dead_since.entry(replica.clone()).or_insert(at);
             }
         }
-        let long_gone = self.dead_since.iter().filter(|(_, since)| **since + retention <= at);
+        let long_gone = self
+            .dead_since
+            .iter()
+            .filter(|(_, since)| **since + retention <= at);
         let long_gone: Vec<_> = long_gone.map(|(replica, _)| replica.clone()).collect();
         for replica in long_gone {
             self.members.remove(&replica);
@@ -198,7 +203,12 @@ impl BoundedNode {
     }
 
     /// Runs the escrow's part of one iteration of the gossip thread.
-    pub(crate) fn poll_escrow(&mut self, limiter: &Limiter, replication: &mut Replication, now: Now) -> TurnResult {
+    pub(crate) fn poll_escrow(
+        &mut self,
+        limiter: &Limiter,
+        replication: &mut Replication,
+        now: Now,
+    ) -> TurnResult {
         self.escrow.look_at_rules(limiter, self.mode.into(), now);
         let outcome = replication.advance_escrow(&mut self.escrow, now.wall);
         TurnResult {

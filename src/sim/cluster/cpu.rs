@@ -64,7 +64,8 @@ impl Cpu {
 
     /// Puts a datagram into the socket. Returns false if that is full.
     pub(crate) fn receive(&mut self, frame: Vec<u8>, now: Duration) -> bool {
-        let has_room = self.socket_bytes < SOCKET_BYTES && self.cost(0, self.socket_bytes, now) < SOCKET_WORK_MAX;
+        let has_room =
+            self.socket_bytes < SOCKET_BYTES && self.cost(0, self.socket_bytes, now) < SOCKET_WORK_MAX;
         if has_room {
             self.socket_bytes += frame.len() + DATAGRAM_OVERHEAD;
             self.socket.push_back((frame, now));
@@ -84,7 +85,9 @@ impl Cpu {
     pub(crate) fn finish_time(&self, mut at: Duration, mut cost: Duration) -> Duration {
         while !cost.is_zero() {
             at = self.next_run_time(at);
-            let slice = self.quota_phase(at).map_or(cost, |phase| cost.min(self.quota - phase));
+            let slice = self
+                .quota_phase(at)
+                .map_or(cost, |phase| cost.min(self.quota - phase));
             (at, cost) = (at + slice, cost - slice);
         }
         at

@@ -50,7 +50,12 @@ impl Flood {
         } else {
             0
         };
-        let after = leap + if self == Self::Logs { 0 } else { serial * ROWS_PER_FRAME };
+        let after = leap
+            + if self == Self::Logs {
+                0
+            } else {
+                serial * ROWS_PER_FRAME
+            };
         let interval = Interval {
             after,
             to: after + ROWS_PER_FRAME,

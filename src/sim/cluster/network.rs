@@ -137,7 +137,9 @@ impl Network {
             1
         };
         self.traffic.duplicated += copies - 1;
-        (0..copies).map(|_| self.arrival_time(from, to, now, rng)).collect()
+        (0..copies)
+            .map(|_| self.arrival_time(from, to, now, rng))
+            .collect()
     }
 
     fn arrival_time(&mut self, from: usize, to: usize, now: Duration, rng: &mut SmallRng) -> Duration {

@@ -97,7 +97,13 @@ impl Node {
     }
 
     /// Starts a new incarnation of node `index` at virtual time `now`.
-    pub(crate) fn start(index: usize, config: &NodeConfig, clock: ClockError, seed: u64, now: Duration) -> Self {
+    pub(crate) fn start(
+        index: usize,
+        config: &NodeConfig,
+        clock: ClockError,
+        seed: u64,
+        now: Duration,
+    ) -> Self {
         let node: NodeId = format!("n{index:04}")
             .parse()
             .expect("letters and digits are a node id");

@@ -5,9 +5,9 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::model::{FIRST, LimitType, LAST, LimitModel, PickTime, Usage};
-use super::run::{Reply, RunResult, ReplyKind};
-use super::scenario::{HitSource, DENIALS_PER_BAN, MS, FaultClass, Rule, SECOND, Scenario, Situation, TICK};
+use super::model::{FIRST, LAST, LimitModel, LimitType, PickTime, Usage};
+use super::run::{Reply, ReplyKind, RunResult};
+use super::scenario::{DENIALS_PER_BAN, FaultClass, HitSource, MS, Rule, SECOND, Scenario, Situation, TICK};
 
 /// The longest time for which a client may be denied early, and for which the effects of a fault may outlast it.
 const GRACE: Duration = Duration::from_secs(3);
@@ -239,8 +239,8 @@ impl Checker<'_> {
         let (usage, replication) = (self.usage(index, reply), self.scenario.replication_delay());
         let fault = self.is_faulty(reply).then_some(&self.scenario.interval);
         let events = self.run.arbiter_changes.iter().chain(fault);
-        let met =
-            events.filter(|event| usage.replicated_at >= event.start && usage.sent_at <= event.end + replication);
+        let met = events
+            .filter(|event| usage.replicated_at >= event.start && usage.sent_at <= event.end + replication);
         let is_bucket = matches!(self.scenario.rules[index].limit.kind, LimitType::Bucket(_));
         met.map(|event| event.end + replication)
             .max()
@@ -301,9 +301,7 @@ impl Checker<'_> {
         let Some(lasts) = self.scenario.rules[0].ban else {
             return;
         };
-        let denials = replies
-            .iter()
-            .filter(|reply| reply.kind == ReplyKind::Denied(0));
+        let denials = replies.iter().filter(|reply| reply.kind == ReplyKind::Denied(0));
         let (denials, replication) = (Vec::from_iter(denials), self.scenario.replication_delay());
         // Simultaneous denials on several nodes do not know of each other.
         let earliest = denials.get(DENIALS_PER_BAN - 1);
@@ -339,7 +337,10 @@ impl Checker<'_> {
         if replies.iter().all(Reply::is_admitted) {
             return;
         }
-        let (event, queue) = (scenario.model(0, client).event_interval(), scenario.rules[0].queue);
+        let (event, queue) = (
+            scenario.model(0, client).event_interval(),
+            scenario.rules[0].queue,
+        );
         // A node may deny a request because a reset or a change has not reached it yet.
         let is_offered = |reply: &&Reply| match (reply.kind, &event) {
             (ReplyKind::Banned, _) => false,
@@ -387,11 +388,7 @@ impl Checker<'_> {
             .as_ref()
             .map_or(u64::MAX, |_| expected(FIRST))
             .min(expected(LAST));
-        let got: u64 = replies
-            .iter()
-            .filter(|reply| reply.is_admitted())
-            .map(hits)
-            .sum();
+        let got: u64 = replies.iter().filter(|reply| reply.is_admitted()).map(hits).sum();
         self.stats.hits = (
             self.stats.hits.0 + got.min(expected),
             self.stats.hits.1 + expected,
@@ -422,7 +419,12 @@ impl Checker<'_> {
         match (self.fault_class, self.deviation.take().or(takeover)) {
             (FaultClass::NoFault, _) if run.findings.is_empty() => {}
             (FaultClass::NoFault, _) => self.record_violation("false alarm", format!("{:?}", run.findings)),
-            (row, Some(cause)) if !row.expected_findings().iter().any(|code| run.findings.contains(code)) => {
+            (row, Some(cause))
+                if !row
+                    .expected_findings()
+                    .iter()
+                    .any(|code| run.findings.contains(code)) =>
+            {
                 self.record_violation("unreported", format!("{cause}, with {:?}", run.findings));
             }
             _ => {}

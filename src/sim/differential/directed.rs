@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::check::{AccuracyStats, check};
-use super::model::{LimitType, Limit};
+use super::model::{Limit, LimitType};
 use super::run::simulate;
 use super::scenario::{Arrival, MS, Rule, SECOND, Scenario, Situation};
 

@@ -22,7 +22,7 @@ use rand::rngs::SmallRng;
 use weir_core::gossip::LinkState;
 
 use check::AccuracyStats;
-use run::{Runner, ReplyKind};
+use run::{ReplyKind, Runner};
 use scenario::{FaultClass, SECOND, Scenario, Situation};
 
 const SEEDS: u64 = 600;
@@ -100,11 +100,7 @@ fn a_silent_peer_causes_no_denial_by_a_shared_limit_with_twice_the_room() {
     for scenario in scenarios.filter(|scenario| scenario.rules.iter().any(|rule| rule.is_shared)) {
         let by_shared_limit = ReplyKind::Denied(scenario.rules.len() - 1);
         for answer in run::simulate(&scenario).replies {
-            assert_ne!(
-                answer.kind, by_shared_limit,
-                "seed {}: {scenario}",
-                scenario.seed
-            );
+            assert_ne!(answer.kind, by_shared_limit, "seed {}: {scenario}", scenario.seed);
         }
     }
 }

@@ -65,11 +65,17 @@ impl Limit {
     fn previous_weight(self, at: Duration) -> f64 {
         let period = self.period.as_millis();
         let left = (period - at.as_millis() % period) as f64 / period as f64;
-        if self.kind == LimitType::Sliding { left } else { 0.0 }
+        if self.kind == LimitType::Sliding {
+            left
+        } else {
+            0.0
+        }
     }
 
     fn refill(self, time: Duration) -> f64 {
-        let LimitType::Bucket(rate) = self.kind else { return 0.0 };
+        let LimitType::Bucket(rate) = self.kind else {
+            return 0.0;
+        };
         rate as f64 * time.div_duration_f64(self.period)
     }
 }
@@ -127,10 +133,11 @@ impl LimitModel {
         let reset = self.reset.as_ref().filter(|reset| now >= reset.start);
         // On a single node, the holds on a bucket outlast a reset.
         let is_bucket = matches!(limit.kind, LimitType::Bucket(_));
-        let stays =
-            |other: &Usage, reset: &Range<Duration>| is_bucket && reset.is_empty() && other.counted_at > reset.end;
-        let earlier =
-            earlier.filter(|other| reset.is_none_or(|reset| other.sent_at >= reset.end || stays(other, reset)));
+        let stays = |other: &Usage, reset: &Range<Duration>| {
+            is_bucket && reset.is_empty() && other.counted_at > reset.end
+        };
+        let earlier = earlier
+            .filter(|other| reset.is_none_or(|reset| other.sent_at >= reset.end || stays(other, reset)));
         let hits = |other: &Usage| match () {
             () if other.replicated_at <= request.sent_at => other.cost as f64,
             () if other.ended_at > now => other.hold as f64,
@@ -198,8 +205,14 @@ impl LimitModel {
             });
         }
         let weight = |other: &Usage| match () {
-            () if limit.window_index(other.decided_at) < limit.window_index(request.sent_at).saturating_sub(1) => 0.0,
-            () if limit.window_index(other.decided_at) < limit.window_index(request.sent_at) => limit.previous_weight(request.sent_at),
+            () if limit.window_index(other.decided_at)
+                < limit.window_index(request.sent_at).saturating_sub(1) =>
+            {
+                0.0
+            }
+            () if limit.window_index(other.decided_at) < limit.window_index(request.sent_at) => {
+                limit.previous_weight(request.sent_at)
+            }
             () => 1.0,
         };
         request.hold as f64 + others.map(|other| weight(&other) * hits(&other)).sum::<f64>()
@@ -282,7 +295,11 @@ impl SingleNode {
 
     /// Decides a request that arrives at `at`, and returns its admission time. `usage_at` maps a limit's index and an admission
     /// time to the request's usage.
-    pub(super) fn admit(&mut self, at: Duration, usage_at: impl Fn(usize, Duration) -> Usage) -> Option<Duration> {
+    pub(super) fn admit(
+        &mut self,
+        at: Duration,
+        usage_at: impl Fn(usize, Duration) -> Usage,
+    ) -> Option<Duration> {
         let mut now = at.max(self.last_dequeued_at);
         loop {
             self.last_dequeued_at = now;

@@ -10,8 +10,8 @@ use weir_core::gossip::LinkState;
 use weir_core::lease::{LeaseIncident, lease_incidents};
 use weir_core::{Algorithm, CountBy, Hits, KeyHash, SyncMode};
 
-use super::model::{LimitType, Limit};
-use super::scenario::{Arrival, HitSource, DENIALS_PER_BAN, MS, Rule, SECOND, Scenario, Situation, TICK};
+use super::model::{Limit, LimitType};
+use super::scenario::{Arrival, DENIALS_PER_BAN, HitSource, MS, Rule, SECOND, Scenario, Situation, TICK};
 use crate::cluster::cpu::{Cpu, FAILURE_TIMEOUT};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
@@ -329,7 +329,10 @@ impl<'s> Runner<'s> {
             }
             Situation::LimitChange => {
                 for node in 0..nodes {
-                    self.schedule([during.start, during.end][(node + first) % 2], Step::ChangeLimit(node));
+                    self.schedule(
+                        [during.start, during.end][(node + first) % 2],
+                        Step::ChangeLimit(node),
+                    );
                 }
             }
             Situation::Stall if during.start + FAILURE_TIMEOUT < during.end => {

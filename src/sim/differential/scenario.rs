@@ -8,7 +8,7 @@ use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
-use super::model::{LimitType, LAST, Limit, LimitModel, PickTime, SingleNode, Usage};
+use super::model::{LAST, Limit, LimitModel, LimitType, PickTime, SingleNode, Usage};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
@@ -346,7 +346,8 @@ impl Scenario {
             let mut one_node = self.one_node(client, self.rules[0].queue.unwrap_or_default(), LAST);
             for request in self.arrivals.iter().filter(|arrival| arrival.client == client) {
                 let at = one_node.admit(request.at, |index, at| request.usage(&self.rules[index], at));
-                admitted.extend(at.map(|at| (at..at + request.duration.max(SECOND), u64::from(request.hits))));
+                admitted
+                    .extend(at.map(|at| (at..at + request.duration.max(SECOND), u64::from(request.hits))));
             }
         }
         let within = |at| admitted.iter().filter(move |(span, _)| span.contains(at));
@@ -354,7 +355,10 @@ impl Scenario {
             .iter()
             .map(|(span, _)| within(&span.start).map(|(_, hits)| hits).sum());
         let size = 2 * peaks.max().unwrap_or(1_u64);
-        let kind = pick(rng, &[LimitType::Fixed, LimitType::Bucket(size), LimitType::Concurrency]);
+        let kind = pick(
+            rng,
+            &[LimitType::Fixed, LimitType::Bucket(size), LimitType::Concurrency],
+        );
         self.rules.push(Rule {
             is_shared: true,
             ..Rule::new(Limit {
@@ -463,7 +467,8 @@ fn affected(rng: &mut SmallRng, situation: Situation, nodes: usize) -> Vec<usize
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (nodes, situation, affected, during) = (self.nodes, self.situation, &self.affected, &self.interval);
+        let (nodes, situation, affected, during) =
+            (self.nodes, self.situation, &self.affected, &self.interval);
         write!(
             f,
             "{nodes} nodes {:?} apart, {situation:?} of {affected:?} at {during:?}",

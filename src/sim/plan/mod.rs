@@ -237,7 +237,9 @@ impl Plan {
         Ok(PlanOutcome {
             report: run.report(clients, sent),
             burst: self.limit.cost_max().filter(|_| !self.limit.is_window()),
-            upstream_peak: self.is_concurrency().then_some(run.world.waits.exchanges.in_flight_peak),
+            upstream_peak: self
+                .is_concurrency()
+                .then_some(run.world.waits.exchanges.in_flight_peak),
         })
     }
 

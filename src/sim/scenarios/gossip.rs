@@ -320,7 +320,9 @@ fn await_convergence(world: &mut World, schedule: &Schedule) -> Result<Duration,
         });
         match agreed {
             Ok(()) => return Ok(world.now() - schedule.heals_at),
-            Err(violation) if world.now() >= schedule.heals_at + CONVERGENCE_TIMEOUT => return Err(violation),
+            Err(violation) if world.now() >= schedule.heals_at + CONVERGENCE_TIMEOUT => {
+                return Err(violation);
+            }
             Err(_) => {}
         }
     }

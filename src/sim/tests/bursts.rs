@@ -157,7 +157,11 @@ fn a_burst_on_two_hundred_nodes_admits_exactly_the_limit() {
         let admitted = cluster.burst(&cluster.all_nodes(), charge(rule, 1, 1), 3 * limit, MS);
         assert_eq!(admitted, u64::from(limit));
     }
-    assert!(cluster.wait_percentile(99) <= 2.5, "{}", cluster.wait_percentile(99));
+    assert!(
+        cluster.wait_percentile(99) <= 2.5,
+        "{}",
+        cluster.wait_percentile(99)
+    );
 }
 
 #[test]
@@ -165,7 +169,11 @@ fn a_burst_on_one_node_gets_the_whole_limit() {
     for node in [0, 7] {
         let mut cluster = Cluster::new(10, 1_000, 2 * MS);
         assert_eq!(cluster.burst(&[node], charge(0, 1, 1), 3_000, MS), 1_000);
-        assert!(cluster.wait_percentile(100) <= 2.5, "{}", cluster.wait_percentile(100));
+        assert!(
+            cluster.wait_percentile(100) <= 2.5,
+            "{}",
+            cluster.wait_percentile(100)
+        );
     }
 }
 
@@ -175,7 +183,11 @@ fn expensive_requests_fill_the_limit_and_cheap_ones_get_the_rest() {
         let mut cluster = Cluster::new(5, limit, 10 * MS);
         let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 1, cost), 5, Duration::ZERO);
         assert_eq!(admitted, u64::from(limit / cost));
-        assert!(cluster.wait_percentile(100) <= 2.5, "{}", cluster.wait_percentile(100));
+        assert!(
+            cluster.wait_percentile(100) <= 2.5,
+            "{}",
+            cluster.wait_percentile(100)
+        );
         assert_eq!(
             cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 50, MS),
             u64::from(limit % cost)
@@ -389,7 +401,11 @@ fn a_lone_request_takes_one_round_trip_and_two_datagrams_besides_its_count() {
         costs.sort_unstable();
         // Some coincide with a digest or a probe.
         assert!(costs[nodes / 2] <= 2 + (nodes as u64 - 1), "{costs:?}");
-        assert!(cluster.wait_percentile(100) < 1.1, "{}", cluster.wait_percentile(100));
+        assert!(
+            cluster.wait_percentile(100) < 1.1,
+            "{}",
+            cluster.wait_percentile(100)
+        );
     }
 }
 
@@ -465,7 +481,11 @@ fn a_burst_under_several_windows_admits_the_smallest_limit() {
             smallest,
             "{limits:?}"
         );
-        assert!(cluster.wait_percentile(99) <= 3.5, "{limits:?}: {}", cluster.wait_percentile(99));
+        assert!(
+            cluster.wait_percentile(99) <= 3.5,
+            "{limits:?}: {}",
+            cluster.wait_percentile(99)
+        );
     }
 }
 

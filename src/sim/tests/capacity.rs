@@ -192,7 +192,11 @@ fn new_clients_get_a_small_limit_in_full_from_a_full_table() {
         let mut cluster = Cluster::new(nodes, 1_024, &["5/hour"]);
         assert_eq!(cluster.send_each(None, 0, 0..3_072, MS), 3_072, "{nodes} nodes");
         let newcomers = (5_000..5_020).flat_map(|number| [number; 8]);
-        assert_eq!(cluster.send_each(None, 0, newcomers, 5 * MS), 100, "{nodes} nodes");
+        assert_eq!(
+            cluster.send_each(None, 0, newcomers, 5 * MS),
+            100,
+            "{nodes} nodes"
+        );
         // The first visitors have been evicted, and still have four requests left.
         let returning = (0..20).flat_map(|number| [number; 8]);
         assert_eq!(cluster.send_each(None, 0, returning, 5 * MS), 80, "{nodes} nodes");
@@ -302,7 +306,8 @@ fn a_throttled_node_receives_no_more_frames_for_a_join_than_a_fast_one() {
 fn small_clients_share_datagrams_and_a_heavy_one_still_gets_its_limit() {
     let mut cluster = Cluster::new(10, 16_384, &["100/hour"]);
     let small = (0..12_000).map(|request| request % 4_000);
-    let sent = cluster.count_datagrams(|cluster| assert_eq!(cluster.send_each(None, 0, small, MS / 2), 12_000));
+    let sent =
+        cluster.count_datagrams(|cluster| assert_eq!(cluster.send_each(None, 0, small, MS / 2), 12_000));
     println!("{sent} datagrams for 12,000 requests");
     assert!(sent < 12_000 * 8 / 10);
     for (heavy, pause) in [(10_000, Duration::ZERO), (10_001, MS / 10), (10_002, 5 * MS)] {

@@ -42,7 +42,10 @@ fn send(cluster: &mut Cluster, rng: &mut SmallRng, client: usize, requests: u64)
             key: key(client),
             hits: Hits::ONE,
         };
-        let (node, request) = (*nodes.choose(rng).unwrap(), Request::single(charge, Duration::ZERO));
+        let (node, request) = (
+            *nodes.choose(rng).unwrap(),
+            Request::single(charge, Duration::ZERO),
+        );
         cluster.world.arrive_for(node, request, Duration::ZERO).unwrap();
     }
     cluster.drain();

@@ -254,7 +254,9 @@ fn retry_after_names_the_second_in_which_the_next_token_is_there() {
 fn a_flood_of_denied_requests_sends_few_datagrams() {
     let mut cluster = Cluster::new((3, 1), &["1/minute burst 5"]);
     let before = cluster.world.datagrams_sent();
-    let requests = cluster.send_traffic(5_000.0, 2 * SECOND, 0.0, Duration::ZERO).len() as u64;
+    let requests = cluster
+        .send_traffic(5_000.0, 2 * SECOND, 0.0, Duration::ZERO)
+        .len() as u64;
     assert_eq!(cluster.admitted(), 5);
     let datagrams = cluster.world.datagrams_sent() - before;
     assert!(datagrams < requests / 20, "{datagrams} for {requests}");

@@ -126,7 +126,13 @@ impl World {
         if let Some(at) = self.resumes_at(waiter.node) {
             self.waits.waiters.insert(id, waiter);
             let (waiter, is_given_up) = (id, false);
-            self.schedule(at, Event::EndWait { waiter, is_disconnect: is_given_up });
+            self.schedule(
+                at,
+                Event::EndWait {
+                    waiter,
+                    is_disconnect: is_given_up,
+                },
+            );
             return Ok(());
         }
         let waker = Waker::from(Arc::new(RequestWaker {
@@ -158,7 +164,11 @@ impl World {
             waiter.timer = deadline;
             self.waits.waiters.insert(id, waiter);
         }
-        if wakes { self.wake_gossip(node, &[]) } else { Ok(()) }
+        if wakes {
+            self.wake_gossip(node, &[])
+        } else {
+            Ok(())
+        }
     }
 
     fn finish_waiter(&mut self, waiter: Waiter, end: AdmissionEnd) -> Result<(), Violation> {
@@ -209,7 +219,12 @@ impl World {
     }
 
     /// Records a final decision in the oracle, and checks the invariants.
-    fn record_decision(&mut self, node: usize, charges: &[Charge], decision: &Decision) -> Result<(), Violation> {
+    fn record_decision(
+        &mut self,
+        node: usize,
+        charges: &[Charge],
+        decision: &Decision,
+    ) -> Result<(), Violation> {
         let is_admitted = decision.outcome == Outcome::Admitted;
         #[cfg(test)]
         crate::digest::record_decision(self.now, node, decision);

@@ -129,7 +129,10 @@ impl World {
                 }
             }
             Event::EndExchange { exchange_id } => self.end_exchange(exchange_id)?,
-            Event::EndWait { waiter, is_disconnect: is_given_up } => self.end_wait(waiter, is_given_up)?,
+            Event::EndWait {
+                waiter,
+                is_disconnect: is_given_up,
+            } => self.end_wait(waiter, is_given_up)?,
         }
         Ok(())
     }
@@ -175,7 +178,8 @@ impl World {
     pub(crate) fn transmit_all(&mut self, node: usize) {
         while let Some(transmit) = self.nodes[node].replication.poll_transmit() {
             if self.config.judge && self.config.bounded.is_none() {
-                self.table_checker.record_sent(&self.nodes[node].replica, &transmit.payload);
+                self.table_checker
+                    .record_sent(&self.nodes[node].replica, &transmit.payload);
             }
             for to in transmit.to.iter().filter_map(|to| index_of(*to)) {
                 if self.sabotage() == Some(Sabotage::Undeducted) {

@@ -11,7 +11,7 @@ use rand::Rng;
 use super::event::Event;
 use super::sabotage::corrupt_state;
 use super::state::World;
-use crate::cluster::bounded_node::{MemberUpdates, LeaveStage};
+use crate::cluster::bounded_node::{LeaveStage, MemberUpdates};
 
 /// The number of nodes that one round sends to.
 const ROUND_FANOUT: usize = 2;
@@ -101,7 +101,9 @@ impl World {
         };
         let mut updates = updates.as_ref().clone();
         if let Some(sabotage) = sabotage {
-            updates.iter_mut().for_each(|(_, member)| corrupt_state(member, sabotage));
+            updates
+                .iter_mut()
+                .for_each(|(_, member)| corrupt_state(member, sabotage));
         }
         if state.merge_updates(updates) && !std::mem::replace(&mut state.is_view_scheduled, true) {
             // Updates that arrive close together are applied together.
@@ -122,7 +124,9 @@ impl World {
             .map(|s| s.local_state());
         let mut updates: MemberUpdates = updates.collect();
         if let Some(sabotage) = sabotage {
-            updates.iter_mut().for_each(|(_, member)| corrupt_state(member, sabotage));
+            updates
+                .iter_mut()
+                .for_each(|(_, member)| corrupt_state(member, sabotage));
         }
         if let Some(state) = &mut self.nodes[node].bounded {
             let ids = updates.iter().map(|(replica, _)| replica.clone()).collect();

@@ -111,7 +111,11 @@ impl World {
     /// Returns the number of nodes that are running, or stopped within the last `since`.
     pub(crate) fn recently_alive(&self, since: Duration) -> usize {
         let up = self.nodes.iter().filter(|node| node.alive).count();
-        let just_gone = self.stop_times.iter().filter(|at| **at + since > self.now).count();
+        let just_gone = self
+            .stop_times
+            .iter()
+            .filter(|at| **at + since > self.now)
+            .count();
         up + just_gone
     }
 

@@ -193,8 +193,17 @@ mod tests {
     fn changed_details_are_logged_once_a_minute() {
         let mut state = Registry::default();
         for (second, name, logged) in [(0, "a", "a"), (59, "b", "a"), (60, "b", "b"), (61, "c", "b")] {
-            state.update("code", vec![upstream_problem(name)], None, UnixMillis(second * 1000));
-            assert_eq!(state.by_code["code"].logged, [upstream_problem(logged)], "at {second} s");
+            state.update(
+                "code",
+                vec![upstream_problem(name)],
+                None,
+                UnixMillis(second * 1000),
+            );
+            assert_eq!(
+                state.by_code["code"].logged,
+                [upstream_problem(logged)],
+                "at {second} s"
+            );
         }
     }
 }

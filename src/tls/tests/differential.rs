@@ -82,7 +82,8 @@ fn pick<T: Copy>(rng: &mut StdRng, choices: &[T]) -> T {
 
 /// Generates a subject. Its organization is unique, so that one CA file can hold all chains.
 fn subject(rng: &mut StdRng, organization: &str) -> Vec<u8> {
-    let attribute = |id, tag, text: &[u8]| der_value(0x31, &[&sequence(&[&oid(id), &der_value(tag, &[text])])]);
+    let attribute =
+        |id, tag, text: &[u8]| der_value(0x31, &[&sequence(&[&oid(id), &der_value(tag, &[text])])]);
     let common = pick(
         rng,
         &[
@@ -447,9 +448,17 @@ fn a_ca_with_unusual_values_is_usable_next_to_its_expired_predecessor() {
         (vec![valid, expired], true),
     ] {
         chain.trusted = listed;
-        assert_eq!(openssl_accepts(std::slice::from_ref(&chain), Purpose::Client), [is_valid]);
         assert_eq!(
-            verify(&chain, Purpose::Client, crate::trust_anchors::AnchorSource::CaFile)[0].is_ok(),
+            openssl_accepts(std::slice::from_ref(&chain), Purpose::Client),
+            [is_valid]
+        );
+        assert_eq!(
+            verify(
+                &chain,
+                Purpose::Client,
+                crate::trust_anchors::AnchorSource::CaFile
+            )[0]
+            .is_ok(),
             is_valid
         );
     }

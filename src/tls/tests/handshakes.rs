@@ -246,7 +246,12 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
         (own(WITH_SAN), Some(&ca), untrusted, untrusted),
         (signed(WITH_SAN), None, untrusted, untrusted),
         (signed(WITH_SAN), Some(&impostor), untrusted, untrusted),
-        (signed(&format!("{WITH_SAN} -sha1")), Some(&ca), untrusted, untrusted),
+        (
+            signed(&format!("{WITH_SAN} -sha1")),
+            Some(&ca),
+            untrusted,
+            untrusted,
+        ),
         (
             version_1("app.test", Some(&ca)),
             Some(&impostor),
@@ -275,7 +280,10 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
 
 #[test]
 fn a_peer_with_a_version_1_certificate_must_have_its_key() {
-    let (issued, other) = (version_1("app.test", None), identity(&openssl_req("other", "", None)));
+    let (issued, other) = (
+        version_1("app.test", None),
+        identity(&openssl_req("other", "", None)),
+    );
     let stolen = Arc::new(CertifiedKey::new(
         vec![issued.cert.clone()],
         Arc::clone(&other.key),
@@ -304,7 +312,8 @@ fn a_pinned_certificate_is_valid_only_within_its_dates_and_only_from_a_ca_file()
             .verify_server_cert(&issued.cert, &[], &name, &[], time)
             .is_ok()
     };
-    let results = [start - second, start, end, end + second].map(|time| is_valid(&verifier_for(&issued), time));
+    let results =
+        [start - second, start, end, end + second].map(|time| is_valid(&verifier_for(&issued), time));
     assert_eq!(results, [false, true, true, false]);
     assert!(!is_valid(
         &ServerVerifier::public(std::slice::from_ref(&issued.cert)).unwrap(),
@@ -343,11 +352,21 @@ fn the_review_of_a_ca_file_names_unusable_and_overlapping_issuers() {
         openssl_req("other", "", None),
         openssl_req("pinned", LEAF, None),
     );
-    let (intermediate, leaf) = (openssl_req("sub", "", Some(&ca)), openssl_req("leaf", LEAF, Some(&ca)));
-    let (second, renewed) = (openssl_req("second", LEAF, None), openssl_req("ca", "-days 90", None));
+    let (intermediate, leaf) = (
+        openssl_req("sub", "", Some(&ca)),
+        openssl_req("leaf", LEAF, Some(&ca)),
+    );
+    let (second, renewed) = (
+        openssl_req("second", LEAF, None),
+        openssl_req("ca", "-days 90", None),
+    );
     let for_servers = openssl_req("servers", "-addext extendedKeyUsage=serverAuth", None);
     let signing = openssl_req("signing", "-addext keyUsage=digitalSignature", None);
-    let start = CertFields::parse(&signing.cert).unwrap().validity.start().as_secs();
+    let start = CertFields::parse(&signing.cert)
+        .unwrap()
+        .validity
+        .start()
+        .as_secs();
     // The file; the age in days; the unusable certificate; the overlap.
     let cases: [(&[&CertAndKey], u64, &str, &str); 12] = [
         (&[&ca, &ca, &intermediate, &leaf], 0, "", ""),

@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 use weir_core::gossip::codec::{
-    Body, Delta, DeltaRow, Digest, DigestEntry, Frame, Grant, Interval, ReceivedInterval, Transfer, TransferKind,
+    Body, Delta, DeltaRow, Digest, DigestEntry, Frame, Grant, Interval, ReceivedInterval, Transfer,
+    TransferKind,
 };
 use weir_core::replica::ReplicaId;
 

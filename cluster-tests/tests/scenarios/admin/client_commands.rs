@@ -93,7 +93,9 @@ async fn weir(node: &Node, args: &[&str]) -> Result<String, String> {
 }
 
 async fn request(node: &Node, target: &str, api_key: &str, headers: &str) -> u16 {
-    let mut connection = RawConnection::open(node.listen()).await.expect("the node listens");
+    let mut connection = RawConnection::open(node.listen())
+        .await
+        .expect("the node listens");
     connection
         .get(target, api_key, headers)
         .await

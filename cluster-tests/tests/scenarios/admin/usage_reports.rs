@@ -69,7 +69,9 @@ impl Billing {
     async fn send(&self, client: &str, count: usize) -> usize {
         let mut admitted = 0;
         for node in self.cluster.nodes.iter().cycle().take(count) {
-            let mut connection = RawConnection::open(node.listen()).await.expect("the node listens");
+            let mut connection = RawConnection::open(node.listen())
+                .await
+                .expect("the node listens");
             admitted += usize::from(connection.get("", client, "").await.expect("it answers") == 200);
         }
         admitted

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{SKEW, WINDOWS_MAX, cluster, check_tally};
-use cluster_tests::host::clock::{skewed_env, wait_until_ms, now};
+use cluster_tests::cluster::bounded::{SKEW, WINDOWS_MAX, check_tally, cluster};
+use cluster_tests::host::clock::{now, skewed_env, wait_until_ms};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Tally, Window, wait_until};
 use hyper::StatusCode;
 
@@ -34,7 +34,10 @@ async fn clocks_that_differ_by_less_than_the_tolerated_skew_change_nothing() {
 #[tokio::test]
 async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
     cluster_tests::require!(FakeTime);
-    let mut cluster = cluster(LIMIT, WINDOW).environment(1, skewed_env(2.0)).start().await;
+    let mut cluster = cluster(LIMIT, WINDOW)
+        .environment(1, skewed_env(2.0))
+        .start()
+        .await;
     let window = Window::current(WINDOW).next();
     let tally = flood_two_windows(&cluster, window).await;
     // A node that comes back with another clock is what the rule about starts protects from, up to the skew.

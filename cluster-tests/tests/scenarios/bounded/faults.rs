@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, cluster, check_tally};
 use cluster_tests::cluster::await_peers;
+use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, check_tally, cluster};
 use cluster_tests::{Cluster, DEADLINE, Flood, Tally, Window, wait_until};
 
 const WINDOW: Duration = Duration::from_secs(6);

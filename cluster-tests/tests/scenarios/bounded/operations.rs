@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, cluster, check_tally};
+use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, check_tally, cluster};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Tally, Window, binary, wait_until};
 use hyper::StatusCode;
 
@@ -63,7 +63,10 @@ async fn a_cluster_that_is_scaled_to_zero_and_back_spends_no_window_twice() {
     for node in &mut cluster.nodes {
         node.await_ready().await;
     }
-    assert!(window.remaining_ms() > 0, "the window ended while the nodes were away");
+    assert!(
+        window.remaining_ms() > 0,
+        "the window ended while the nodes were away"
+    );
     tally.add(flood(&cluster, "client", window).await);
     let admitted = check_tally(&cluster, "client", &tally, LIMIT, window);
     assert!(admitted >= 60, "{admitted}");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, cluster, check_tally};
+use cluster_tests::cluster::bounded::{WINDOWS_MAX, check_tally, cluster};
 use cluster_tests::{DEADLINE, Flood, wait_until};
 
 const WINDOW: Duration = Duration::from_secs(20);

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, cluster, check_tally};
+use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, check_tally, cluster};
 use cluster_tests::{Client, Cluster, Flood, Tally};
 use hyper::StatusCode;
 use rand::rngs::StdRng;

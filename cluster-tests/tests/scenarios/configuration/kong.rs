@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cluster_tests::http_client::fetch;
-use cluster_tests::{HttpResponse, Cluster, DEADLINE, Window, binary, wait_until};
+use cluster_tests::{Cluster, DEADLINE, HttpResponse, Window, binary, wait_until};
 use hyper::StatusCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

@@ -89,9 +89,7 @@ async fn survivors_keep_counting_what_a_killed_node_admitted() {
     await_peers(&cluster.nodes[0], &["b"]).await;
     await_peers(&cluster.nodes[1], &["a"]).await;
 
-    let rest = client
-        .synced_round_robin(&cluster, &cluster.nodes[..2], 10)
-        .await;
+    let rest = client.synced_round_robin(&cluster, &cluster.nodes[..2], 10).await;
     assert_eq!((rest.admitted(), rest.denied()), (4, 6));
 }
 

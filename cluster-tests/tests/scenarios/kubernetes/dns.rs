@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use cluster_tests::clients::failover::total_hits;
 use cluster_tests::clients::traffic::Traffic;
 use cluster_tests::discovery::dns_server::NameServer;
-use cluster_tests::discovery::pods::{IpFamily, SERVICE, PodSettings};
+use cluster_tests::discovery::pods::{IpFamily, PodSettings, SERVICE};
 use cluster_tests::{Client, DEADLINE, Network, Node, Pods, Window, wait_until};
 use hyper::StatusCode;
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use cluster_tests::clients::failover::FailoverClient;
 use cluster_tests::clients::load_balancer::Service;
 use cluster_tests::clients::traffic::Traffic;
-use cluster_tests::discovery::pods::{SERVICE, PodSettings};
+use cluster_tests::discovery::pods::{PodSettings, SERVICE};
 use cluster_tests::{Client, DEADLINE, Pods, Tally, Window, wait_until};
 use hyper::StatusCode;
 use tokio::sync::watch;

@@ -12,7 +12,9 @@ const WRITTEN_AT: u64 = 1_798_548_120_933;
 
 /// Returns the number of requests that `node` admits before the first denial.
 async fn remaining(node: &Node, route: &str, client: &str) -> u32 {
-    let mut connection = RawConnection::open(node.listen()).await.expect("the node listens");
+    let mut connection = RawConnection::open(node.listen())
+        .await
+        .expect("the node listens");
     for admitted in 0..50 {
         match connection.get(route, client, "").await.expect("the node answers") {
             200 => {}

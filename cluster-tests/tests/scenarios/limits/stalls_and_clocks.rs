@@ -1,6 +1,6 @@
 //! Paused processes and clock steps.
 
-use cluster_tests::host::clock::{SettableClock, wait_until_ms, now};
+use cluster_tests::host::clock::{SettableClock, now, wait_until_ms};
 use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 
 /// Milliseconds: long enough to be noticed.

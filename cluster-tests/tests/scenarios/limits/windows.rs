@@ -19,9 +19,7 @@ async fn a_client_that_always_asks_the_same_node_gets_the_whole_limit_and_the_ot
     let cluster = Cluster::with_limit(50).start().await;
     let mut client = Client::new("loyal");
 
-    let tally = client
-        .synced_round_robin(&cluster, &cluster.nodes[..1], 50)
-        .await;
+    let tally = client.synced_round_robin(&cluster, &cluster.nodes[..1], 50).await;
     assert_eq!((tally.admitted(), tally.denied()), (50, 0));
 
     let elsewhere = client.round_robin(&cluster.nodes[1..], 2).await;

@@ -26,7 +26,7 @@ use crate::views::{
     ForgetView, LimitsView, ModeView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
     RuleSource, RuleView, SelfView,
 };
-use crate::{LimitsChange, Node, AdminError};
+use crate::{AdminError, LimitsChange, Node};
 
 mod usage_rows;
 

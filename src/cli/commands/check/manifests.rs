@@ -6,11 +6,11 @@ use std::process::ExitCode;
 
 use serde_json::json;
 use weir_config::Config;
-use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, CheckResult, check_manifests};
+use weir_gateway::{CheckResult, MANIFEST_BYTES_MAX, ManifestReport, Manifests, check_manifests};
 
 use crate::args::CheckArgs;
 use crate::config::text_file::read_file_or_stdin;
-use crate::output::{print_err, print, print_json};
+use crate::output::{print, print_err, print_json};
 
 /// The maximum number of manifest files, far above a repository for one cluster.
 const FILES_MAX: usize = 100_000;

@@ -15,7 +15,7 @@ use weir_telemetry::clock::wall_clock;
 use crate::args::CheckArgs;
 use crate::config::UnknownVariables;
 use crate::config::host_checks::HostCheck;
-use crate::output::{print_err, print, print_json};
+use crate::output::{print, print_err, print_json};
 
 /// Prints `FILE: ok` with a summary, or every error, and returns the exit code: 0 or 1. Warnings and the summary of Kong routes
 /// go to standard error. Closed routes affect the exit code only with `--strict`.
@@ -126,7 +126,10 @@ fn check(args: &CheckArgs) -> CheckResult {
             warnings.extend(loaded.config.expired_keys(&loaded.layer, wall_clock()));
             let mut errors = Vec::new();
             if is_local {
-                let HostCheck { errors: faults, warnings: notes } = HostCheck::run(&loaded);
+                let HostCheck {
+                    errors: faults,
+                    warnings: notes,
+                } = HostCheck::run(&loaded);
                 warnings.extend(notes);
                 errors = faults;
             }
@@ -154,7 +157,12 @@ fn count_summary(config: &Config) -> String {
     .join(", ")
 }
 
-fn json_report(subject: &str, config: Option<&Config>, errors: &[ConfigError], warnings: &[ConfigError]) -> Value {
+fn json_report(
+    subject: &str,
+    config: Option<&Config>,
+    errors: &[ConfigError],
+    warnings: &[ConfigError],
+) -> Value {
     let all = |errors: &[ConfigError]| errors.iter().map(json_error).collect::<Value>();
     let mut report = json!({ "ok": config.is_some(), "subject": subject, "warnings": all(warnings) });
     match config {

@@ -78,7 +78,9 @@ pub(super) async fn list(
     node: &mut AdminClient,
     count: u16,
 ) -> anyhow::Result<()> {
-    let view: Option<OverridesView> = node.get_if_supported(&format!("/v1/overrides?limit={count}")).await?;
+    let view: Option<OverridesView> = node
+        .get_if_supported(&format!("/v1/overrides?limit={count}"))
+        .await?;
     let view = view.ok_or_else(|| unsupported(FEATURE))?;
     show(args, &view, || {
         if view.overrides.is_empty() {

@@ -9,7 +9,7 @@ use weir_client::admin::unsupported;
 use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
 use crate::commands::limits::format::{rule_path, show, show_change};
 use crate::commands::limits::lookup::format_client;
-use crate::commands::limits::rules::{format_reset, change, format_preview, format_rules};
+use crate::commands::limits::rules::{change, format_preview, format_reset, format_rules};
 use crate::commands::limits::units::Units;
 use crate::commands::limits::{bans, client_overrides, top};
 use crate::output::print_err;
@@ -38,7 +38,8 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
         }
         LimitsCommand::Show { client } => {
             let name: String = form_urlencoded::byte_serialize(client.as_bytes()).collect();
-            let found: Option<ClientReport> = node.get_if_supported(&format!("/v1/clients?name={name}")).await?;
+            let found: Option<ClientReport> =
+                node.get_if_supported(&format!("/v1/clients?name={name}")).await?;
             let found = found.ok_or_else(|| unsupported("client lookup"))?;
             show(args, &found, || format_client(&found, units))
         }

@@ -7,7 +7,7 @@ use weir_admin::views::{ClientReport, ClientWindowView, LimitView};
 use weir_core::text::sanitize;
 
 use crate::commands::limits::client_overrides;
-use crate::commands::limits::format::{reset_cell, format_usage};
+use crate::commands::limits::format::{format_usage, reset_cell};
 use crate::commands::limits::units::Units;
 use crate::terminal::{table, table_text};
 
@@ -113,7 +113,10 @@ pub(super) fn format_client(view: &ClientReport, units: &Units) -> String {
                     + &distinct_key(view, counted).map_or_else(String::new, |key| format!(" ({key})")),
                 format_usage(counted, units),
                 counted.remaining.map_or(String::new(), number),
-                reset_cell(counted, format_duration(Duration::from_secs(window.reset_seconds))),
+                reset_cell(
+                    counted,
+                    format_duration(Duration::from_secs(window.reset_seconds)),
+                ),
                 mode,
                 nodes.join(", "),
             ]

@@ -50,7 +50,13 @@ where
         }
     }
     Ok(PeerResponses {
-        responses: responses.join_all().await.into_iter().flatten().flatten().collect(),
+        responses: responses
+            .join_all()
+            .await
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect(),
         live_peers: live.count(),
     })
 }

@@ -12,7 +12,7 @@ use weir_client::admin::AdminClient;
 use weir_client::http::require_ok;
 use weir_core::text::sanitize;
 
-use super::format::{is_window, reset_cell, format_usage};
+use super::format::{format_usage, is_window, reset_cell};
 use super::peers;
 use super::units::Units;
 use crate::args::AdminNode;
@@ -27,7 +27,11 @@ struct Ranking {
 }
 
 /// Fetches and formats the `count` most used limits that `node` knows.
-pub(super) async fn fetch(target: &AdminNode, node: &mut AdminClient, count: u16) -> anyhow::Result<Rendered> {
+pub(super) async fn fetch(
+    target: &AdminNode,
+    node: &mut AdminClient,
+    count: u16,
+) -> anyhow::Result<Rendered> {
     let mut ranking = Ranking::new(fetch_ranking(node, count).await?);
     let query = move |mut peer: AdminClient| async move { fetch_ranking(&mut peer, count).await };
     let has_names = ranking.rows.iter().all(|row| row.ranked.counted.name.is_some());
@@ -92,7 +96,11 @@ impl Ranking {
         for Row { ranked, denied } in &mut self.rows {
             if let Some(peer_row) = remote.remove(&counter(&ranked.counted)) {
                 *denied = denied.saturating_add(if is_new { peer_row.denied_here } else { 0 });
-                let name = ranked.counted.name.take().or_else(|| peer_row.counted.name.clone());
+                let name = ranked
+                    .counted
+                    .name
+                    .take()
+                    .or_else(|| peer_row.counted.name.clone());
                 // A queue is local, and a node without requests can lag behind on slots and tokens.
                 if is_new && !is_window(&peer_row.counted) && peer_row.counted.total > ranked.counted.total {
                     ranked.counted = peer_row.counted;

@@ -45,7 +45,10 @@ fn every_stranger_is_called_and_neither_this_node_nor_live_peers() {
     search.handle_live_peers([at(2)], Duration::ZERO);
     search.add_local_address(at(5));
     let shown = vec![at(1), at(2), at(3), mapped, at(4), at(5)];
-    assert_eq!(answer_query(&mut search, Ok(shown), &mut rng), [at(3), at(4), at(9)]);
+    assert_eq!(
+        answer_query(&mut search, Ok(shown), &mut rng),
+        [at(3), at(4), at(9)]
+    );
     assert_eq!(search.status().addresses, 6);
 }
 
@@ -308,9 +311,12 @@ impl Simulation {
             .extract_if(.., |(at, ..)| *at <= now)
             .collect::<Vec<_>>();
         for (_, node, index, answer) in arrived {
-            self.nodes[node]
-                .scheduler
-                .handle_answer(index, answer.map(ResolvedPeers::from), now, &mut self.rng);
+            self.nodes[node].scheduler.handle_answer(
+                index,
+                answer.map(ResolvedPeers::from),
+                now,
+                &mut self.rng,
+            );
         }
         for node in 0..self.nodes.len() {
             if self.nodes[node].starts_at > now {
@@ -339,7 +345,8 @@ impl Simulation {
         assert_ne!(address, self.nodes[caller].address, "nobody calls itself");
         let callee = self.nodes.iter().position(|node| node.address == address);
         let is_lost = has_faults && self.rng.random_bool(0.5);
-        let Some(callee) = callee.filter(|callee| !is_lost && self.nodes[*callee].starts_at <= self.now) else {
+        let Some(callee) = callee.filter(|callee| !is_lost && self.nodes[*callee].starts_at <= self.now)
+        else {
             return;
         };
         let (from, to) = (self.clusters[&callee], self.clusters[&caller]);
@@ -408,7 +415,9 @@ fn nodes_that_are_listed_when_they_boot_meet_within_a_second() {
 #[test]
 fn nodes_whose_records_come_two_seconds_late_meet_within_three_seconds() {
     let longest = longest(|sim| {
-        sim.nodes.iter_mut().for_each(|node| node.starts_at = Duration::ZERO);
+        sim.nodes
+            .iter_mut()
+            .for_each(|node| node.starts_at = Duration::ZERO);
         sim.advance(2 * SECOND);
         sim.list_all();
         sim.time_to_merge(sim.now, 3 * SECOND)
@@ -522,10 +531,7 @@ fn in_thousands_of_schedules_all_nodes_meet_soon_after_dns_shows_them() {
         } else {
             50 * minutes + nodes
         };
-        assert!(
-            lookups <= max,
-            "seed {seed}: {nodes} nodes asked {lookups} times"
-        );
+        assert!(lookups <= max, "seed {seed}: {nodes} nodes asked {lookups} times");
     }
     println!("{apart} of 3000 towns were apart when all were shown; the last met after {longest:?}");
     assert!(apart > 1_000, "the trouble separated {apart} towns only");

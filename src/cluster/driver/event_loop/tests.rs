@@ -201,5 +201,8 @@ async fn a_founder_has_its_share_and_publishes_its_roster_after_one_turn() {
     };
     assert_eq!(HandoffRecord::from_text(&text).unwrap().will, None);
     harness.driver.poll().await;
-    assert!(harness.membership.try_recv().is_err(), "nothing new is to be said");
+    assert!(
+        harness.membership.try_recv().is_err(),
+        "nothing new is to be said"
+    );
 }

@@ -376,7 +376,10 @@ impl TestCluster {
 
     async fn wait_for_convergence(&mut self) {
         self.until("all hold the truth", |together| {
-            together.nodes.iter().all(|life| life.totals() == together.admitted)
+            together
+                .nodes
+                .iter()
+                .all(|life| life.totals() == together.admitted)
         })
         .await;
     }
@@ -440,7 +443,10 @@ async fn chitchat_and_the_core_converge_through_loss_a_partition_and_a_restart()
     for seed in 0..10 {
         let faults = run_fault_scenario(seed).await;
         println!("seed {seed}: {faults:?}");
-        assert!(faults.lost > 100 && faults.blocked > 100, "seed {seed}: {faults:?}");
+        assert!(
+            faults.lost > 100 && faults.blocked > 100,
+            "seed {seed}: {faults:?}"
+        );
     }
 }
 

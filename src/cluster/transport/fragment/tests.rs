@@ -91,7 +91,11 @@ fn a_flood_of_fragments_stays_within_the_byte_bound() {
             assert!(reassembly.bytes <= Reassembly::BYTES_MAX, "{}", reassembly.bytes);
             assert_eq!(
                 reassembly.bytes,
-                reassembly.partials.iter().map(PartialMessage::memory_bytes).sum::<usize>()
+                reassembly
+                    .partials
+                    .iter()
+                    .map(PartialMessage::memory_bytes)
+                    .sum::<usize>()
             );
         }
     }

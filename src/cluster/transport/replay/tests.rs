@@ -101,7 +101,8 @@ impl World {
     fn post(&mut self, from: usize, to: SocketAddr, plaintext: &[u8]) {
         let mut datagram = Vec::new();
         let stamp = self.nodes[from].numbers.next();
-        self.envelope.encrypt_sequenced(stamp, &[plaintext], &mut datagram);
+        self.envelope
+            .encrypt_sequenced(stamp, &[plaintext], &mut datagram);
         self.recording.push(datagram.clone());
         if let Some(to) = (0..NODES).find(|&node| address(node) == to) {
             let copies = 1 + usize::from(self.rng.random_ratio(1, 10));

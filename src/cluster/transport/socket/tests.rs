@@ -183,15 +183,9 @@ async fn of_the_first_release_only_what_names_this_life_is_taken_and_frames_whil
     };
     let second = Duration::from_secs(1);
     let this_life = message(1_700_000_000_000_000);
-    assert_eq!(
-        receive_legacy(&mut receiver, &this_life, second).await,
-        "message"
-    );
+    assert_eq!(receive_legacy(&mut receiver, &this_life, second).await, "message");
     let former_life = message(1_600_000_000_000_000);
-    assert_eq!(
-        receive_legacy(&mut receiver, &former_life, second).await,
-        "call"
-    );
+    assert_eq!(receive_legacy(&mut receiver, &former_life, second).await, "call");
     assert_eq!(
         receive_legacy(&mut receiver, &former_life, second).await,
         "nothing",

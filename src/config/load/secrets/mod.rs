@@ -17,12 +17,12 @@ use sha2::{Digest as _, Sha256};
 
 use super::layer::Layer;
 use crate::diagnostics::error::{ConfigError, Origin};
-use crate::schema::forms::{TextFormat, Redaction};
+use crate::schema::forms::{Redaction, TextFormat};
 use crate::schema::setting::{Key, ReferenceMode};
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 use crate::text::format::hex;
-use crate::text::scalars::{BadValue, shown, fail};
+use crate::text::scalars::{BadValue, fail, shown};
 use crate::tree::{Node, Value};
 
 /// Largest secret file. An htpasswd file with the maximum of 10,000 users has about 1.3 MB.
@@ -434,7 +434,12 @@ impl Expander<'_> {
         self.warnings.push(warning);
     }
 
-    fn diagnostic(&self, origin: &Origin, problem: impl Into<String>, remedy: impl Into<String>) -> ConfigError {
+    fn diagnostic(
+        &self,
+        origin: &Origin,
+        problem: impl Into<String>,
+        remedy: impl Into<String>,
+    ) -> ConfigError {
         ConfigError {
             origin: origin.clone(),
             key: self.path.clone(),

@@ -133,7 +133,8 @@ impl Template {
     /// Returns whether a literal part looks like an expression, but did not parse as one.
     #[doc(hidden)]
     pub fn has_unparsed_parts(&self) -> bool {
-        let is_other = |part: &TemplatePart| matches!(part, TemplatePart::Text(text) if text.contains(EXPRESSION_START));
+        let is_other =
+            |part: &TemplatePart| matches!(part, TemplatePart::Text(text) if text.contains(EXPRESSION_START));
         self.parts.iter().any(is_other)
     }
 
@@ -354,7 +355,13 @@ impl<'t> Parser<'t> {
 
     fn parse_number(&mut self) -> Option<i32> {
         let sign = if self.take("-") { -1 } else { 1 };
-        Some(sign * self.next_word().parse::<i32>().ok().filter(|number| *number >= 0)?)
+        Some(
+            sign * self
+                .next_word()
+                .parse::<i32>()
+                .ok()
+                .filter(|number| *number >= 0)?,
+        )
     }
 
     fn take(&mut self, token: &str) -> bool {

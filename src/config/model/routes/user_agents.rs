@@ -49,7 +49,8 @@ impl UserAgents {
     pub fn admits(&self, agent: &[u8]) -> bool {
         let agent = agent.trim_ascii();
         let agent = agent.get(..AGENT_BYTES_MAX).unwrap_or(agent);
-        let matches = |patterns: &[AgentPattern]| patterns.iter().any(|pattern| pattern.pattern.matches(agent));
+        let matches =
+            |patterns: &[AgentPattern]| patterns.iter().any(|pattern| pattern.pattern.matches(agent));
         matches(&self.allow) || !(matches(&self.deny) || (self.deny_robots && ROBOTS.is_match(agent)))
     }
 
@@ -158,7 +159,10 @@ const LIBRARY_NAMES: [&str; 17] = [
 ];
 
 static ROBOTS: LazyLock<Regex> = LazyLock::new(|| {
-    let all = [ROBOT_KEYWORDS].into_iter().chain(ROBOT_NAMES).chain(LIBRARY_NAMES);
+    let all = [ROBOT_KEYWORDS]
+        .into_iter()
+        .chain(ROBOT_NAMES)
+        .chain(LIBRARY_NAMES);
     let pattern = all.collect::<Vec<_>>().join("|");
     let built = RegexBuilder::new(&pattern)
         .unicode(false)

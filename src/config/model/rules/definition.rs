@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use weir_rules::{Hits, KeyPart, Period, Rule, TokenCost, Selector};
+use weir_rules::{Hits, KeyPart, Period, Rule, Selector, TokenCost};
 
 use super::selector::RuleSelector;
 

@@ -32,7 +32,12 @@ impl RuleMatch {
     /// Evaluates each list with `has`, which returns `None` if the result depends on an unknown attribute. Such a list neither
     /// denies nor exempts.
     #[inline]
-    pub fn evaluate<L>(only: impl Iterator<Item = L>, exempt: L, deny: L, has: impl Fn(L) -> Option<bool>) -> Self {
+    pub fn evaluate<L>(
+        only: impl Iterator<Item = L>,
+        exempt: L,
+        deny: L,
+        has: impl Fn(L) -> Option<bool>,
+    ) -> Self {
         let mut is_certain = true;
         for list in only {
             match has(list) {
@@ -223,7 +228,14 @@ impl Config {
         );
         tiers.retain(|rule| is_own(rule));
         let lists = everywhere(&self.limits.deny);
-        let rejection = select(lists, &alternatives, |rule| matches(rule, &rule.deny), key, |_, _| {}).err();
+        let rejection = select(
+            lists,
+            &alternatives,
+            |rule| matches(rule, &rule.deny),
+            key,
+            |_, _| {},
+        )
+        .err();
         RuleSelection {
             tiers,
             rejected_by: rejection.map(|(_, rule)| rule.copied().map_or("limits.deny", |it| family_name(it))),

@@ -96,7 +96,9 @@ fn empty_values(key: &Key) -> Vec<Value> {
     match key.values {
         // An empty section is the same as a section whose keys are all absent.
         ValueType::Object(_) => Vec::new(),
-        ValueType::List(_) | ValueType::ObjectList(_) => vec![Value::Null, json!(""), json!([]), json!([null])],
+        ValueType::List(_) | ValueType::ObjectList(_) => {
+            vec![Value::Null, json!(""), json!([]), json!([null])]
+        }
         ValueType::MapOf(_) => vec![Value::Null, json!(""), json!({})],
         _ => vec![Value::Null, json!("")],
     }
@@ -110,7 +112,10 @@ fn is_listed(lists: &[&[&str]], path: &str) -> bool {
 fn warns_at(document: &Value, key_path: &str) -> bool {
     let layer = Layer::from_yaml("test", &document.to_string()).unwrap();
     let config = Config::resolve(&layer, &HostInfo::default()).unwrap();
-    config.warnings(&layer).iter().any(|warning| warning.key == key_path)
+    config
+        .warnings(&layer)
+        .iter()
+        .any(|warning| warning.key == key_path)
 }
 
 #[test]

@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use weir_rules::{
-    FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, OverflowPolicy, SendThresholds, SyncMode,
-    NoSharePolicy,
+    FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, NoSharePolicy, OverflowPolicy,
+    SendThresholds, SyncMode,
 };
 
-use super::json_schema::{yaml_value, json_schema};
+use super::json_schema::{json_schema, yaml_value};
 use crate::Config;
 use crate::diagnostics::error::ConfigErrors;
 use crate::schema::forms::TextFormat;
@@ -172,7 +172,9 @@ pub(super) fn keys() -> impl Iterator<Item = (String, &'static Key)> {
 #[test]
 fn a_default_that_is_written_changes_nothing() {
     for (path, key) in keys() {
-        let IfAbsent::Default(default) = key.absent else { continue };
+        let IfAbsent::Default(default) = key.absent else {
+            continue;
+        };
         let (mut with, mut without) = (every_section(), every_section());
         put(&mut with, &path, yaml_value(default));
         // Written as `null`, a key is an error; a parent that was made on the way has to be in both.
@@ -240,7 +242,11 @@ impl Samples {
     fn new(values: &ValueType) -> Self {
         let mut samples = Self::default();
         match values {
-            ValueType::Text(TextFormat { examples: fits, invalid: misfits, .. }) => {
+            ValueType::Text(TextFormat {
+                examples: fits,
+                invalid: misfits,
+                ..
+            }) => {
                 samples.valid = fits.iter().map(|text| yaml_value(text)).collect();
                 samples.invalid = misfits.iter().map(|text| Value::from(*text)).collect();
             }
@@ -260,9 +266,12 @@ impl Samples {
                 samples.valid = vec![json!(low), json!(high)];
                 samples.invalid = vec![json!("x"), json!(1.5)];
                 let durations_outside = [low.checked_sub(1), high.checked_add(1)];
-                samples
-                    .invalid
-                    .extend(durations_outside.into_iter().flatten().map(|number| json!(number)));
+                samples.invalid.extend(
+                    durations_outside
+                        .into_iter()
+                        .flatten()
+                        .map(|number| json!(number)),
+                );
             }
             ValueType::Bytes(low, high) => {
                 samples = Self::new(&ValueType::Integer(*low, *high));
@@ -284,7 +293,9 @@ impl Samples {
                 samples.valid = all.iter().flat_map(|one| one.valid.clone()).collect();
                 // Some take any text, and all others refuse an empty one.
                 let validation_error = |one: &Self| !one.invalid.is_empty();
-                samples.invalid.extend(all.iter().all(validation_error).then(|| json!("")));
+                samples
+                    .invalid
+                    .extend(all.iter().all(validation_error).then(|| json!("")));
             }
             ValueType::List(item) => {
                 let item = Self::new(item);
@@ -293,7 +304,9 @@ impl Samples {
                 samples.invalid = item.invalid.iter().map(|value| json!([value])).collect();
                 samples.invalid.extend(item.invalid);
             }
-            ValueType::Object(_) | ValueType::ObjectList(_) | ValueType::MapOf(_) => samples.invalid = vec![json!("x")],
+            ValueType::Object(_) | ValueType::ObjectList(_) | ValueType::MapOf(_) => {
+                samples.invalid = vec![json!("x")]
+            }
             ValueType::Anything => samples.valid = vec![json!("x"), json!({ "x": 1 })],
         }
         samples
@@ -360,7 +373,10 @@ fn schema_and_readers_take_and_refuse_the_same_values() {
             }
         };
         samples.valid.iter().for_each(|value| judge(value, true, true));
-        samples.invalid.iter().for_each(|value| judge(value, false, false));
+        samples
+            .invalid
+            .iter()
+            .for_each(|value| judge(value, false, false));
         samples
             .out_of_range
             .iter()

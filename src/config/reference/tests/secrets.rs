@@ -8,7 +8,7 @@ use crate::diagnostics::error::{ConfigErrors, Origin};
 use crate::load::layer::Layer;
 use crate::load::secrets::SecretSources;
 use crate::model::surroundings::HostInfo;
-use crate::schema::forms::{TextFormat, Redaction};
+use crate::schema::forms::{Redaction, TextFormat};
 use crate::schema::setting::{Key, Settings};
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
@@ -46,7 +46,13 @@ fn secret_settings() -> Vec<SecretSetting> {
     all
 }
 
-fn collect_settings(path: &str, key: &Key, values: ValueType, wrap: fn(Value) -> Value, all: &mut Vec<SecretSetting>) {
+fn collect_settings(
+    path: &str,
+    key: &Key,
+    values: ValueType,
+    wrap: fn(Value) -> Value,
+    all: &mut Vec<SecretSetting>,
+) {
     match values {
         ValueType::Text(form) if !matches!(form.redaction, Redaction::Never) => all.push(SecretSetting {
             path: path.to_owned(),
@@ -157,7 +163,11 @@ fn a_secret_is_hidden_wherever_it_may_stand_and_is_said_to_be_there() {
 
 impl SecretSetting {
     /// Loads a configuration with `text` in this setting, while the variable `S` and the file `s` contain `secret`.
-    fn load_with_reference(&self, text: &str, secret: Option<&[u8]>) -> Result<(Config, Layer), ConfigErrors> {
+    fn load_with_reference(
+        &self,
+        text: &str,
+        secret: Option<&[u8]>,
+    ) -> Result<(Config, Layer), ConfigErrors> {
         let mut document = every_section();
         put(&mut document, &self.path, (self.wrap)(text.into()));
         load_with_secret(&document.to_string(), secret)
@@ -181,7 +191,11 @@ fn every_secret_can_come_from_a_variable_or_a_file_and_stays_hidden() {
             let source = format!("`{}: {reference}`", place.path);
             let loaded = place.load_with_reference(reference, Some(format!("{text}\n").as_bytes()));
             let (config, layer) = loaded.unwrap_or_else(|errors| panic!("{source}: {errors}"));
-            assert_eq!(config.to_unredacted_json(), literal.to_unredacted_json(), "{source}");
+            assert_eq!(
+                config.to_unredacted_json(),
+                literal.to_unredacted_json(),
+                "{source}"
+            );
             assert_eq!(config.consumers, literal.consumers, "{source}");
             let warnings = config.warnings(&layer);
             let shown = format!("{} {config:?} {layer:?} {warnings:?}", config.to_json());

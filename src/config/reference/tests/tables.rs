@@ -30,8 +30,12 @@ impl TableGenerator {
         while let Some((before, after)) = rest.split_once(BEGIN_MARKER) {
             let (names, after) = after.split_once(" -->").expect("the mark of a table ends");
             let (_, after) = after.split_once(END_MARKER).expect("a table ends with a mark");
-            write!(renewed, "{before}{BEGIN_MARKER}{names} -->\n{}{END_MARKER}", self.table(names))
-                .expect("a String takes it");
+            write!(
+                renewed,
+                "{before}{BEGIN_MARKER}{names} -->\n{}{END_MARKER}",
+                self.table(names)
+            )
+            .expect("a String takes it");
             rest = after;
         }
         renewed + rest

@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderName, header};
 use ipnet::IpNet;
 
 use crate::model::proxy::ClientIpHeader;
-use forwarded::{parse_xff_entry, parse_hops};
+use forwarded::{parse_hops, parse_xff_entry};
 
 /// The de facto standard header that lists the addresses a request passed through, nearest hop last.
 pub const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");

@@ -364,7 +364,11 @@ mod tests {
             ("/v1/", "/a", "/v1/a"),
             ("/bucket", "//key", "/bucket//key"),
         ] {
-            assert_eq!(join_base_path(base, &rest.parse().unwrap()), expected, "{base} {rest}");
+            assert_eq!(
+                join_base_path(base, &rest.parse().unwrap()),
+                expected,
+                "{base} {rest}"
+            );
         }
     }
 

@@ -21,7 +21,12 @@ pub fn without_parameters(path: &str) -> String {
 #[must_use]
 pub fn parameter_variants(path: &str, slashes: EscapedSlashes) -> BTreeSet<String> {
     let occur = |texts: &&&[&str]| texts.iter().all(|text| path.contains(text));
-    let separators: [&[&str]; 4] = [&[], &ENCODED_SLASHES[..1], &ENCODED_SLASHES[1..], &ENCODED_SLASHES];
+    let separators: [&[&str]; 4] = [
+        &[],
+        &ENCODED_SLASHES[..1],
+        &ENCODED_SLASHES[1..],
+        &ENCODED_SLASHES,
+    ];
     let delimiters: [&[&str]; 2] = [&DELIMITERS[..1], &DELIMITERS];
     let mut variants = BTreeSet::new();
     for escaped in separators.iter().filter(occur) {
@@ -56,7 +61,9 @@ pub fn last_parameter(path: &str) -> Option<usize> {
 /// dots.
 #[cold]
 pub(super) fn has_dot_parameter(path: &str) -> bool {
-    let mut names = path.split('/').filter_map(|segment| segment_name(segment, &DELIMITERS));
+    let mut names = path
+        .split('/')
+        .filter_map(|segment| segment_name(segment, &DELIMITERS));
     names.any(|name| matches!(name, "." | ".."))
 }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::{
     EscapedSlashes, PathError, PathScan, has_dot_parameter, is_punctuation, last_parameter, normal_form,
-    push_decoded, normalize_segments, without_parameters,
+    normalize_segments, push_decoded, without_parameters,
 };
 
 /// The encoded slash and backslash, as they appear in a normalized path.
@@ -126,7 +126,10 @@ impl<'p> RequestPath<'p> {
     /// Returns the normalized paths seen by servers that treat `%2F`, `%5C` or both as separators.
     pub fn readings(&self) -> impl Iterator<Item = Cow<'_, str>> {
         let whole = self.slashes_decoded().map(Cow::Borrowed);
-        let has_both = whole.is_some() && ENCODED_SLASHES.iter().all(|escaped| self.normal.contains(escaped));
+        let has_both = whole.is_some()
+            && ENCODED_SLASHES
+                .iter()
+                .all(|escaped| self.normal.contains(escaped));
         let partly = ENCODED_SLASHES.iter().filter(move |_| has_both);
         let partly = partly.map(|escaped| Cow::Owned(normalize_segments(&self.normal.replace(escaped, "/"))));
         whole.into_iter().chain(partly)

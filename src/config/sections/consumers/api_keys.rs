@@ -7,7 +7,7 @@ use weir_rules::UnixMillis;
 
 use super::values::credential_hash;
 use crate::schema::forms::REDACTED;
-use crate::schema::section_reader::{ListItem, Spanned, Section};
+use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::text::scalars::{BadValue, fail};
 
 /// Reads the keys of `consumer`, and adds those that expire to `expiries`.
@@ -64,7 +64,7 @@ pub(crate) fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
 #[cfg(test)]
 mod tests {
     use http::HeaderMap;
-    use weir_auth::{ConsumerIndex, AuthRequest, CredentialSource, AuthFailure};
+    use weir_auth::{AuthFailure, AuthRequest, ConsumerIndex, CredentialSource};
 
     use super::*;
     use crate::Config;
@@ -92,8 +92,9 @@ mod tests {
             query: &format!("key={key}"),
             tokens: None,
         };
-        let caller =
-            directory.authenticate_at(&[CredentialSource::Query("key".to_owned())], request, || UnixMillis(now));
+        let caller = directory.authenticate_at(&[CredentialSource::Query("key".to_owned())], request, || {
+            UnixMillis(now)
+        });
         caller.map(drop).map_err(|rejection| rejection.unproven)
     }
 

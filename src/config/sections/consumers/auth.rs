@@ -1,17 +1,17 @@
 //! The key `auth`: where a route finds credentials, and which consumers may call it.
 
 use serde_json::{Value, json};
-use weir_auth::{AuthConfig, CredentialSource, TokenPolicy, TimeChecks};
+use weir_auth::{AuthConfig, CredentialSource, TimeChecks, TokenPolicy};
 use weir_rules::{RuleError, Selector};
 
 use super::claims;
 use super::settings::{EACH_KIND, HIDE_CREDENTIALS, LEEWAY, LIFETIME_MAX, OPTIONS_PASS};
 use super::values::{consumer_name, list_or_null};
 use crate::diagnostics::error::{ErrorCollector, did_you_mean};
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
 use crate::text::format::{text, text_or};
-use crate::text::scalars::{BadValue, invalid, shown, on_off, fail};
+use crate::text::scalars::{BadValue, fail, invalid, on_off, shown};
 
 /// Reads the authentication of a route: `on` for the defaults, `off` for none, or a section. Returns `None` if the key is
 /// absent.
@@ -39,7 +39,10 @@ pub(crate) fn auth(
     let hide_credentials = section.read(&HIDE_CREDENTIALS);
     let anonymous = section.value("anonymous", consumer_name);
     names.consumer_refs.extend(anonymous.clone());
-    let (allow, deny) = (read_callers(&mut section, "allow"), read_callers(&mut section, "deny"));
+    let (allow, deny) = (
+        read_callers(&mut section, "allow"),
+        read_callers(&mut section, "deny"),
+    );
     names.add_refs(allow.iter().chain(&deny));
     let options_pass = section.read(&OPTIONS_PASS);
     let tokens = read_jwt_options(&mut section, report);
@@ -147,7 +150,11 @@ fn on_or_off(text: &str) -> Result<bool, BadValue> {
 /// Returns the default credential locations. They exclude the query, which ends up in logs and browser histories.
 fn default_sources() -> Vec<CredentialSource> {
     let header = http::HeaderName::from_static("x-api-key");
-    vec![CredentialSource::Header(header), CredentialSource::Bearer, CredentialSource::Basic]
+    vec![
+        CredentialSource::Header(header),
+        CredentialSource::Bearer,
+        CredentialSource::Basic,
+    ]
 }
 
 fn parse_source(text: &str) -> Result<CredentialSource, BadValue> {

@@ -7,8 +7,8 @@ use super::values::{NAME_BYTES_MAX, consumer_name, credential, group_name};
 use super::{api_keys, issuers};
 use crate::diagnostics::error::ErrorCollector;
 use crate::schema::forms::REDACTED;
-use crate::schema::section_reader::{Spanned, Section};
-use crate::sections::names::{NameRegistry, FirstUses, describe_location, check_unique};
+use crate::schema::section_reader::{Section, Spanned};
+use crate::sections::names::{FirstUses, NameRegistry, check_unique, describe_location};
 use crate::text::scalars::shown;
 
 /// The maximum number of consumers. A node reads them all at once, and searches them by key.
@@ -65,7 +65,9 @@ fn read_consumer(
         if groups_declared {
             names.group_refs.push(group.clone());
         } else {
-            names.groups.insert(group.value.clone(), describe_location(&group.at));
+            names
+                .groups
+                .insert(group.value.clone(), describe_location(&group.at));
         }
     }
     let keys = api_keys::read(&mut section, &mut names.extensions.key_expiries);

@@ -1,29 +1,37 @@
 //! The key `tokens` of a consumer: its JWT issuers.
 
 use serde_json::{Value, json};
-use weir_auth::{FetchOptions, Issuer, JwksUrl, InvalidJwksUrl, TENANT_PLACEHOLDER, TokenKey, discovery_url};
+use weir_auth::{FetchOptions, InvalidJwksUrl, Issuer, JwksUrl, TENANT_PLACEHOLDER, TokenKey, discovery_url};
 
 use super::claims::{self, claim_value};
 use super::settings::ALGORITHMS;
 use super::values::list_or_null;
 use crate::diagnostics::error::ErrorCollector;
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::{FirstUses, check_unique};
 use crate::sections::syntax::{path, pem};
-use crate::text::scalars::{BadValue, reject_placeholder, shown, on_off, fail};
+use crate::text::scalars::{BadValue, fail, on_off, reject_placeholder, shown};
 
 /// The maximum length of a key in bytes. It fits four times an 8,192-bit RSA key, or a certificate with many names.
 const KEY_BYTES_MAX: usize = 8 * 1024;
 
 /// Reads the JWT issuers of one consumer. An issuer must be unique, so that a token identifies one consumer.
-pub(crate) fn read(consumer: &mut Section<'_>, used: &mut FirstUses<String>, report: &ErrorCollector) -> Vec<Issuer> {
+pub(crate) fn read(
+    consumer: &mut Section<'_>,
+    used: &mut FirstUses<String>,
+    report: &ErrorCollector,
+) -> Vec<Issuer> {
     let sections = consumer.sections("tokens").into_iter();
     sections
         .filter_map(|section| read_issuer(section, used, report))
         .collect()
 }
 
-fn read_issuer(mut section: Section<'_>, used: &mut FirstUses<String>, report: &ErrorCollector) -> Option<Issuer> {
+fn read_issuer(
+    mut section: Section<'_>,
+    used: &mut FirstUses<String>,
+    report: &ErrorCollector,
+) -> Option<Issuer> {
     section.require("issuer", "set it to the `iss` claim of the tokens");
     let name = section.value("issuer", claim_value);
     let secrets = section.values("secret", secret);

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crate::schema::forms::{
-    CALLER, CLAIM_VALUE, CONSUMER, CREDENTIAL, CREDENTIAL_SOURCE, FILE, JWKS_URL, PEM, PUBLIC_KEY, TIMESTAMP,
-    JWT_SECRET,
+    CALLER, CLAIM_VALUE, CONSUMER, CREDENTIAL, CREDENTIAL_SOURCE, FILE, JWKS_URL, JWT_SECRET, PEM,
+    PUBLIC_KEY, TIMESTAMP,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
-    Boolean, MapOf, Duration as Between, AnyOf, Object, List, ObjectList, Text, Enum,
+    AnyOf, Boolean, Duration as Between, Enum, List, MapOf, Object, ObjectList, Text,
 };
 
 pub(crate) static CONSUMERS: Settings = section(
@@ -32,9 +32,7 @@ pub(crate) static CONSUMERS: Settings = section(
 static API_KEY: Settings = section(
     "api_key",
     &[
-        key("hash", Text(&CREDENTIAL))
-            .doc("Hash of the key.")
-            .required(),
+        key("hash", Text(&CREDENTIAL)).doc("Hash of the key.").required(),
         key("expires", Text(&TIMESTAMP))
             .doc("Time from which the key is [rejected](authentication.md#expire-and-revoke-keys).")
             .default_doc("never"),
@@ -139,12 +137,9 @@ static JWT_OPTIONS: Settings = section(
         key("issuer_claim", Text(&CONSUMER))
             .doc("Claim, or else JWT header field, that names the issuer.")
             .default("iss"),
-        key(
-            "verify",
-            AnyOf(&[Enum(&["none"]), List(&Enum(&["exp", "nbf"]))]),
-        )
-        .doc("Time claims to require and verify; others are ignored.")
-        .default_doc("both, if present"),
+        key("verify", AnyOf(&[Enum(&["none"]), List(&Enum(&["exp", "nbf"]))]))
+            .doc("Time claims to require and verify; others are ignored.")
+            .default_doc("both, if present"),
         LIFETIME_MAX.key,
         LEEWAY.key,
         key("claims", MapOf(&List(&Text(&CLAIM_VALUE))))

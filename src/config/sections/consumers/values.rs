@@ -3,7 +3,7 @@
 use serde_json::Value;
 use weir_auth::CredentialHash;
 
-use crate::text::scalars::{BadValue, reject_placeholder, shown, fail};
+use crate::text::scalars::{BadValue, fail, reject_placeholder, shown};
 
 /// The maximum length of a consumer, group or user name in bytes. Such names appear in logs and headers.
 pub(super) const NAME_BYTES_MAX: usize = 128;

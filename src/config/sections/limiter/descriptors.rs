@@ -8,15 +8,15 @@ use weir_rules::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
 
 use super::ratelimit as keys;
 use crate::Config;
-use crate::diagnostics::error::{Location, ErrorCollector, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean};
 use crate::model::ratelimit::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
 use crate::model::replication::BoundedConfig;
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::rules::bounded_mode::check_windows as check_bounded;
 use crate::sections::rules::windows::check_windows;
 use crate::sections::syntax::{sync_mode, window_limit};
 use crate::text::format::period_text;
-use crate::text::scalars::{BadValue, shown, fail};
+use crate::text::scalars::{BadValue, fail, shown};
 
 /// The maximum length of a domain, key or value in bytes. These become part of rule names, which operators read.
 const TEXT_BYTES_MAX: usize = 256;
@@ -105,7 +105,9 @@ pub(crate) fn read_domains(
     for mut section in section.sections("domains") {
         section.require("domain", "set it to the domain that callers send");
         let name = section.value("domain", plain_text);
-        let path = name.as_ref().map_or(String::new(), |name| percent_encode(&name.value));
+        let path = name
+            .as_ref()
+            .map_or(String::new(), |name| percent_encode(&name.value));
         if let Some(name) = &name {
             check_unique(&mut names, name.value.clone(), &name.at, "domain", report);
         }
@@ -292,7 +294,13 @@ impl DescriptorReader<'_> {
 }
 
 /// Adds `key` to `known`, or reports it as a duplicate.
-fn check_unique<K: std::hash::Hash + Eq>(known: &mut HashMap<K, Location>, key: K, at: &Location, kind: &str, report: &ErrorCollector) {
+fn check_unique<K: std::hash::Hash + Eq>(
+    known: &mut HashMap<K, Location>,
+    key: K,
+    at: &Location,
+    kind: &str,
+    report: &ErrorCollector,
+) {
     if let Some(first) = known.get(&key) {
         let problem = format!(
             "duplicate {kind}, first defined by {} at {}",

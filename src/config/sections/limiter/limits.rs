@@ -9,7 +9,7 @@ use crate::model::limits::{LimitsConfig, SnapshotConfig, TableSizeOrigin};
 use crate::schema::forms::SELECTOR;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::ValueType::{Boolean, Bytes, Integer, Object, List, Text, Enum};
+use crate::schema::values::ValueType::{Boolean, Bytes, Enum, Integer, List, Object, Text};
 use crate::sections::rules::json::selectors_json;
 use crate::sections::rules::selectors::{GlobalSelectors, read_global};
 use crate::sections::syntax::{overflow, parse_rule};
@@ -103,7 +103,10 @@ pub(crate) static LIMITS: Settings = section(
 
 /// Reads the section `limits`, without the rules. The global selectors are returned separately, because their names are checked
 /// later.
-pub(crate) fn read(root: &mut Section<'_>, report: &ErrorCollector) -> (LimitsConfig, GlobalSelectors, TableSizeOrigin) {
+pub(crate) fn read(
+    root: &mut Section<'_>,
+    report: &ErrorCollector,
+) -> (LimitsConfig, GlobalSelectors, TableSizeOrigin) {
     let mut section = root.section("limits");
     let limits = LimitsConfig {
         max_keys: section.read(&MAX_KEYS),
@@ -126,5 +129,11 @@ pub(crate) fn read(root: &mut Section<'_>, report: &ErrorCollector) -> (LimitsCo
     let global = read_global(&mut section, report);
     let is_written = section.has("max_keys");
     section.finish();
-    (limits, global, TableSizeOrigin { is_explicit: is_written })
+    (
+        limits,
+        global,
+        TableSizeOrigin {
+            is_explicit: is_written,
+        },
+    )
 }

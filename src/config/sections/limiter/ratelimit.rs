@@ -16,7 +16,7 @@ use crate::model::replication::BoundedConfig;
 use crate::schema::forms::{ADDRESS, DESCRIPTOR_TEXT, SECRET, WINDOW};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::ValueType::{Anything, Boolean, Integer, Object, List, ObjectList, Text, Enum};
+use crate::schema::values::ValueType::{Anything, Boolean, Enum, Integer, List, Object, ObjectList, Text};
 use crate::sections::replication::sync::MODES;
 use crate::text::scalars::{secret, socket_addr};
 
@@ -173,7 +173,10 @@ pub(crate) fn read(
     let insecure = section.read(&INSECURE);
     if let Some(listen) = &listen {
         for (owner, addresses) in taken {
-            if addresses.iter().any(|address| addresses_conflict(*address, listen.value)) {
+            if addresses
+                .iter()
+                .any(|address| addresses_conflict(*address, listen.value))
+            {
                 let problem = format!(
                     "{owner} and the rate limit service both listen on port {}",
                     listen.value.port()

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use weir_rules::SyncMode;
 
-use crate::diagnostics::error::{Location, ErrorCollector};
-use crate::model::limits::{SNAPSHOT_WINDOW_MIN, LimitsConfig, SnapshotConfig};
+use crate::diagnostics::error::{ErrorCollector, Location};
+use crate::model::limits::{LimitsConfig, SNAPSHOT_WINDOW_MIN, SnapshotConfig};
 use crate::model::replication::SyncConfig;
 use crate::schema::forms::FILE;
 use crate::schema::section_reader::Section;

@@ -7,10 +7,10 @@ use crate::model::observability::{AccessLogConfig, AccessLogFormat, AccessLogPat
 use crate::schema::forms::FILE;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::ValueType::{Bytes, AnyOf, Fraction, Text, Enum};
+use crate::schema::values::ValueType::{AnyOf, Bytes, Enum, Fraction, Text};
 use crate::schema::values::fraction;
 use crate::sections::syntax::path;
-use crate::text::scalars::{BadValue, shown, on_off, fail};
+use crate::text::scalars::{BadValue, fail, on_off, shown};
 
 const FORMATS: [(&str, Option<AccessLogFormat>); 3] = [
     ("off", None),

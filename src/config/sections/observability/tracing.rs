@@ -9,7 +9,7 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Fraction, Text};
 use crate::schema::values::fraction;
 use crate::sections::syntax::target;
-use crate::text::scalars::{BadValue, shown, fail};
+use crate::text::scalars::{BadValue, fail, shown};
 
 static ENDPOINT: Setting<String> = key("endpoint", Text(&COLLECTOR_URL))
     .doc(

@@ -9,9 +9,9 @@ use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::model::replication::{BoundedConfig, ClusterConfig, SyncConfig};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::ValueType::{Boolean, Duration as Between, AnyOf, Integer, Enum};
+use crate::schema::values::ValueType::{AnyOf, Boolean, Duration as Between, Enum, Integer};
 use crate::text::format::{text, text_or};
-use crate::text::scalars::{BadValue, shown, fail};
+use crate::text::scalars::{BadValue, fail, shown};
 
 impl BoundedConfig {
     /// Returns the maximum wait for tokens, given the round-trip time to the slowest peer.

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::diagnostics::error::{Origin, ErrorCollector};
+use crate::diagnostics::error::{ErrorCollector, Origin};
 use crate::model::replication::ClusterConfig;
 use crate::model::surroundings::HostInfo;
 use crate::schema::forms::{ADDRESS, CLUSTER_ID, FILE, PEER_ADDRESS, SECRET, SEED, SERVICE};
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Boolean, Duration as Between, List, Text};
-use crate::sections::syntax::{cluster_id, path, peer_addr, multiline_secret, seed, discovery_name};
+use crate::sections::syntax::{cluster_id, discovery_name, multiline_secret, path, peer_addr, seed};
 use crate::text::format::text;
 use crate::text::scalars::{secret, socket_addr};
 

@@ -8,7 +8,7 @@ use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, SendThresholds, SyncMo
 use crate::model::replication::SyncConfig;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::ValueType::{Boolean, Bytes, Duration as Between, Integer, Fraction, Enum};
+use crate::schema::values::ValueType::{Boolean, Bytes, Duration as Between, Enum, Fraction, Integer};
 use crate::schema::values::fraction;
 use crate::sections::syntax::sync_mode;
 use crate::text::format::text;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::reader::check_count;
-use crate::diagnostics::error::{Location, ErrorCollector};
+use crate::diagnostics::error::{ErrorCollector, Location};
 use crate::maxima;
 use crate::model::routes::pattern::Pattern;
 use crate::model::routes::route::{PathChange, PathMatch, RouteAction, RouteConfig, RouteMatch, ValueMatch};

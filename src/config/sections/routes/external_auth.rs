@@ -4,10 +4,10 @@ use http::Method;
 use http::uri::PathAndQuery;
 
 use super::policy_settings::EXTERNAL_AUTH_TIMEOUT;
-use super::values::{mutable_header, method};
+use super::values::{method, mutable_header};
 use crate::model::routes::external_auth::ExternalAuth;
-use crate::schema::section_reader::{Spanned, Section};
-use crate::text::scalars::{BadValue, valid_name, fail};
+use crate::schema::section_reader::{Section, Spanned};
+use crate::text::scalars::{BadValue, fail, valid_name};
 
 /// The placeholders of [`ExternalAuth::sign_in`].
 const PLACEHOLDERS: [&str; 4] = ["{method}", "{scheme}", "{host}", "{uri}"];

@@ -6,8 +6,8 @@ use serde_json::{Map, Value, json};
 use crate::model::extensions::Extensions;
 use crate::model::routes::changes::Changes;
 use crate::model::routes::route::{
-    FixedResponse, Forward, Mirror, SplitAction, PathChange, PathMatch, Redirect, RouteAction, RouteConfig,
-    RouteMatch, WeightedAction, RoutingConfig, UpstreamHost, ValueMatch,
+    FixedResponse, Forward, Mirror, PathChange, PathMatch, Redirect, RouteAction, RouteConfig, RouteMatch,
+    RoutingConfig, SplitAction, UpstreamHost, ValueMatch, WeightedAction,
 };
 use crate::request::path::EscapedSlashes;
 use crate::schema::values::fraction;

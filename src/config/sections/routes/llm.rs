@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::settings::INCLUDE_USAGE;
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::routes::llm::{LlmConfig, check_model_pattern};
-use crate::model::routes::route::{Forward, SplitAction, RouteAction, WeightedAction};
-use crate::schema::section_reader::{Spanned, Section};
-use crate::text::scalars::{BadValue, valid_name, shown, on_off, fail};
+use crate::model::routes::route::{Forward, RouteAction, SplitAction, WeightedAction};
+use crate::schema::section_reader::{Section, Spanned};
+use crate::text::scalars::{BadValue, fail, on_off, shown, valid_name};
 
 /// The maximum number of model patterns, which are searched linearly.
 const MODELS_MAX: usize = 1000;
@@ -60,7 +60,11 @@ impl LlmConfig {
     }
 
     /// Adds the upstreams of `models` that `action` lacks. Their weight is zero, so only a model selects them.
-    pub(crate) fn add_upstreams(&self, action: Option<RouteAction>, forward: &Forward) -> Option<RouteAction> {
+    pub(crate) fn add_upstreams(
+        &self,
+        action: Option<RouteAction>,
+        forward: &Forward,
+    ) -> Option<RouteAction> {
         let mut missing: BTreeSet<_> = self.models.values().collect();
         for known in action.iter().flat_map(RouteAction::forwards) {
             missing.remove(&known.upstream);

@@ -1,6 +1,6 @@
 //! The key `tls_passthrough`: rejects routes with settings that it would bypass.
 
-use crate::diagnostics::error::{Location, ErrorCollector};
+use crate::diagnostics::error::{ErrorCollector, Location};
 use crate::model::routes::route::{PathMatch, RouteAction, RouteConfig, RouteMatch, UrlScheme};
 
 /// Reports a TLS passthrough `route` whose settings need decrypted requests. `at` is the location of the key.

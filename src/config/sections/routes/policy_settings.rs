@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crate::schema::forms::{
-    COOKIE_ATTRIBUTES, FIELD_NAME, HEADER_NAME, HTPASSWD_LINE, SINGLE_LINE, METHOD, NETWORK, ORIGIN, PATH_AND_QUERY,
-    PATTERN, NAME_REF, SIGN_IN_URL, VALUE,
+    COOKIE_ATTRIBUTES, FIELD_NAME, HEADER_NAME, HTPASSWD_LINE, METHOD, NAME_REF, NETWORK, ORIGIN,
+    PATH_AND_QUERY, PATTERN, SIGN_IN_URL, SINGLE_LINE, VALUE,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
-    Boolean, MapOf, Bytes, Duration as Between, AnyOf, Integer, Object, List, Text, Enum,
+    AnyOf, Boolean, Bytes, Duration as Between, Enum, Integer, List, MapOf, Object, Text,
 };
 use crate::sections::consumers::settings::AUTH;
 
@@ -79,7 +79,9 @@ static EXTERNAL_AUTH: Settings = section(
         key("path", Text(&PATH_AND_QUERY))
             .doc("Subrequest path.")
             .default("/"),
-        key("method", Text(&METHOD)).doc("Subrequest method.").default("GET"),
+        key("method", Text(&METHOD))
+            .doc("Subrequest method.")
+            .default("GET"),
         EXTERNAL_AUTH_TIMEOUT.key,
         key("copy_headers", List(&Text(&HEADER_NAME)))
             .doc("Response headers to set on the request. The client's values are removed."),

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use super::policy_settings::{CHANGES, POLICIES};
 use crate::schema::forms::{
-    CONTENT_TYPE, HOST, HOST_AND_PORT, HOST_NAME, LISTENER_REF, METHOD, NAME, PATH, PATTERN, NAME_REF,
+    CONTENT_TYPE, HOST, HOST_AND_PORT, HOST_NAME, LISTENER_REF, METHOD, NAME, NAME_REF, PATH, PATTERN,
     REPLACEMENT, VALUE, VALUE_PATTERN,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
-    Boolean, MapOf, Duration as Between, AnyOf, Integer, Object, List, ObjectList, Fraction, Text, Enum,
+    AnyOf, Boolean, Duration as Between, Enum, Fraction, Integer, List, MapOf, Object, ObjectList, Text,
 };
 
 pub(crate) static ROUTING: Settings = section(
@@ -73,8 +73,11 @@ pub(crate) static ROUTE: Settings = section(
         ),
         key("upstream", Text(&NAME_REF))
             .doc("Destination. Set one of `upstream`, `upstreams`, `redirect`, `respond`."),
-        key("upstreams", List(&AnyOf(&[Text(&NAME_REF), Object(&SPLIT_ENTRY)])))
-            .doc("Weighted [traffic split](routing.md#split-traffic) (canary) across up to 64 upstreams."),
+        key(
+            "upstreams",
+            List(&AnyOf(&[Text(&NAME_REF), Object(&SPLIT_ENTRY)])),
+        )
+        .doc("Weighted [traffic split](routing.md#split-traffic) (canary) across up to 64 upstreams."),
         key("mirror", List(&AnyOf(&[Text(&NAME_REF), Object(&MIRROR)])))
             .doc("[Mirror requests](routing.md#mirror-requests) to up to 16 upstreams."),
         RESPONSE_TIMEOUT.key,

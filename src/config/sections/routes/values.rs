@@ -11,7 +11,7 @@ use crate::model::routes::route::{HostMatch, UrlScheme};
 use crate::model::routes::template::Template;
 use crate::request::path::{EscapedSlashes, PathError, normalize};
 use crate::sections::syntax::{is_host_name, plain_path};
-use crate::text::scalars::{BadValue, integer, invalid, shown, fail};
+use crate::text::scalars::{BadValue, fail, integer, invalid, shown};
 
 /// The maximum length of the name or value of a header or query parameter, in bytes.
 const VALUE_BYTES_MAX: usize = 4096;

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use weir_rules::DenialResponse;
 
 use crate::schema::section_reader::Section;
-use crate::sections::routes::values::{mutable_header, header_value};
-use crate::text::scalars::{BadValue, integer, fail};
+use crate::sections::routes::values::{header_value, mutable_header};
+use crate::text::scalars::{BadValue, fail, integer};
 
 /// The maximum length of the message in bytes, about a page of text.
 const MESSAGE_BYTES_MAX: usize = 4096;

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use weir_rules::{Hits, LimitKind, Money, RequestHits, RuleScope, StatusRange, TokenCost, WindowLimit};
 
 use super::{settings as keys, token_costs};
-use crate::diagnostics::error::{Location, ErrorCollector};
-use crate::schema::section_reader::{Spanned, Section};
+use crate::diagnostics::error::{ErrorCollector, Location};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
 use crate::sections::routes::values::{matched_header, method};
 use crate::sections::syntax::{hits, parse_rule};
@@ -82,9 +82,7 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
     let mut config = HitsConfig::new(all, sources);
     config.no_hold_at = no_hold_at;
     config.usage = usage;
-    config
-        .costs
-        .extend(by_method.into_iter().map(|(_, found)| found));
+    config.costs.extend(by_method.into_iter().map(|(_, found)| found));
     config
         .costs
         .extend(by_route.iter().map(|(_, found)| found.clone()));

@@ -7,8 +7,8 @@ use weir_rules::{Limit, LimitKind, RuleError, WindowLimit};
 
 use super::settings as keys;
 use super::token_costs::with_dollars;
-use crate::diagnostics::error::{Location, ErrorCollector};
-use crate::schema::section_reader::{Spanned, Section};
+use crate::diagnostics::error::{ErrorCollector, Location};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::syntax::window_limit;
 use crate::text::format::{period_text, text};
 use crate::text::scalars::{duration, integer};
@@ -34,7 +34,11 @@ pub(crate) fn read(
     limits.into_iter().flatten().collect()
 }
 
-fn bucket(section: &mut Section<'_>, counts_money: bool, report: &ErrorCollector) -> Option<Spanned<WindowLimit>> {
+fn bucket(
+    section: &mut Section<'_>,
+    counts_money: bool,
+    report: &ErrorCollector,
+) -> Option<Spanned<WindowLimit>> {
     let rate = section.value("rate", with_dollars(counts_money, window_limit));
     let burst = section.value("burst", with_dollars(counts_money, &integer(1..=keys::BURST_MAX)));
     if section.has("burst") && !section.has("rate") {
@@ -88,7 +92,11 @@ fn ban(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned<Wind
     Some(Spanned { value, at })
 }
 
-fn ok_or_report(limit: Result<WindowLimit, RuleError>, at: &Location, report: &ErrorCollector) -> Option<WindowLimit> {
+fn ok_or_report(
+    limit: Result<WindowLimit, RuleError>,
+    at: &Location,
+    report: &ErrorCollector,
+) -> Option<WindowLimit> {
     limit
         .map_err(|RuleError(problem)| report.error(at, problem, ""))
         .ok()

@@ -5,7 +5,7 @@ use weir_rules::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, Sy
 
 use super::{denied, hits, settings as keys};
 use crate::diagnostics::suggestions;
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::replication::bounded::without_share;
 use crate::sections::syntax::{overflow, parse_rule};
 use crate::text::scalars::BadValue;

@@ -6,13 +6,13 @@ use weir_rules::{Rule, SyncMode, TokenCost, WindowLimit};
 
 use super::bounded_mode::SHARED_COUNTERS_ERROR;
 use super::hits::HitsConfig;
-use super::positions::{RuleLocations, ParsedRule};
+use super::positions::{ParsedRule, RuleLocations};
 use super::{limit_kinds, selectors, windows};
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::{NameRegistry, unique_name};
 use crate::text::scalars::{BadValue, invalid};
 
@@ -77,7 +77,11 @@ pub(crate) fn read(
         let (only, selectors) = selectors::read_list(&mut section, "for", report);
         let shares_counters = section.value_or("counters", parse_counters, false);
         if shares_counters && modes.0 == SyncMode::Bounded {
-            section.reject("counters", SHARED_COUNTERS_ERROR, "set `mode: gossip` on the rule");
+            section.reject(
+                "counters",
+                SHARED_COUNTERS_ERROR,
+                "set `mode: gossip` on the rule",
+            );
         }
         names.add_refs(only.iter());
         let windows = windows::read(

@@ -7,7 +7,7 @@ use weir_rules::{CountBy, KeyPart, MissingPolicy, RuleScope, Selector};
 
 use super::positions::ParsedRule;
 use super::selectors::GlobalSelectors;
-use crate::diagnostics::error::{Location, ErrorCollector, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean};
 use crate::model::extensions::Extensions;
 use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
@@ -58,8 +58,15 @@ impl ReachContext<'_> {
         let rule = &parsed.rule;
         for (key, list) in rule.declared_lists() {
             let at = parsed.locations.locate(key);
-            self.check_has_auth(&at, list.iter().filter_map(RuleSelector::as_basic), &rule.scope, report);
-            if list.iter().any(|it| matches!(it, RuleSelector::Claim { .. })) && !self.accepts_jwt(&rule.scope) {
+            self.check_has_auth(
+                &at,
+                list.iter().filter_map(RuleSelector::as_basic),
+                &rule.scope,
+                report,
+            );
+            if list.iter().any(|it| matches!(it, RuleSelector::Claim { .. }))
+                && !self.accepts_jwt(&rule.scope)
+            {
                 let problem = "requires a JWT, but no matching route accepts one";
                 report.error(&at, problem, "add `jwt` to `auth.from`");
             }
@@ -77,7 +84,12 @@ impl ReachContext<'_> {
             report.error(&parsed.locations.locate("by"), NO_AUTH_PROBLEM, NO_AUTH_REMEDY);
         }
         // A claim, a certificate or a model can belong to any client.
-        if rule.only.iter().chain(&rule.within).any(RuleSelector::is_extended) {
+        if rule
+            .only
+            .iter()
+            .chain(&rule.within)
+            .any(RuleSelector::is_extended)
+        {
             return;
         }
         let rule = &rule.rule;

@@ -2,7 +2,7 @@
 
 use weir_rules::{Period, Rule, RuleScope, SyncMode};
 
-use super::positions::{RuleLocations, ParsedRule};
+use super::positions::{ParsedRule, RuleLocations};
 use super::{count_by, hits, options, overrides, selectors, token_costs, windows};
 use crate::diagnostics::error::ErrorCollector;
 use crate::maxima;
@@ -74,7 +74,10 @@ pub(crate) fn read(
         report_period,
         ..rule.into()
     };
-    let mut all: Vec<_> = overrides.into_iter().map(|one| one.into_rule(&rule, report)).collect();
+    let mut all: Vec<_> = overrides
+        .into_iter()
+        .map(|one| one.into_rule(&rule, report))
+        .collect();
     if reports
         && report_period.is_none()
         && all

@@ -5,10 +5,10 @@ use weir_rules::{RuleError, Selector};
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::rules::selector::RuleSelector;
 use crate::request::path::EscapedSlashes;
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
 use crate::sections::routes::values::exact_path;
-use crate::text::scalars::{BadValue, valid_name, shown, fail};
+use crate::text::scalars::{BadValue, fail, shown, valid_name};
 
 /// The maximum length of a selector in bytes. A header value in one may be a token.
 const SELECTOR_BYTES_MAX: usize = 1024;
@@ -29,7 +29,11 @@ pub(crate) struct GlobalSelectors {
 }
 
 /// Reads the selector lists and the `one_of` group of a rule.
-pub(crate) fn read(section: &mut Section<'_>, names: &mut NameRegistry, report: &ErrorCollector) -> SelectorLists {
+pub(crate) fn read(
+    section: &mut Section<'_>,
+    names: &mut NameRegistry,
+    report: &ErrorCollector,
+) -> SelectorLists {
     let [(only, more_only), (exempt, more_exempt), (deny, more_deny)] =
         ["for", "exempt", "deny"].map(|key| read_list(section, key, report));
     check_contradiction(&exempt, &deny, report);
@@ -95,7 +99,11 @@ fn check_contradiction(exempt: &[Spanned<Selector>], deny: &[Spanned<Selector>],
 }
 
 /// Reports a rule whose `exempt` or `deny` list covers all of its clients.
-fn check_can_apply(only: &[Spanned<Selector>], lists: [(&str, &[Spanned<Selector>]); 2], report: &ErrorCollector) {
+fn check_can_apply(
+    only: &[Spanned<Selector>],
+    lists: [(&str, &[Spanned<Selector>]); 2],
+    report: &ErrorCollector,
+) {
     let networks = ALL_NETWORKS.map(|network| network.parse().expect("the texts are networks"));
     let all: Vec<&Selector> = if only.is_empty() {
         networks.iter().collect()

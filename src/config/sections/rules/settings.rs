@@ -5,12 +5,12 @@ use std::time::Duration;
 use weir_rules::Hits;
 
 use crate::schema::forms::{
-    COUNT_BY, COUNTED_STATUSES, DOLLARS, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, PERIOD, NAME_REF,
-    VALUE, SELECTOR, WINDOW,
+    COUNT_BY, COUNTED_STATUSES, DOLLARS, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, NAME_REF, PERIOD,
+    SELECTOR, VALUE, WINDOW,
 };
 use crate::schema::setting::{Key, Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
-    self, Boolean, MapOf, AnyOf, Integer, Object, List, ObjectList, Fraction, Text, Enum,
+    self, AnyOf, Boolean, Enum, Fraction, Integer, List, MapOf, Object, ObjectList, Text,
 };
 use crate::sections::replication::bounded::WITHOUT_SHARE_VALUES;
 use crate::sections::replication::sync::MODES;

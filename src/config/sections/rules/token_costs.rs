@@ -10,7 +10,7 @@ use super::settings::PRICE_MAX;
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::routes::llm::check_model_pattern;
 use crate::schema::section_reader::Section;
-use crate::text::scalars::{BadValue, invalid, shown, on_off, fail};
+use crate::text::scalars::{BadValue, fail, invalid, on_off, shown};
 
 /// The maximum number of models with prices, more than the largest providers offer.
 const MODELS_MAX: usize = 10_000;
@@ -158,7 +158,7 @@ pub(crate) fn to_json(cost: &TokenCost) -> (Value, Value) {
 
 #[cfg(test)]
 mod tests {
-    use weir_rules::{SyncMode, LlmTokens};
+    use weir_rules::{LlmTokens, SyncMode};
 
     use crate::Config;
 

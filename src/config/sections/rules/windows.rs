@@ -6,7 +6,7 @@ use super::token_costs::with_dollars;
 use super::{bounded_mode, limit_kinds};
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::replication::BoundedConfig;
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::syntax::parse_rule;
 
 /// The maximum number of windows per rule: the six calendar periods, and six of other lengths.

@@ -8,7 +8,7 @@ use crate::diagnostics::error::ErrorCollector;
 use crate::model::listeners::{ListenerConfig, addresses_conflict};
 use crate::model::server::AdminConfig;
 use crate::schema::forms::{ADDRESS, SECRET};
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::Text;
 use crate::text::scalars::{secret, socket_addr};
@@ -35,7 +35,11 @@ static TOKEN: Setting<String> = key("token", Text(&SECRET))
 pub(crate) static ADMIN: Settings = section("admin", &[LISTEN.key, TOKEN.key]);
 
 /// Reads the `admin` section, and checks that its address does not conflict with a proxy listener.
-pub(crate) fn read(root: &mut Section<'_>, listeners: &[Spanned<ListenerConfig>], report: &ErrorCollector) -> AdminConfig {
+pub(crate) fn read(
+    root: &mut Section<'_>,
+    listeners: &[Spanned<ListenerConfig>],
+    report: &ErrorCollector,
+) -> AdminConfig {
     let mut section = root.section("admin");
     let address = section.find(&LISTEN);
     let token = section.find(&TOKEN);
@@ -55,7 +59,10 @@ pub(crate) fn read(root: &mut Section<'_>, listeners: &[Spanned<ListenerConfig>]
     let value = address
         .as_ref()
         .map_or_else(|| LISTEN.default(), |found| found.value);
-    if let Some(client) = listeners.iter().find(|found| addresses_conflict(found.value.address, value)) {
+    if let Some(client) = listeners
+        .iter()
+        .find(|found| addresses_conflict(found.value.address, value))
+    {
         let at = address.as_ref().map_or(&client.at, |found| &found.at);
         report.error(
             at,

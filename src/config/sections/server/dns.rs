@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::diagnostics::error::{Location, ErrorCollector};
+use crate::diagnostics::error::{ErrorCollector, Location};
 use crate::model::server::DnsConfig;
 use crate::schema::forms::ADDRESS;
 use crate::schema::section_reader::Section;

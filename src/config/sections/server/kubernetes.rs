@@ -13,9 +13,9 @@ use crate::schema::forms::{
 };
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::ValueType::{Boolean, MapOf, Object, List, Text, Enum};
+use crate::schema::values::ValueType::{Boolean, Enum, List, MapOf, Object, Text};
 use crate::sections::syntax::{network, path};
-use crate::text::scalars::{BadValue, invalid, fail};
+use crate::text::scalars::{BadValue, fail, invalid};
 
 /// The maximum length of a label value or a namespace name.
 const LABEL_BYTES_MAX: usize = 63;
@@ -128,12 +128,11 @@ static SERVICE_TYPE: Setting<String> = key("type", Enum(&["LoadBalancer", "NodeP
     .value(|config| json!(config.kubernetes.service.kind))
     .parse_with(|text| one_of(text, &["LoadBalancer", "NodePort", "ClusterIP"]));
 
-static EXTERNAL_TRAFFIC_POLICY: Setting<String> =
-    key("external_traffic_policy", Enum(&["Local", "Cluster"]))
-        .doc("`Local` preserves client IP addresses for rate limiting.")
-        .default("Local")
-        .value(|config| json!(config.kubernetes.service.external_traffic_policy))
-        .parse_with(|text| one_of(text, &["Local", "Cluster"]));
+static EXTERNAL_TRAFFIC_POLICY: Setting<String> = key("external_traffic_policy", Enum(&["Local", "Cluster"]))
+    .doc("`Local` preserves client IP addresses for rate limiting.")
+    .default("Local")
+    .value(|config| json!(config.kubernetes.service.external_traffic_policy))
+    .parse_with(|text| one_of(text, &["Local", "Cluster"]));
 
 static LOAD_BALANCER_CLASS: Setting<String> = key("load_balancer_class", Text(&LABEL_KEY))
     .doc("`loadBalancerClass`.")
@@ -284,7 +283,10 @@ fn label_value(text: &str) -> Result<String, BadValue> {
 /// Parses a label or annotation key: a name with an optional `DOMAIN/` prefix.
 fn label_key(text: &str) -> Result<String, BadValue> {
     let (domain, name) = text.rsplit_once('/').unwrap_or(("a", text));
-    if domain.len() <= 253 && is_dns_like(domain, b"-.") && name.len() <= LABEL_BYTES_MAX && is_dns_like(name, b"-_.")
+    if domain.len() <= 253
+        && is_dns_like(domain, b"-.")
+        && name.len() <= LABEL_BYTES_MAX
+        && is_dns_like(name, b"-_.")
     {
         return Ok(text.to_owned());
     }
@@ -324,7 +326,8 @@ fn namespace(text: &str) -> Result<String, BadValue> {
 }
 
 fn object_ref(text: &str) -> Result<String, BadValue> {
-    let is_name = |name: &str| name.len() <= 253 && is_dns_like(name, b"-.") && name == name.to_ascii_lowercase();
+    let is_name =
+        |name: &str| name.len() <= 253 && is_dns_like(name, b"-.") && name == name.to_ascii_lowercase();
     match text.split_once('/') {
         Some((space, name)) if namespace(space).is_ok() && is_name(name) => Ok(text.to_owned()),
         _ => invalid("object reference", text, "use NAMESPACE/NAME"),

@@ -3,18 +3,19 @@
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
-use crate::diagnostics::error::{Location, Origin, ErrorCollector, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, Location, Origin, did_you_mean};
 use crate::model::listeners::{
-    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, addresses_conflict,
+    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion,
+    addresses_conflict,
 };
 use crate::model::proxy::ProxyConfig;
 use crate::schema::forms::{ADDRESS, LISTENER_NAME, PEM, SERVED_HOST};
-use crate::schema::section_reader::{ListItem, Spanned, Section};
+use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::ValueType::{Boolean, AnyOf, Object, List, ObjectList, Text, Enum};
+use crate::schema::values::ValueType::{AnyOf, Boolean, Enum, List, Object, ObjectList, Text};
 use crate::sections::names::register_name;
 use crate::sections::syntax::{is_host_name, pem};
-use crate::text::scalars::{BadValue, invalid, shown, socket_addr, fail};
+use crate::text::scalars::{BadValue, fail, invalid, shown, socket_addr};
 
 /// The maximum length of a listener name. It equals that of a hostname, so that names can be derived from hostnames.
 const NAME_BYTES_MAX: usize = 253;
@@ -135,7 +136,10 @@ pub(crate) fn read(
         };
         let Some(found) = found else { continue };
         let address = found.value.address;
-        if listeners.iter().any(|other| addresses_conflict(other.value.address, address)) {
+        if listeners
+            .iter()
+            .any(|other| addresses_conflict(other.value.address, address))
+        {
             report.error(
                 &found.at,
                 format!("duplicate listener address `{address}`"),

@@ -3,13 +3,13 @@
 use serde_json::json;
 use weir_rules::NodeId;
 
-use crate::diagnostics::error::{Location, Origin, ErrorCollector};
+use crate::diagnostics::error::{ErrorCollector, Location, Origin};
 use crate::model::surroundings::HostInfo;
 use crate::schema::forms::NODE_NAME;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, key};
 use crate::schema::values::ValueType::Text;
-use crate::text::scalars::{BadValue, shown, fail};
+use crate::text::scalars::{BadValue, fail, shown};
 
 pub(crate) static NODE_ID: Setting<NodeId> = key("node_id", Text(&NODE_NAME))
     .doc("Unique node ID. Keep it stable across restarts.")
@@ -21,7 +21,11 @@ pub(crate) static NODE_ID: Setting<NodeId> = key("node_id", Text(&NODE_NAME))
     .parse_with(node_id);
 
 /// Reads `node_id`, falling back to `POD_NAME` and then to the hostname.
-pub(crate) fn read(root: &mut Section<'_>, surroundings: &HostInfo, report: &ErrorCollector) -> Option<NodeId> {
+pub(crate) fn read(
+    root: &mut Section<'_>,
+    surroundings: &HostInfo,
+    report: &ErrorCollector,
+) -> Option<NodeId> {
     if root.has("node_id") {
         return root.optional(&NODE_ID);
     }

@@ -13,12 +13,12 @@ use crate::schema::forms::{HEADER_NAME, NETWORK};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
-    Boolean, Bytes, Duration as Between, AnyOf, Integer, List, Text, Enum,
+    AnyOf, Boolean, Bytes, Duration as Between, Enum, Integer, List, Text,
 };
 use crate::sections::routes::values::header_name;
 use crate::sections::syntax::network;
 use crate::text::format::text;
-use crate::text::scalars::{BadValue, shown, fail};
+use crate::text::scalars::{BadValue, fail, shown};
 
 pub(crate) fn header_case(text: &str) -> Result<HeaderCase, BadValue> {
     let all = [HeaderCase::Lower, HeaderCase::Title];
@@ -164,9 +164,7 @@ static BODY_BYTES_MAX: Setting<Option<u64>> = key(
 .typed();
 
 static BODY_TIMEOUT: Setting<Duration> = key("body_timeout", Between("100ms", "1h"))
-    .doc(
-        "Request body idle timeout before the response starts (408). Also the interval for `body_rate_min`.",
-    )
+    .doc("Request body idle timeout before the response starts (408). Also the interval for `body_rate_min`.")
     // Half of nginx's default. The upload must also reach `body_rate_min` over this interval.
     .default("30s")
     .value(|config| text(config.proxy.body_timeout).into())

@@ -5,24 +5,23 @@ use std::time::Duration;
 use crate::model::server::ReloadConfig;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::ValueType::{Duration as Between, AnyOf, Enum};
+use crate::schema::values::ValueType::{AnyOf, Duration as Between, Enum};
 use crate::text::format::text_or;
 
-static INTERVAL: Setting<Option<Duration>> =
-    key("interval", AnyOf(&[Enum(&["never"]), Between("1s", "1h")]))
-        .doc(
-            "Interval for polling the configuration file for [hot reload](operations.md#hot-reload). SIGHUP \
+static INTERVAL: Setting<Option<Duration>> = key("interval", AnyOf(&[Enum(&["never"]), Between("1s", "1h")]))
+    .doc(
+        "Interval for polling the configuration file for [hot reload](operations.md#hot-reload). SIGHUP \
      always reloads.",
-        )
-        // Polling more than once a second would read files while they are being written.
-        .default("never")
-        .flag("--reload-interval", "DURATION")
-        .help(
-            "Interval for polling the configuration file for changes (hot reload); with `never`, only SIGHUP \
+    )
+    // Polling more than once a second would read files while they are being written.
+    .default("never")
+    .flag("--reload-interval", "DURATION")
+    .help(
+        "Interval for polling the configuration file for changes (hot reload); with `never`, only SIGHUP \
      reloads",
-        )
-        .value(|config| text_or(config.reload.interval, "never"))
-        .typed();
+    )
+    .value(|config| text_or(config.reload.interval, "never"))
+    .typed();
 
 pub(crate) static RELOAD: Settings = section("reload", &[INTERVAL.key]);
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::schema::forms::{HASH_BY, HOST_NAME, NAME, PATH_AND_QUERY, PEM, TARGET_URL, STATUS_RANGE};
+use crate::schema::forms::{HASH_BY, HOST_NAME, NAME, PATH_AND_QUERY, PEM, STATUS_RANGE, TARGET_URL};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
-    self, Boolean, Bytes, Duration as Between, AnyOf, Integer, Object, List, Fraction, Text, Enum,
+    self, AnyOf, Boolean, Bytes, Duration as Between, Enum, Fraction, Integer, List, Object, Text,
 };
 
 /// The HTTP statuses that can count as an upstream failure.
@@ -84,10 +84,7 @@ pub(crate) static UPSTREAM: Settings = section(
             .default("http1"),
         key(
             "balance",
-            AnyOf(&[
-                Enum(&["round_robin", "least_request", "hash:ip"]),
-                Text(&HASH_BY),
-            ]),
+            AnyOf(&[Enum(&["round_robin", "least_request", "hash:ip"]), Text(&HASH_BY)]),
         )
         .doc(
             "[Load balancing](upstreams.md#load-balancing) algorithm. `hash` is consistent hashing \
@@ -228,15 +225,16 @@ pub(crate) static UNHEALTHY_AFTER: Setting<u32> = key("unhealthy_after", Integer
 static HEALTH: Settings = section(
     "health",
     &[
-        key("path", Text(&PATH_AND_QUERY))
-            .doc("Request path.")
-            .required(),
+        key("path", Text(&PATH_AND_QUERY)).doc("Request path.").required(),
         key("host", Text(&HOST_NAME))
             .doc("`Host` header.")
             .default_doc("target's host"),
-        key("statuses", List(&AnyOf(&[Integer(200, 599), Text(&STATUS_RANGE)])))
-            .doc("Healthy statuses.")
-            .default("[200-299]"),
+        key(
+            "statuses",
+            List(&AnyOf(&[Integer(200, 599), Text(&STATUS_RANGE)])),
+        )
+        .doc("Healthy statuses.")
+        .default("[200-299]"),
         HEALTH_INTERVAL.key,
         HEALTH_TIMEOUT.key,
         HEALTHY_AFTER.key,

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::settings as keys;
-use crate::model::routes::route::{SplitAction, RouteAction};
+use crate::model::routes::route::{RouteAction, SplitAction};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::Setting;
 

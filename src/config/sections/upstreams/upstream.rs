@@ -14,7 +14,7 @@ use crate::model::upstreams::upstream::{
     EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol,
     UpstreamTls,
 };
-use crate::schema::section_reader::{ListItem, Spanned, Section};
+use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::sections::syntax::{pem, request_path, server_name, target_or_service};
 use crate::text::scalars::BadValue;
 
@@ -203,7 +203,11 @@ fn check_protocol(protocol: Option<&Spanned<UpstreamProtocol>>, targets: &[Targe
     }
 }
 
-fn check_slow_start(slow_start: Option<&Spanned<Duration>>, balance: Option<&Spanned<Balance>>, report: &ErrorCollector) {
+fn check_slow_start(
+    slow_start: Option<&Spanned<Duration>>,
+    balance: Option<&Spanned<Balance>>,
+    report: &ErrorCollector,
+) {
     let hashed = balance.is_some_and(|found| matches!(found.value, Balance::Hash(_)));
     if let Some(found) = slow_start.filter(|found| hashed && !found.value.is_zero()) {
         let problem = "slow start cannot be combined with consistent hashing";

@@ -5,7 +5,7 @@ use http::StatusCode;
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::load_balancing::{Balance, InvalidBalance};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
-use crate::text::scalars::{BadValue, invalid, shown, fail};
+use crate::text::scalars::{BadValue, fail, invalid, shown};
 
 pub(crate) const PROTOCOLS: [(&str, UpstreamProtocol); 3] = [
     ("http1", UpstreamProtocol::Http1),

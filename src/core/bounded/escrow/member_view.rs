@@ -138,10 +138,7 @@ impl MemberTable {
             let latest = newest.get(&(&replica.node, *address));
             latest.is_some_and(|latest| *latest > replica.generation)
         };
-        self.addresses
-            .iter()
-            .filter(is_older)
-            .map(|(replica, _)| replica)
+        self.addresses.iter().filter(is_older).map(|(replica, _)| replica)
     }
 
     /// Returns the peers that have accepted a handoff since the last call.

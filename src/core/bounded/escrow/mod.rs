@@ -19,7 +19,7 @@ use std::time::Duration;
 use thiserror::Error;
 use weir_rules::{Now, Period, SyncMode, UnixMillis};
 
-use super::handoff::{HandoffState, HandoffError, HandoffRecord};
+use super::handoff::{HandoffError, HandoffRecord, HandoffState};
 use super::ineligibility::NoShareReason;
 use super::record::RosterRecord;
 use super::roster::{Roster, RosterConfig};
@@ -30,7 +30,7 @@ use member_view::MemberTable;
 
 pub use member_view::MemberInfo;
 pub use modes::AnnouncedMode;
-pub use status::{EscrowStats, EscrowStatus, PeriodStatus, HandoffStatus};
+pub use status::{EscrowStats, EscrowStatus, HandoffStatus, PeriodStatus};
 
 /// The interval for retrying blocked shares or a departure when no new record has arrived.
 const BLOCKED_RETRY: Duration = Duration::from_millis(100);
@@ -214,7 +214,10 @@ impl Escrow {
     /// requests wait for its share, and sooner while a share or a handoff is pending.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<UnixMillis> {
-        let interval = match (self.handoff_pending, self.blocked.is_empty() && !self.is_leaving()) {
+        let interval = match (
+            self.handoff_pending,
+            self.blocked.is_empty() && !self.is_leaving(),
+        ) {
             (true, _) => HANDOFF_RETRY,
             (false, false) => BLOCKED_RETRY,
             (false, true) => IDLE_INTERVAL,
@@ -403,7 +406,8 @@ impl Escrow {
         self.handoff
             .retain(&open, self.clock, |replica| logs.has_rows(replica));
         let members = &self.members;
-        self.handoff.forget_executed(|leaver| members.get(leaver).is_some());
+        self.handoff
+            .forget_executed(|leaver| members.get(leaver).is_some());
     }
 
     fn take_shares(&mut self, outcome: &mut EscrowChanges) {

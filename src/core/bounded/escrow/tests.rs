@@ -335,7 +335,10 @@ fn a_leaver_waits_until_its_heir_holds_its_rows_and_owns_its_share() {
     let members: Vec<MemberInfo> = nodes.iter().map(Node::info).collect();
     let will = members[2].estate.as_ref().unwrap().will.as_ref().unwrap();
     let heir = nodes.iter().position(|node| node.escrow.me == will.heir).unwrap();
-    let mut logs = FixedLogs { version: 8, has_rows: true };
+    let mut logs = FixedLogs {
+        version: 8,
+        has_rows: true,
+    };
     for node in &mut nodes {
         node.escrow.handle_members(members.clone(), UnixMillis(21_010));
         assert_eq!(node.advance(21_010, &logs), EscrowChanges::default());
@@ -657,7 +660,8 @@ impl Simulation {
             info.live = live[*index];
         }
         members.push(node.info());
-        node.escrow.handle_members(members, UnixMillis(now + node.ahead_ms));
+        node.escrow
+            .handle_members(members, UnixMillis(now + node.ahead_ms));
     }
 
     /// Merges the rows and logs of `sender` into those of `receiver`.

@@ -128,10 +128,16 @@ fn inconsistent_handoffs_are_rejected() {
 #[test]
 fn handoffs_spread_over_other_nodes() {
     let nodes: Vec<ReplicaId> = (0..10).map(|n| replica(&format!("n{n}"))).collect();
-    let heirs: std::collections::BTreeSet<_> =
-        nodes.iter().filter_map(|leaver| choose_successor(leaver, &nodes)).collect();
+    let heirs: std::collections::BTreeSet<_> = nodes
+        .iter()
+        .filter_map(|leaver| choose_successor(leaver, &nodes))
+        .collect();
     assert!(heirs.len() >= 4, "{heirs:?}");
-    assert!(nodes.iter().all(|leaver| choose_successor(leaver, &nodes) != Some(leaver)));
+    assert!(
+        nodes
+            .iter()
+            .all(|leaver| choose_successor(leaver, &nodes) != Some(leaver))
+    );
     assert_eq!(choose_successor(&nodes[0], [&nodes[0]]), None);
 }
 

@@ -8,7 +8,7 @@ use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::super::Membership;
 use super::{Shared, assert_holds, assert_violates};
-use crate::bounded::handoff::{HandoffState, HandoffRecord};
+use crate::bounded::handoff::{HandoffRecord, HandoffState};
 use crate::bounded::safety_rules::SafetyRules;
 use crate::replica::{Generation, ReplicaId};
 
@@ -136,7 +136,10 @@ impl HandoffModel {
             actions.push(Action::Admit(at));
         }
         if !replica.has_handoff() && state.leaves < self.leaves {
-            actions.extend(others().map(|successor| Action::Leave { leaver: at, successor }));
+            actions.extend(others().map(|successor| Action::Leave {
+                leaver: at,
+                successor,
+            }));
         }
         if state.crashes < self.crashes {
             actions.push(Action::Crash(at));
@@ -239,7 +242,11 @@ impl Model for HandoffModel {
                     Some(())
                 })?;
             }
-            Action::Accept { successor, leaver, record } => {
+            Action::Accept {
+                successor,
+                leaver,
+                record,
+            } => {
                 let record = last.replicas[leaver].published[record].clone();
                 state.replicas[successor].change(|replica| {
                     let log_versions = |other: &ReplicaId| {
@@ -251,7 +258,11 @@ impl Model for HandoffModel {
                     Some(())
                 })?;
             }
-            Action::Redirect { leaver, record, successor } => {
+            Action::Redirect {
+                leaver,
+                record,
+                successor,
+            } => {
                 state.revisions += 1;
                 let first = &last.replicas[leaver].handoff.record().will.as_ref()?.heir;
                 let first = (0..self.replicas).find(|index| id(*index) == *first)?;
@@ -286,7 +297,9 @@ impl Model for HandoffModel {
             Property::always(SAFE, |model: &Self, state: &State| total(state) <= model.limit),
             Property::always(CONSERVED, |_, state: &State| {
                 let owned = |leaver: usize| {
-                    let executed = |successor: &Shared<Replica>| successor.handoff.record().executed.contains(&id(leaver));
+                    let executed = |successor: &Shared<Replica>| {
+                        successor.handoff.record().executed.contains(&id(leaver))
+                    };
                     state.replicas.iter().any(executed)
                 };
                 let exited = |at: &usize| state.replicas[*at].phase == Phase::Exited;
@@ -357,7 +370,11 @@ fn without_the_acknowledgement_a_leaver_exits_with_rights_that_nobody_owns() {
         wait_for_ack: false,
         ..SafetyRules::ALL
     };
-    assert_violates("no acknowledgement", CONSERVED, HandoffModel { rules, ..model(2, 1) });
+    assert_violates(
+        "no acknowledgement",
+        CONSERVED,
+        HandoffModel { rules, ..model(2, 1) },
+    );
 }
 
 #[test]

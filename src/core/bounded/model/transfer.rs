@@ -8,7 +8,7 @@ use stateright::{Model, Property};
 
 use super::{Shared, assert_holds, assert_violates};
 use crate::bounded::safety_rules::SafetyRules;
-use crate::bounded::tokens::{TokenAccount, TokenRequest, TokenExchange};
+use crate::bounded::tokens::{TokenAccount, TokenExchange, TokenRequest};
 
 const SAFE: &str = "never more than the limit is admitted";
 const CONSERVED: &str = "no right is lost or made";
@@ -134,11 +134,16 @@ impl Model for TransferModel {
                 actions.push(Action::Poll { at });
             }
         }
-        actions.extend(state.requests.iter().map(|(requester, grantor, ask)| Action::Serve {
-            requester: *requester,
-            grantor: *grantor,
-            ask: *ask,
-        }));
+        actions.extend(
+            state
+                .requests
+                .iter()
+                .map(|(requester, grantor, ask)| Action::Serve {
+                    requester: *requester,
+                    grantor: *grantor,
+                    ask: *ask,
+                }),
+        );
         actions.extend(
             state
                 .grants
@@ -170,14 +175,19 @@ impl Model for TransferModel {
                     .requests
                     .extend(requests.into_iter().map(|(grantor, ask)| (at, grantor, ask)));
             }
-            Action::Serve { requester, grantor, ask } => {
+            Action::Serve {
+                requester,
+                grantor,
+                ask,
+            } => {
                 let answer = state.rows[grantor].change(|row| {
                     let allowance = row.tokens.allowance(row.share);
                     let mut purse = RowAccount {
                         allowance,
                         consumed: &mut row.consumed,
                     };
-                    row.tokens.handle_ask(requester, ask, requester > grantor, &mut purse)
+                    row.tokens
+                        .handle_ask(requester, ask, requester > grantor, &mut purse)
                 });
                 state
                     .grants

@@ -6,7 +6,7 @@ use std::time::Duration;
 use weir_rules::UnixMillis;
 
 use super::super::record::RosterRecord;
-use super::{DEPARTED_RETENTION, StopReason, Roster, boot_time};
+use super::{DEPARTED_RETENTION, Roster, StopReason, boot_time};
 use crate::replica::{Generation, NodeId, ReplicaId};
 
 impl Roster {
@@ -113,7 +113,9 @@ impl Roster {
             .collect();
         let clock = self.clock;
         self.update(clock, |roster| {
-            forgotten.iter().for_each(|replica| roster.remove_departed(replica));
+            forgotten
+                .iter()
+                .for_each(|replica| roster.remove_departed(replica));
         });
     }
 

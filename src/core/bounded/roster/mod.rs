@@ -270,7 +270,12 @@ impl Roster {
         let is_open = |start: &&UnixMillis| {
             **start > self.retained_at || self.open.contains(start) || self.decided.contains_key(start)
         };
-        let open: BTreeSet<UnixMillis> = open.iter().filter(is_open).take(WINDOW_STARTS_MAX).copied().collect();
+        let open: BTreeSet<UnixMillis> = open
+            .iter()
+            .filter(is_open)
+            .take(WINDOW_STARTS_MAX)
+            .copied()
+            .collect();
         self.advance_clock(now);
         self.decided
             .retain(|start, _| open.contains(start) || *start > self.clock);

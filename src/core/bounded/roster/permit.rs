@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::{StopReason, Roster, WINDOW_STARTS_MAX, boot_time};
+use super::{Roster, StopReason, WINDOW_STARTS_MAX, boot_time};
 use crate::bounded::ineligibility::NoShareReason;
 use crate::replica::ReplicaId;
 
@@ -25,7 +25,11 @@ impl Roster {
         if is_dropped || self.decided.len() >= WINDOW_STARTS_MAX {
             return Err(NoShareReason::TooLate);
         }
-        if self.full { Err(NoShareReason::Full) } else { Ok(()) }
+        if self.full {
+            Err(NoShareReason::Full)
+        } else {
+            Ok(())
+        }
     }
 
     /// Checks that the window starts after this replica's start time plus the maximum skew. Any replica that spent tokens
@@ -46,7 +50,11 @@ impl Roster {
 
     /// Checks that the newest record of every other member has listed this replica since before the window. That member's own
     /// share of the window, whether taken yet or not, then accounts for this replica.
-    pub(super) fn check_listed(&self, members: &[&ReplicaId], start: UnixMillis) -> Result<(), NoShareReason> {
+    pub(super) fn check_listed(
+        &self,
+        members: &[&ReplicaId],
+        start: UnixMillis,
+    ) -> Result<(), NoShareReason> {
         for member in members.iter().copied().filter(|member| **member != self.me) {
             let since = self.dead.get(member).copied();
             let Some(record) = self.records.get(member) else {
@@ -110,8 +118,14 @@ impl Roster {
 
     /// Returns all known replicas that may take a share of windows that start at `start`.
     pub(in crate::bounded) fn members_at(&self, start: UnixMillis) -> Vec<&ReplicaId> {
-        let late = |(_, until): &(&ReplicaId, &UnixMillis)| self.rules.get().count_departed && **until >= start;
-        let departed = self.local.departed.iter().filter(late).map(|(replica, _)| replica);
+        let late =
+            |(_, until): &(&ReplicaId, &UnixMillis)| self.rules.get().count_departed && **until >= start;
+        let departed = self
+            .local
+            .departed
+            .iter()
+            .filter(late)
+            .map(|(replica, _)| replica);
         self.local.members.keys().chain(departed).collect()
     }
 }

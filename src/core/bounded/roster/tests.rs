@@ -244,7 +244,10 @@ fn a_roster_of_more_members_than_it_holds_takes_nothing_until_there_is_room() {
     assert_eq!(a.record().members.len(), RosterRecord::ENTRIES_MAX);
     assert_eq!(a.take(at(300), at(300)), Err(NoShareReason::Full));
     a.forget(&"n1".parse().unwrap(), at(300));
-    assert!(matches!(a.take(at(300), at(300)), Err(NoShareReason::Missing { .. })));
+    assert!(matches!(
+        a.take(at(300), at(300)),
+        Err(NoShareReason::Missing { .. })
+    ));
 }
 
 #[test]

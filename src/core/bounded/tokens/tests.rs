@@ -56,7 +56,10 @@ fn a_giver_grants_half_and_at_least_the_need_if_it_is_there() {
             },
             "left {left}, need {need}"
         );
-        assert_eq!((account.consumed, exchange.admitted(account.consumed)), (given, 0));
+        assert_eq!(
+            (account.consumed, exchange.admitted(account.consumed)),
+            (given, 0)
+        );
     }
     let mut account = fixed_account(9);
     assert_eq!(
@@ -70,10 +73,22 @@ fn a_giver_grants_half_and_at_least_the_need_if_it_is_there() {
 #[test]
 fn a_repeated_or_replayed_ask_moves_nothing_twice() {
     let (mut exchange, mut account) = (TokenExchange::<u8>::new(), fixed_account(8));
-    assert_eq!(exchange.handle_ask(1, ask(0, 8, 0), true, &mut account).granted, 4);
-    assert_eq!(exchange.handle_ask(1, ask(0, 8, 0), true, &mut account).granted, 4);
-    assert_eq!(exchange.handle_ask(1, ask(4, 12, 0), true, &mut account).granted, 6);
-    assert_eq!(exchange.handle_ask(1, ask(0, 8, 8), true, &mut account).granted, 6);
+    assert_eq!(
+        exchange.handle_ask(1, ask(0, 8, 0), true, &mut account).granted,
+        4
+    );
+    assert_eq!(
+        exchange.handle_ask(1, ask(0, 8, 0), true, &mut account).granted,
+        4
+    );
+    assert_eq!(
+        exchange.handle_ask(1, ask(4, 12, 0), true, &mut account).granted,
+        6
+    );
+    assert_eq!(
+        exchange.handle_ask(1, ask(0, 8, 8), true, &mut account).granted,
+        6
+    );
     // One who claims to hold what was never granted gets nothing.
     assert_eq!(
         exchange.handle_ask(1, ask(7, 100, 9), true, &mut account).granted,

@@ -38,7 +38,14 @@ impl TokenTransfers {
         TokenReply { empty, ..reply }
     }
 
-    fn grant(&mut self, context: KnownState<'_>, requester: &Origin, row: RowRef, view: &RowView, request: TokenRequest) -> TokenReply {
+    fn grant(
+        &mut self,
+        context: KnownState<'_>,
+        requester: &Origin,
+        row: RowRef,
+        view: &RowView,
+        request: TokenRequest,
+    ) -> TokenReply {
         if !self.holdings.has_shares() {
             return zero_grant(true);
         }
@@ -56,7 +63,8 @@ impl TokenTransfers {
             counters: context.counters,
             row,
         };
-        let reply = transfers.handle_request((requester.hash(), request), has_priority, waiting, &mut account);
+        let reply =
+            transfers.handle_request((requester.hash(), request), has_priority, waiting, &mut account);
         if reply.granted > before {
             self.stats.granted += reply.granted - before;
             self.update_peer_count(context, row);
@@ -66,7 +74,13 @@ impl TokenTransfers {
 
     /// Notifies the peers that last got an empty reply that `left` tokens are now available. If that is too few for a local
     /// waiting request, notifies only the peers with a higher priority.
-    pub(crate) fn notify_requesters(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView, left: u64) {
+    pub(crate) fn notify_requesters(
+        &mut self,
+        context: KnownState<'_>,
+        row: RowRef,
+        view: &RowView,
+        left: u64,
+    ) {
         if self.is_leaving || !self.holdings.has_shares() {
             return;
         }
@@ -94,7 +108,11 @@ impl TokenTransfers {
         }
         for (peer, granted) in notified {
             let empty = false;
-            self.send(peer, view.key, TransferKind::Answer(TokenReply { granted, empty }));
+            self.send(
+                peer,
+                view.key,
+                TransferKind::Answer(TokenReply { granted, empty }),
+            );
         }
     }
 }

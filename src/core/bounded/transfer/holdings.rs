@@ -83,7 +83,8 @@ impl Holdings {
             return 0;
         };
         let own = context.origins.me();
-        let is_held = |holder: &ReplicaId| holder == own || self.predecessors.iter().any(|(id, _)| id == holder);
+        let is_held =
+            |holder: &ReplicaId| holder == own || self.predecessors.iter().any(|(id, _)| id == holder);
         let share = shares.share_of(is_held, limit, view.key.key, view.key.window);
         let granted_to_me = transfers.map_or(0, RowTransfers::received);
         let granted_to_others = self

@@ -300,7 +300,9 @@ impl TokenTransfers {
     /// because the local count already includes them; the two counts add up to the cluster's total. If the row is exhausted,
     /// all tokens that are not held here count as admitted, so that no request waits in vain.
     pub(crate) fn update_peer_count(&self, context: KnownState<'_>, row: RowRef) {
-        let Some(state) = context.rows.get(row) else { return };
+        let Some(state) = context.rows.get(row) else {
+            return;
+        };
         if context.counters.is_register(row) {
             let counts = state.peers().iter().map(|peer| peer.count());
             return context.counters.store_peers(row, counts.max().unwrap_or(0));

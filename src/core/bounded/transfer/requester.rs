@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use weir_rules::{Now, RowKey, UnixMillis};
 
 use super::row_transfers::{RowTransfers, TokenDemand};
-use crate::bounded::tokens::{TokenReply, TokenExchange};
+use crate::bounded::tokens::{TokenExchange, TokenReply};
 use crate::bounded::transfer::{KnownState, TokenTransfers};
 use crate::gossip::codec::{COUNT_MAX, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
@@ -130,7 +130,13 @@ impl TokenTransfers {
     }
 
     /// Requests the tokens that `row` lacks, and denies its waiting requests once it is certain that no peer has any.
-    pub(crate) fn request_tokens(&mut self, context: KnownState<'_>, row: RowRef, reason: RequestReason, now: Now) {
+    pub(crate) fn request_tokens(
+        &mut self,
+        context: KnownState<'_>,
+        row: RowRef,
+        reason: RequestReason,
+        now: Now,
+    ) {
         let view = context.counters.view(row).filter(|view| view.bounded);
         let Some((view, limit)) = view.and_then(|view| Some((view, view.limit?))) else {
             return self.schedule_retry(row, None);
@@ -175,7 +181,14 @@ impl TokenTransfers {
         }
     }
 
-    fn send_requests(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView, demand: &TokenDemand, now: Now) {
+    fn send_requests(
+        &mut self,
+        context: KnownState<'_>,
+        row: RowRef,
+        view: &RowView,
+        demand: &TokenDemand,
+        now: Now,
+    ) {
         let candidates = self.candidates(context, row, view, demand.batch_size);
         let Some(transfers) = self.rows.get_mut(&row) else {
             return;
@@ -221,7 +234,14 @@ impl TokenTransfers {
 
     /// Denies the waiting requests of a row that lacks tokens if no peer has any. Otherwise schedules a retry for when the next
     /// token request times out. The exhausted state also expires.
-    fn deny_or_retry(&mut self, context: KnownState<'_>, row: RowRef, start: UnixMillis, need: u64, now: Now) {
+    fn deny_or_retry(
+        &mut self,
+        context: KnownState<'_>,
+        row: RowRef,
+        start: UnixMillis,
+        need: u64,
+        now: Now,
+    ) {
         let may_request = self.may_request(context);
         let is_pending = self.holdings.is_share_pending(start, now);
         let Some(transfers) = self.rows.get_mut(&row) else {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use crate::bounded::tokens::{TokenAccount, TokenReply, TokenRequest, TokenExchange};
+use crate::bounded::tokens::{TokenAccount, TokenExchange, TokenReply, TokenRequest};
 use crate::gossip::codec::{GRANTS_MAX, Grant};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
@@ -59,7 +59,11 @@ impl RowTransfers {
             return rises;
         }
         // No valid grantor has more recipients, so further ones are ignored.
-        let recipients = self.peer_grants.iter().filter(|(other, _)| *other == grantor).count();
+        let recipients = self
+            .peer_grants
+            .iter()
+            .filter(|(other, _)| *other == grantor)
+            .count();
         let has_room = recipients < GRANTS_MAX;
         if has_room {
             self.peer_grants.push((grantor, grant));
@@ -120,7 +124,8 @@ impl RowTransfers {
         account: &mut impl TokenAccount,
     ) -> TokenReply {
         self.exchange.set_largest_waiter(waiting);
-        self.exchange.handle_ask(requester, request, has_priority, account)
+        self.exchange
+            .handle_ask(requester, request, has_priority, account)
     }
 
     /// Returns whether this replica has granted any tokens.
@@ -137,7 +142,12 @@ impl RowTransfers {
     pub(super) fn grants_of(&self, subject: OriginIndex) -> Vec<Grant> {
         let mut grants: Vec<Grant> = if subject == LOCAL {
             let granted = self.exchange.granted();
-            granted.map(|(recipient, hits)| Grant { taker: recipient, hits }).collect()
+            granted
+                .map(|(recipient, hits)| Grant {
+                    taker: recipient,
+                    hits,
+                })
+                .collect()
         } else {
             let of_subject = self.peer_grants.iter().filter(|(grantor, _)| *grantor == subject);
             of_subject.map(|(_, grant)| *grant).collect()
@@ -156,7 +166,10 @@ impl RowTransfers {
 
     /// Removes and returns the live peers whose last reply said that this replica has no tokens.
     pub(super) fn take_peers_to_notify(&mut self, is_live: impl Fn(u64) -> bool) -> SmallVec<[u64; 2]> {
-        let (live, others) = self.replied_empty_to.drain(..).partition(|requester| is_live(*requester));
+        let (live, others) = self
+            .replied_empty_to
+            .drain(..)
+            .partition(|requester| is_live(*requester));
         self.replied_empty_to = others;
         live
     }
@@ -169,7 +182,10 @@ impl RowTransfers {
 
     /// Returns the known grants to `recipient` from all replicas, including this one.
     pub(super) fn granted_to(&self, recipient: u64) -> u64 {
-        let reported = self.peer_grants.iter().filter(|(_, grant)| grant.taker == recipient);
+        let reported = self
+            .peer_grants
+            .iter()
+            .filter(|(_, grant)| grant.taker == recipient);
         reported
             .map(|(_, grant)| grant.hits)
             .fold(self.exchange.granted_to(recipient), u64::saturating_add)
@@ -263,8 +279,12 @@ mod tests {
     fn grants_merge_by_maximum_and_a_giver_of_too_many_is_not_believed() {
         let mut transfers = RowTransfers::default();
         let grantor = OriginIndex(3);
-        let grant = |recipient, hits| Grant { taker: recipient, hits };
-        let reported = [(7, 5), (7, 3), (7, 5), (2, 4), (7, 6)].map(|(t, h)| transfers.merge_grant(grantor, grant(t, h)));
+        let grant = |recipient, hits| Grant {
+            taker: recipient,
+            hits,
+        };
+        let reported = [(7, 5), (7, 3), (7, 5), (2, 4), (7, 6)]
+            .map(|(t, h)| transfers.merge_grant(grantor, grant(t, h)));
         assert_eq!(reported, [true, false, false, true, true]);
         assert_eq!(transfers.grants_of(grantor), [grant(2, 4), grant(7, 6)]);
         assert_eq!((transfers.granted_to(7), transfers.total_granted()), (6, 10));

@@ -46,7 +46,9 @@ fn captured_messages_of_format_1_keep_their_fields_and_their_encoding() {
             "{name}"
         );
         let is_payload_valid = match &message.body {
-            MessageBody::Batch { stream, records, .. } => limiter.clients().restore(*stream, records, CAPTURED_AT),
+            MessageBody::Batch { stream, records, .. } => {
+                limiter.clients().restore(*stream, records, CAPTURED_AT)
+            }
             MessageBody::Query { bytes, .. } => SurveyQuery::decode(bytes).is_some(),
             MessageBody::Reply { bytes, .. } => PeerReply::decode(bytes).is_some(),
             MessageBody::Ack { .. } | MessageBody::Synced { .. } | MessageBody::SyncedAck => true,

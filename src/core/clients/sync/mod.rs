@@ -415,8 +415,9 @@ impl Cursor {
             self.resend_after = (2 * self.resend_after).min(RESEND_AFTER_MAX);
         }
         for _ in 0..READS_MAX {
-            let waits =
-                pace == SendPace::Coalesced && head - self.sent_version < IN_FLIGHT_MAX as u64 && now < self.coalesces_until;
+            let waits = pace == SendPace::Coalesced
+                && head - self.sent_version < IN_FLIGHT_MAX as u64
+                && now < self.coalesces_until;
             if self.sent_version == head || self.in_flight.len() >= IN_FLIGHT_MAX || waits {
                 return false;
             }

@@ -12,7 +12,7 @@ use weir_rules::{
 };
 
 use super::record::{ClientProfile, TierHistory};
-use super::sync::{ClientSync, SyncPeer, SyncContext};
+use super::sync::{ClientSync, SyncContext, SyncPeer};
 use super::table::Record;
 use super::*;
 use crate::decide::{Charge, DenialReason, Limiter, Outcome};
@@ -203,7 +203,10 @@ fn a_credential_is_never_replicated_or_sent_to_a_peer() {
         ..SurveyQuery::default()
     };
     assert_eq!(
-        (clients.shared_name(ANN), clients.answer_query(&question, NOW).names),
+        (
+            clients.shared_name(ANN),
+            clients.answer_query(&question, NOW).names
+        ),
         (None, Vec::new())
     );
 }

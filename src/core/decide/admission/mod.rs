@@ -26,8 +26,8 @@ use super::decision::{Charge, Decision, SyncAction};
 use super::limiter::Limiter;
 use super::rules::compiled::RuleTable;
 use crate::lease::pool::Permit;
-use stage::{PoolPlan, AdmissionStage};
-use state::{LeaseStatus, RequestContext, AdmissionState};
+use stage::{AdmissionStage, PoolPlan};
+use state::{AdmissionState, LeaseStatus, RequestContext};
 use transitions::StageRunner;
 use windows::WindowWait;
 
@@ -186,7 +186,10 @@ impl Limiter {
             },
             waker: Waker::noop(),
         };
-        let (mut state, mut plan) = (AdmissionState::new(Decision::undecided(), None), PoolPlan::default());
+        let (mut state, mut plan) = (
+            AdmissionState::new(Decision::undecided(), None),
+            PoolPlan::default(),
+        );
         let last = StageRunner {
             state: &mut state,
             plan: &mut plan,

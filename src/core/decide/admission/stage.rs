@@ -9,7 +9,7 @@ use super::state::AdmissionEnd;
 use super::windows::WindowWait;
 use crate::decide::decision::{Charge, WindowState};
 use crate::decide::rules::non_window::PoolEntry;
-use crate::lease::pool::{PoolRequest, Permit, QueueLimit};
+use crate::lease::pool::{Permit, PoolRequest, QueueLimit};
 
 /// The stages of an admission, in order. Times are monotonic.
 #[derive(Debug)]

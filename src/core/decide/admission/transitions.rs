@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use weir_rules::Now;
 
-use super::stage::{PoolPlan, PlannedPool, PoolWait, QueueWait, AdmissionStage};
-use super::state::{AdmissionEnd, LeaseStatus, RequestContext, AdmissionState};
+use super::stage::{AdmissionStage, PlannedPool, PoolPlan, PoolWait, QueueWait};
+use super::state::{AdmissionEnd, AdmissionState, LeaseStatus, RequestContext};
 use super::windows::WindowWait;
 use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, WindowState};
 use crate::decide::rules::non_window::{ExtraLimits, PoolEntry};
-use crate::lease::pool::{PoolRequest, RequestState, QueueLimit, WaitPolicy};
+use crate::lease::pool::{PoolRequest, QueueLimit, RequestState, WaitPolicy};
 use crate::lease::window::participants::LeaseScope;
 
 /// A queued request retries at least this often while a window's room depends on other requests or nodes.
@@ -77,7 +77,8 @@ impl StageRunner<'_> {
                 .pools
                 .extend(pools.map(|pool| PlannedPool { charge, pool, queue }));
             let has_windows = !table.windows(charge.rule).is_empty();
-            let uses_queue = has_windows && queue.is_some() || self.with_remaining_wait(extra.response_queue).is_some();
+            let uses_queue =
+                has_windows && queue.is_some() || self.with_remaining_wait(extra.response_queue).is_some();
             if uses_queue && extra.queue_head(charge.key).status(counters, 1, now).slots_used > 0 {
                 busy = busy.or(Some(charge));
             }
@@ -95,7 +96,9 @@ impl StageRunner<'_> {
                 pool.stable_id,
             )
         });
-        busy.map_or(Continue(AdmissionStage::Attempt), |charge| self.join_queue(charge))
+        busy.map_or(Continue(AdmissionStage::Attempt), |charge| {
+            self.join_queue(charge)
+        })
     }
 
     // The queues of windows.
@@ -116,7 +119,10 @@ impl StageRunner<'_> {
         let queue = queue.filter(|_| self.state.wait_limits().has_queues)?;
         let waited = self.request.now.monotonic - self.plan.started;
         let wait = queue.wait_max.saturating_sub(waited);
-        (!wait.is_zero()).then_some(QueueLimit { wait_max: wait, ..queue })
+        (!wait.is_zero()).then_some(QueueLimit {
+            wait_max: wait,
+            ..queue
+        })
     }
 
     /// Enters the queue for the windows of the rule of `charge`.
@@ -124,14 +130,22 @@ impl StageRunner<'_> {
         let RequestContext { limiter, now, .. } = self.request;
         self.plan.queue_head = None;
         let joined = self.longest_queue_of(charge.rule).and_then(|queue| {
-            let head = self.request.table.extra_limits(charge.rule)?.queue_head(charge.key);
+            let head = self
+                .request
+                .table
+                .extra_limits(charge.rule)?
+                .queue_head(charge.key);
             let behind_first = WaitPolicy::InQueue(QueueLimit {
                 requests_max: queue.requests_max - 1,
                 ..queue
             });
             let claim = PoolRequest::new(limiter.counters(), head, 1, behind_first, now.wall)?;
             let until = now.monotonic + queue.wait_max;
-            Some(AdmissionStage::Queued(Box::new(QueueWait { charge, claim, until })))
+            Some(AdmissionStage::Queued(Box::new(QueueWait {
+                charge,
+                claim,
+                until,
+            })))
         });
         joined.map_or_else(|| self.deny_queued(&charge), Continue)
     }
@@ -249,7 +263,10 @@ impl StageRunner<'_> {
     fn poll_pool(&mut self, mut claim: PoolRequest, mut until: Duration, mut is_queued: bool) -> NextStage {
         let RequestContext { limiter, now, .. } = self.request;
         let PlannedPool { charge, pool, .. } = self.plan.pools[self.plan.granted.len()];
-        if self.current_pool(&charge, pool).is_some_and(|it| it.id != pool.id) {
+        if self
+            .current_pool(&charge, pool)
+            .is_some_and(|it| it.id != pool.id)
+        {
             // The bucket has been reconfigured in other units.
             drop(claim);
             return self.claim_next_pool();
@@ -349,7 +366,12 @@ impl StageRunner<'_> {
         self.state.wakes_replication |= self.plan.permit.release();
         self.plan.granted.clear();
         self.plan.lease_ticket = None;
-        if self.plan.queue_head.as_ref().is_none_or(|head| head.0 != charge.rule) {
+        if self
+            .plan
+            .queue_head
+            .as_ref()
+            .is_none_or(|head| head.0 != charge.rule)
+        {
             return self.join_queue(charge);
         }
         self.state.waited.in_rule_queue = true;

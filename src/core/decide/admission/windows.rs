@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use super::state::{AdmissionEnd, LeaseStatus, RequestContext, AdmissionState};
+use super::state::{AdmissionEnd, AdmissionState, LeaseStatus, RequestContext};
 use crate::decide::decision::Outcome;
 use crate::decide::limiter::Limiter;
 use crate::decide::waiting::{WaitHandle, WakeReason};
@@ -42,7 +42,11 @@ pub(super) struct WindowWait {
 impl WindowWait {
     /// Decides the windows, and returns the wait that follows. A request with a `reserved` position in the lease queues
     /// precedes later ones.
-    pub(super) fn start(state: &mut AdmissionState, request: RequestContext<'_>, reserved: Option<&WaitHandle<'_>>) -> Self {
+    pub(super) fn start(
+        state: &mut AdmissionState,
+        request: RequestContext<'_>,
+        reserved: Option<&WaitHandle<'_>>,
+    ) -> Self {
         decide(state, request, reserved);
         Self::default()
     }
@@ -55,7 +59,11 @@ impl WindowWait {
     }
 
     /// Advances the wait. Once it is ready, the caller drops it to leave the queues.
-    pub(super) fn poll(&mut self, state: &mut AdmissionState, request: RequestContext<'_>) -> Poll<AdmissionEnd> {
+    pub(super) fn poll(
+        &mut self,
+        state: &mut AdmissionState,
+        request: RequestContext<'_>,
+    ) -> Poll<AdmissionEnd> {
         let RequestContext { limiter, now, .. } = request;
         let mut has_decided = false;
         while !state.decision.short.is_empty() {
@@ -93,7 +101,12 @@ impl WindowWait {
         })
     }
 
-    fn deadline_for(&mut self, resource: AwaitedResource, state: &AdmissionState, request: RequestContext<'_>) -> Duration {
+    fn deadline_for(
+        &mut self,
+        resource: AwaitedResource,
+        state: &AdmissionState,
+        request: RequestContext<'_>,
+    ) -> Duration {
         let now = request.now.monotonic;
         match resource {
             AwaitedResource::Tokens => *self
@@ -113,7 +126,10 @@ impl WindowWait {
             self.lease_deadline = Some(later);
             return WaitStep::Decide;
         }
-        if let Some((AwaitedResource::Lease, handle)) = self.queued.as_ref().filter(|_| state.has_full_lease_wait(limiter))
+        if let Some((AwaitedResource::Lease, handle)) = self
+            .queued
+            .as_ref()
+            .filter(|_| state.has_full_lease_wait(limiter))
         {
             let (counters, queues) = (limiter.counters(), limiter.waiting());
             for shortfall in &state.decision.short {
@@ -178,7 +194,12 @@ impl WindowWait {
         }
     }
 
-    fn enqueue(&mut self, resource: AwaitedResource, state: &mut AdmissionState, request: RequestContext<'_>) -> WaitStep {
+    fn enqueue(
+        &mut self,
+        resource: AwaitedResource,
+        state: &mut AdmissionState,
+        request: RequestContext<'_>,
+    ) -> WaitStep {
         self.queued = None;
         let (limiter, shortfall) = (request.limiter, &state.decision.short);
         let queues = limiter.waiting();
@@ -189,7 +210,9 @@ impl WindowWait {
             }
             AwaitedResource::Lease => queues.enter_shared_briefly(shortfall),
             // The request is queued first, so that arriving tokens wake it.
-            AwaitedResource::Tokens => queues.enter_shared(shortfall).filter(|_| request_tokens(state, limiter)),
+            AwaitedResource::Tokens => queues
+                .enter_shared(shortfall)
+                .filter(|_| request_tokens(state, limiter)),
         };
         match (resource, &handle) {
             (AwaitedResource::Lease, Some(_)) => state.waited.for_lease = true,

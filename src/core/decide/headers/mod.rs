@@ -251,9 +251,8 @@ fn is_tightest_of_period(
     is_reported: impl Fn(&WindowState) -> bool,
 ) -> bool {
     let rank = |at: usize, w: &WindowState| (w.remaining, w.limit, at);
-    let same_period = all
-        .iter()
-        .enumerate()
-        .filter(|(_, other)| header_period(other.period) == header_period(window.period) && is_reported(other));
+    let same_period = all.iter().enumerate().filter(|(_, other)| {
+        header_period(other.period) == header_period(window.period) && is_reported(other)
+    });
     same_period.map(|(other_at, other)| rank(other_at, other)).min() == Some(rank(at, window))
 }

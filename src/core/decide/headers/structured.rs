@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use http::header::{HeaderName, HeaderValue};
 
-use super::{HeaderSink, HeaderNames};
+use super::{HeaderNames, HeaderSink};
 use crate::decide::decision::WindowState;
 
 const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
@@ -137,7 +137,10 @@ mod tests {
         );
         assert_eq!(parse_field(&available).len(), 2);
         // The draft's own examples are of the same form.
-        assert_eq!(parse_field(r#""hour";q=1000;w=3600, "day";q=5000;w=86400"#).len(), 2);
+        assert_eq!(
+            parse_field(r#""hour";q=1000;w=3600, "day";q=5000;w=86400"#).len(),
+            2
+        );
     }
 
     #[test]

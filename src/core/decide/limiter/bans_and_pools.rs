@@ -7,7 +7,7 @@ use weir_rules::{CompanionKind, KeyHash, RowKey, UnixMillis};
 
 use super::Limiter;
 use crate::clients::OverrideKind;
-use crate::decide::decision::{Charge, Decision, DenialReason, SyncAction, Outcome, WindowState};
+use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, SyncAction, WindowState};
 use crate::decide::rules::compiled::RuleTable;
 use crate::decide::rules::non_window::ExtraLimits;
 use crate::decide::rules::window::WindowEntry;
@@ -70,7 +70,12 @@ impl Limiter {
             return;
         };
         let extra = table.extra_limits(charge.rule);
-        let bans = extra.and_then(|extra| extra.ban.as_ref().zip(extra.ban_registers(&self.counters, charge.key)));
+        let bans = extra.and_then(|extra| {
+            extra
+                .ban
+                .as_ref()
+                .zip(extra.ban_registers(&self.counters, charge.key))
+        });
         // A request that waited can be denied after its key was banned.
         let Some((ban, registers)) = bans.filter(|(_, registers)| registers.banned_until(now).is_none())
         else {
@@ -189,7 +194,10 @@ impl Limiter {
     #[must_use]
     pub fn banned_until(&self, index: usize, key: KeyHash, now: UnixMillis) -> Option<UnixMillis> {
         let table = self.table.load();
-        table.extra_limits(index)?.ban_registers(&self.counters, key)?.banned_until(now)
+        table
+            .extra_limits(index)?
+            .ban_registers(&self.counters, key)?
+            .banned_until(now)
     }
 
     /// Lifts the ban of `key` under the rule at `place`, and forgets its denials. Returns whether it was banned. The caller
@@ -219,7 +227,10 @@ impl Limiter {
     pub fn bans(&self, now: UnixMillis) -> Vec<Ban> {
         let table = self.table.load();
         let extras = table.all_extra_limits().filter_map(|(index, extra)| {
-            Some((extra.ban.as_ref()?.id.companion(CompanionKind::Ban), (index, extra)))
+            Some((
+                extra.ban.as_ref()?.id.companion(CompanionKind::Ban),
+                (index, extra),
+            ))
         });
         let extras: HashMap<_, _> = extras.collect();
         let mut bans = Vec::new();

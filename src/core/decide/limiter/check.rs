@@ -9,16 +9,18 @@ use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis};
 
 use super::Limiter;
-use crate::decide::decision::{Charge, Decision, DenialReason, SyncAction, Outcome};
+use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, SyncAction};
 use crate::decide::denial::{build_denial, peek_window};
 use crate::decide::rules::compiled::RuleTable;
 use crate::decide::rules::window::WindowEntry;
-use crate::decide::window_check::{CheckResult, ReservedHits, ReservedSlot, WindowCheck, ReserveFailure, Quota};
-use crate::gossip::push::urgency::{RowChange, PushUrgency};
+use crate::decide::window_check::{
+    CheckResult, Quota, ReserveFailure, ReservedHits, ReservedSlot, WindowCheck,
+};
+use crate::gossip::push::urgency::{PushUrgency, RowChange};
 use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size;
 use crate::table::Backoff;
-use crate::table::storage::slot::{Counts, CountMode};
+use crate::table::storage::slot::{CountMode, Counts};
 
 /// The most retries of a decision that yields to earlier reservations. Those take a microsecond unless their thread is
 /// preempted. After this many, the request is denied, which can under-admit but never over-admit.
@@ -73,7 +75,10 @@ impl Limiter {
             && let Some(entry) = table.single_window(charge.rule)
         {
             self.check_one(&table, (entry, charge), scope, now, decision);
-        } else if charges.iter().all(|charge| table.extra_limits(charge.rule).is_none()) {
+        } else if charges
+            .iter()
+            .all(|charge| table.extra_limits(charge.rule).is_none())
+        {
             *decision = self.check_all(&table, charges, scope, now);
         } else if CAN_WAIT {
             *decision = Decision::undecided();
@@ -147,14 +152,18 @@ impl Limiter {
             return Decision::denied_by(state, DenialReason::DenyList);
         }
         let checks = table.window_checks(charges, scope);
-        checks.iter().for_each(|check| check.prefetch(&self.counters, now));
+        checks
+            .iter()
+            .for_each(|check| check.prefetch(&self.counters, now));
         let mut backoff = Backoff::default();
         let mut created_any = false;
         let mut stop = ReserveFailure::Contended(0);
         for _ in 0..CONTENTION_ROUNDS_MAX {
             match self.reserve(&checks, now, &mut created_any) {
                 Ok(held) => return self.commit(table, &checks, &held, created_any, now),
-                Err(full @ ReserveFailure::Full(_)) => return build_denial(&checks, &self.counters, full, created_any, now),
+                Err(full @ ReserveFailure::Full(_)) => {
+                    return build_denial(&checks, &self.counters, full, created_any, now);
+                }
                 Err(contended @ ReserveFailure::Contended(_)) => {
                     stop = contended;
                     backoff.wait();
@@ -165,7 +174,12 @@ impl Limiter {
     }
 
     /// Reserves the hits of all `checks`, or of none.
-    fn reserve(&self, checks: &[WindowCheck<'_>], now: UnixMillis, created_any: &mut bool) -> Result<ReservedHits, ReserveFailure> {
+    fn reserve(
+        &self,
+        checks: &[WindowCheck<'_>],
+        now: UnixMillis,
+        created_any: &mut bool,
+    ) -> Result<ReservedHits, ReserveFailure> {
         let mut held = ReservedHits::new();
         for (at, check) in checks.iter().enumerate() {
             let stop = match check.try_take(&self.counters, CountMode::Reserve, now) {
@@ -266,7 +280,11 @@ impl Limiter {
         }
         let ceiling = counts.ceiling(quota.count_max, nodes);
         match self.sync_action(check, quota, counts) {
-            SyncAction::No if size::needs_renewal(counts.own, ceiling, counts.total(), quota.count_max, nodes) => SyncAction::Wake,
+            SyncAction::No
+                if size::needs_renewal(counts.own, ceiling, counts.total(), quota.count_max, nodes) =>
+            {
+                SyncAction::Wake
+            }
             action => action,
         }
     }
@@ -280,7 +298,11 @@ impl Limiter {
         let unsent = counts.own.saturating_sub(counts.published);
         if quota.mode == SyncMode::Bounded {
             let is_urgent = self.significance.is_due(unsent, counts.tokens(), 1);
-            return if is_urgent { SyncAction::Wake } else { SyncAction::No };
+            return if is_urgent {
+                SyncAction::Wake
+            } else {
+                SyncAction::No
+            };
         }
         let change = RowChange {
             unsent,
@@ -291,7 +313,9 @@ impl Limiter {
         };
         match change.urgency(self.significance) {
             PushUrgency::Now => SyncAction::Await,
-            PushUrgency::Batchable if check.scope.is_free() || !self.counters.is_batching() => SyncAction::Await,
+            PushUrgency::Batchable if check.scope.is_free() || !self.counters.is_batching() => {
+                SyncAction::Await
+            }
             _ => SyncAction::No,
         }
     }
@@ -302,7 +326,11 @@ impl Limiter {
     pub fn peek(&self, charges: &[Charge], now: UnixMillis) -> Decision {
         let table = self.table.load();
         let mut decision = self.peek_windows(&table, charges, now);
-        if table.has_operator_bans() || charges.iter().any(|charge| table.extra_limits(charge.rule).is_some()) {
+        if table.has_operator_bans()
+            || charges
+                .iter()
+                .any(|charge| table.extra_limits(charge.rule).is_some())
+        {
             self.peek_extra_limits(&table, charges, &mut decision, now);
         }
         decision

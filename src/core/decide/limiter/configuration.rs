@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use weir_rules::{OverflowPolicy, Period, Rule, SyncMode, UnixMillis, Windows, NoSharePolicy};
+use weir_rules::{NoSharePolicy, OverflowPolicy, Period, Rule, SyncMode, UnixMillis, Windows};
 
 use super::Limiter;
 use crate::decide::fail_policy::FailureModes;
 use crate::decide::headers::HeaderNames;
 use crate::decide::rules::active::Rules;
-use crate::decide::rules::amendment::{RuleInputs, Amendment};
+use crate::decide::rules::amendment::{Amendment, RuleInputs};
 use crate::decide::rules::compiled::RuleTable;
 
 impl Limiter {
@@ -105,19 +105,31 @@ impl Limiter {
         let mut source = self.lock_source();
         let table = next(&mut source, &self.table.load());
         let invalidates_leases = table.invalidates_leases(&self.table.load());
-        let shapes: HashMap<_, _> = table.all_extra_limits().flat_map(|(_, extra)| extra.pool_limits()).collect();
+        let shapes: HashMap<_, _> = table
+            .all_extra_limits()
+            .flat_map(|(_, extra)| extra.pool_limits())
+            .collect();
         self.counters.set_schedules(table.schedules());
         self.counters.client_store().configure(table.families());
         let (pools, now) = (self.counters.pools(), self.counters.last_time());
         let previous = self.table.load_full();
-        let previous: HashMap<_, _> = previous.all_extra_limits().map(|(_, extra)| (extra.queue_id(), extra)).collect();
+        let previous: HashMap<_, _> = previous
+            .all_extra_limits()
+            .map(|(_, extra)| (extra.queue_id(), extra))
+            .collect();
         for (_, extra) in table.all_extra_limits() {
-            let previous = previous.get(&extra.queue_id()).and_then(|extra| extra.bucket_definition());
+            let previous = previous
+                .get(&extra.queue_id())
+                .and_then(|extra| extra.bucket_definition());
             if let Some((bucket, previous)) = extra.bucket_definition().zip(previous) {
                 bucket.inherit_levels(previous, &self.counters, now);
             }
         }
-        pools.set_buckets(table.all_extra_limits().filter_map(|(_, extra)| extra.bucket_definition()));
+        pools.set_buckets(
+            table
+                .all_extra_limits()
+                .filter_map(|(_, extra)| extra.bucket_definition()),
+        );
         self.generation.store(table.generation, SeqCst);
         self.table.store(Arc::new(table));
         // A decision under the previous table may count a row as local after this scan has passed it. It reads the generation

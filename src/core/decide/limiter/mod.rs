@@ -64,7 +64,9 @@ impl Limiter {
         let counters = Arc::new(Counters::new(max_keys));
         counters.set_schedules(table.schedules());
         counters.client_store().configure(table.families());
-        let buckets = table.all_extra_limits().filter_map(|(_, extra)| extra.bucket_definition());
+        let buckets = table
+            .all_extra_limits()
+            .filter_map(|(_, extra)| extra.bucket_definition());
         counters.pools().set_buckets(buckets);
         Self {
             table: ArcSwap::from_pointee(table),
@@ -102,7 +104,10 @@ impl Limiter {
             entry.schedule.at(window.start).mode == SyncMode::Gossip
         };
         charges.into_iter().any(|charge| {
-            let mut pools = table.extra_limits(charge.rule).into_iter().flat_map(ExtraLimits::pool_limits);
+            let mut pools = table
+                .extra_limits(charge.rule)
+                .into_iter()
+                .flat_map(ExtraLimits::pool_limits);
             table.windows(charge.rule).iter().any(is_gossip)
                 || pools.any(|(_, limit)| limit.mode == SyncMode::Gossip)
         })

@@ -8,10 +8,10 @@ use smallvec::SmallVec;
 use weir_rules::{CompanionKind, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
 use super::Limiter;
-use crate::decide::decision::{Charge, Decision, SyncAction, Outcome, WindowState};
+use crate::decide::decision::{Charge, Decision, Outcome, SyncAction, WindowState};
 use crate::decide::reservation::Reservation;
 use crate::decide::window_check::WindowCheck;
-use crate::gossip::push::urgency::{RowChange, PushUrgency};
+use crate::gossip::push::urgency::{PushUrgency, RowChange};
 use crate::lease::window::participants::LeaseScope;
 use crate::table::storage::slot::Counts;
 
@@ -78,7 +78,9 @@ impl Limiter {
             let total = counters.counts_of(&row).total_in(mode);
             let used = total.saturating_add(quota.limit).saturating_sub(quota.count_max);
             if let Some(changed) = changed {
-                usage.due = usage.due.max(self.sync_action_for(&changed, mode, (used, quota.limit)));
+                usage.due = usage
+                    .due
+                    .max(self.sync_action_for(&changed, mode, (used, quota.limit)));
             }
             let remaining = quota.limit.saturating_sub(used);
             usage
@@ -268,6 +270,10 @@ impl Limiter {
                 action = action.max(self.sync_action_for(row, settled.mode, (settled.used, settled.limit)));
             }
         });
-        if wakes { action.max(SyncAction::Wake) } else { action }
+        if wakes {
+            action.max(SyncAction::Wake)
+        } else {
+            action
+        }
     }
 }

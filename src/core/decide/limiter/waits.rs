@@ -9,7 +9,7 @@ use crate::decide::decision::{Charge, Decision};
 use crate::decide::denial::{build_denial, fits_at};
 use crate::decide::rules::compiled::RuleTable;
 use crate::decide::waiting::WaitQueues;
-use crate::decide::window_check::{WindowCheck, ReserveFailure};
+use crate::decide::window_check::{ReserveFailure, WindowCheck};
 use crate::lease::window::participants::LeaseScope;
 use crate::table::RowRef;
 use crate::table::tokens::Shortfall;
@@ -18,7 +18,8 @@ impl Limiter {
     /// Returns whether the rows of [`Decision::short`] lack only leases, and no tokens of bounded mode.
     #[must_use]
     pub fn awaits_confirmation(&self, shortfall: &[Shortfall]) -> bool {
-        let is_bounded = |shortfall: &Shortfall| self.counters.view(shortfall.row).is_some_and(|view| view.bounded);
+        let is_bounded =
+            |shortfall: &Shortfall| self.counters.view(shortfall.row).is_some_and(|view| view.bounded);
         !shortfall.is_empty() && !shortfall.iter().any(is_bounded)
     }
 
@@ -50,7 +51,8 @@ impl Limiter {
     /// in its `charges` can belong to another rule.
     pub(crate) fn table_for(&self, first: Option<&Arc<RuleTable>>, charges: &[Charge]) -> Arc<RuleTable> {
         let table = self.table.load();
-        let retained = first.filter(|first| !Arc::ptr_eq(first, &table) && !table.keeps_indices(first, charges));
+        let retained =
+            first.filter(|first| !Arc::ptr_eq(first, &table) && !table.keeps_indices(first, charges));
         Arc::clone(retained.unwrap_or(&table))
     }
 
@@ -100,7 +102,9 @@ impl Limiter {
     /// Asks replication for tokens or leases for the rows of [`Decision::short`]. Returns false if it has too many pending
     /// rows to accept them. The caller then wakes replication, and decides again when it is woken.
     pub fn want(&self, shortfall: &[Shortfall]) -> bool {
-        shortfall.iter().all(|shortfall| self.counters.push_shortfall(*shortfall))
+        shortfall
+            .iter()
+            .all(|shortfall| self.counters.push_shortfall(*shortfall))
     }
 
     /// Returns the queues of the waiting requests.

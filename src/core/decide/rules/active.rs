@@ -23,7 +23,11 @@ impl Rules {
         let mut slots: Vec<Option<Rule>> = vec![None; self.0.len()];
         let mut added = Vec::new();
         for rule in rules {
-            let same = |previous: &Option<Rule>| previous.as_ref().is_some_and(|previous| is_same_rule(previous, &rule));
+            let same = |previous: &Option<Rule>| {
+                previous
+                    .as_ref()
+                    .is_some_and(|previous| is_same_rule(previous, &rule))
+            };
             match self.0.iter().position(same) {
                 Some(index) => slots[index] = Some(rule),
                 None => added.push(rule),

@@ -27,7 +27,10 @@ pub(crate) struct ChangeTimes {
 impl ChangeTimes {
     /// Returns when the change takes effect for the windows of `id`.
     pub(crate) fn for_window(&self, id: RuleId) -> PolicyStart {
-        self.amended.get(&id).copied().unwrap_or(PolicyStart::at(self.default_from))
+        self.amended
+            .get(&id)
+            .copied()
+            .unwrap_or(PolicyStart::at(self.default_from))
     }
 }
 
@@ -52,8 +55,16 @@ impl RuleInputs {
         let rules = self.rules();
         // A reload does not turn a pending amendment into an agreed one.
         let pending = self.change_times(&rules).filter(|(_, start)| !start.is_agreed);
-        let amended = pending.map(|(id, start)| (id, PolicyStart { from, ..start })).collect();
-        (rules, ChangeTimes { amended, default_from: from })
+        let amended = pending
+            .map(|(id, start)| (id, PolicyStart { from, ..start }))
+            .collect();
+        (
+            rules,
+            ChangeTimes {
+                amended,
+                default_from: from,
+            },
+        )
     }
 
     /// Replaces all amendments, and returns the rules to activate.
@@ -62,9 +73,18 @@ impl RuleInputs {
         self.amendments = amendments;
         let rules = self.rules();
         // Both added and removed windows.
-        let amended = self.change_times(&previous).chain(self.change_times(&rules)).collect();
+        let amended = self
+            .change_times(&previous)
+            .chain(self.change_times(&rules))
+            .collect();
         let from = UnixMillis(0);
-        (rules, ChangeTimes { amended, default_from: from })
+        (
+            rules,
+            ChangeTimes {
+                amended,
+                default_from: from,
+            },
+        )
     }
 
     /// Returns the windows that were set at runtime, by rule name.

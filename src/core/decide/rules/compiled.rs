@@ -128,10 +128,16 @@ impl RuleTable {
         change: impl Fn(&Schedule, RuleId, Policy, Period) -> Schedule,
     ) -> Self {
         let old = self.schedules();
-        let mut next = Self::build(rules, mode, on_failure, self.generation + 1, |id, policy, period| {
-            let old = old.get(&id);
-            old.map_or_else(|| policy.into(), |old| change(old, id, policy, period))
-        });
+        let mut next = Self::build(
+            rules,
+            mode,
+            on_failure,
+            self.generation + 1,
+            |id, policy, period| {
+                let old = old.get(&id);
+                old.map_or_else(|| policy.into(), |old| change(old, id, policy, period))
+            },
+        );
         for (entry, old) in next.entries.iter_mut().zip(&self.entries) {
             if entry.client.is_none() {
                 entry.meter.clone_from(&old.meter);
@@ -341,7 +347,10 @@ impl RuleTable {
     }
 
     pub(crate) fn schedules(&self) -> HashMap<RuleId, Schedule> {
-        let mut schedules: HashMap<_, _> = self.all_extra_limits().flat_map(|(_, extra)| extra.schedules()).collect();
+        let mut schedules: HashMap<_, _> = self
+            .all_extra_limits()
+            .flat_map(|(_, extra)| extra.schedules())
+            .collect();
         for entry in self.all_windows() {
             schedules.insert(entry.id, entry.schedule.clone());
             let mut add = |kind, role| {

@@ -12,7 +12,7 @@ use crate::decide::decision::{Charge, DenialReason, StateKind, WindowState};
 use crate::decide::window_check::seconds_until;
 use crate::lease::bucket::balance::PoolShape;
 use crate::lease::bucket::shape::{Bucket, bucket_id, bucket_shape, client_shape};
-use crate::lease::pool::{PoolKey, PoolLimit, PoolRef, QueueLimit, PoolStatus};
+use crate::lease::pool::{PoolKey, PoolLimit, PoolRef, PoolStatus, QueueLimit};
 use crate::table::register::Registers;
 use crate::table::schedule::{Policy, RowRole, Schedule};
 
@@ -159,10 +159,14 @@ impl ExtraLimits {
 
     /// Returns the schedules of the companion rows, which determine whether those are replicated.
     pub(crate) fn schedules(&self) -> impl Iterator<Item = (RuleId, Schedule)> {
-        let levels = self.pools.iter().map(|pool| (pool.id, CompanionKind::BucketLevel));
+        let levels = self
+            .pools
+            .iter()
+            .map(|pool| (pool.id, CompanionKind::BucketLevel));
         let bans = self.ban.iter();
-        let bans = bans
-            .flat_map(|ban| [CompanionKind::Denials, CompanionKind::Ban, CompanionKind::Unban].map(|kind| (ban.id, kind)));
+        let bans = bans.flat_map(|ban| {
+            [CompanionKind::Denials, CompanionKind::Ban, CompanionKind::Unban].map(|kind| (ban.id, kind))
+        });
         levels.chain(bans).map(|(id, kind)| {
             let mode = self.mode;
             let mut schedule = Schedule::from(Policy { limit: 1, mode });
@@ -174,7 +178,10 @@ impl ExtraLimits {
     /// Returns the local one-slot pool that the request at the head of the rule's queue holds.
     pub(crate) fn queue_head(&self, key: KeyHash) -> PoolRef {
         PoolRef {
-            key: PoolKey { rule: self.queue_head, key },
+            key: PoolKey {
+                rule: self.queue_head,
+                key,
+            },
             shape: PoolShape::slots(1),
             mode: SyncMode::Local,
             has_holds: false,
@@ -196,7 +203,11 @@ impl ExtraLimits {
             mode: SyncMode::Local,
             family: None,
         };
-        pools.chain(self.queue.or(self.response_queue).map(|_| (self.queue_head, head)))
+        pools.chain(
+            self.queue
+                .or(self.response_queue)
+                .map(|_| (self.queue_head, head)),
+        )
     }
 
     pub(crate) fn queue_id(&self) -> RuleId {

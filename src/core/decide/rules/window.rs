@@ -11,7 +11,7 @@ use crate::decide::fail_policy::FailureModes;
 use crate::table::CounterTable;
 use crate::table::schedule::Schedule;
 use crate::table::sliding::WindowUsage;
-use crate::table::storage::group::{GroupSource, Group};
+use crate::table::storage::group::{Group, GroupSource};
 
 /// One window of one rule.
 pub(crate) struct WindowEntry {
@@ -83,7 +83,12 @@ impl WindowEntry {
 
     #[cold]
     fn advance_group(&self, counters: &CounterTable, now: UnixMillis) -> Option<Arc<Group>> {
-        let group = counters.group(self.counted_id(), self.period.window_at(now), GroupSource::Request, now);
+        let group = counters.group(
+            self.counted_id(),
+            self.period.window_at(now),
+            GroupSource::Request,
+            now,
+        );
         self.current_group.store(group.clone());
         if let Some(group) = &group {
             self.cached.store(group.window, group.salt());

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use weir_rules::{
-    Hits, KeyHash, OverflowPolicy, Period, RowKey, Rule, SendThresholds, SyncMode, UnixMillis, Window, NoSharePolicy,
+    Hits, KeyHash, NoSharePolicy, OverflowPolicy, Period, RowKey, Rule, SendThresholds, SyncMode, UnixMillis,
+    Window,
 };
 
 use super::tests::{ALICE, NOW, charge, is_admitted, limiter, remaining, row, rule};
@@ -28,7 +29,9 @@ impl Shares for SharesByLimit {
 
 fn bounded<const N: usize>(rules: Vec<Rule>, shares: [(u64, u64); N]) -> Limiter {
     let limiter = limiter(rules, SyncMode::Bounded);
-    limiter.counters().set_shares(Box::new(SharesByLimit(shares.into())));
+    limiter
+        .counters()
+        .set_shares(Box::new(SharesByLimit(shares.into())));
     limiter
 }
 
@@ -322,7 +325,9 @@ fn a_replica_without_a_share_falls_back_as_configured_until_it_has_one() {
         assert_eq!(admitted, if denies { 0 } else { 5 });
         assert_eq!(limiter.counters().view(hour).unwrap().own, admitted);
         // Its share decided, rights are all that counts.
-        limiter.counters().set_shares(Box::new(SharesByLimit([(5, 1)].into())));
+        limiter
+            .counters()
+            .set_shares(Box::new(SharesByLimit([(5, 1)].into())));
         let next = NOW.plus(std::time::Duration::from_secs(60));
         let admitted = (0..9).filter(|_| is_admitted(&limiter.check(&[charge(0)], next)));
         assert_eq!(admitted.count(), 1);
@@ -346,7 +351,9 @@ fn a_share_that_is_decided_wakes_those_who_wait_for_it() {
     let limiter = limiter(vec![a.clone()], SyncMode::Bounded);
     let denied = limiter.check(&[charge(0)], NOW);
     let mut waiting = limiter.waiting().enter(&denied.short).unwrap();
-    limiter.counters().set_shares(Box::new(SharesByLimit([(5, 2)].into())));
+    limiter
+        .counters()
+        .set_shares(Box::new(SharesByLimit([(5, 2)].into())));
     let start = denied.windows[0].window.start;
     limiter
         .counters()

@@ -13,7 +13,9 @@ use std::time::Duration;
 use http::HeaderMap;
 use proptest::prelude::*;
 use smallvec::SmallVec;
-use weir_rules::{CountBy, HeaderSettings, Hits, KeyHash, RowKey, Rule, SendThresholds, SyncMode, UnixMillis};
+use weir_rules::{
+    CountBy, HeaderSettings, Hits, KeyHash, RowKey, Rule, SendThresholds, SyncMode, UnixMillis,
+};
 
 use super::*;
 use crate::table::RowRef;

@@ -7,8 +7,8 @@ use std::thread;
 
 use proptest::prelude::*;
 use weir_rules::{
-    Algorithm, CountBy, Hits, KeyHash, Limit, OverflowPolicy, Period, RowKey, Rule, SyncMode, UnixMillis,
-    NoSharePolicy,
+    Algorithm, CountBy, Hits, KeyHash, Limit, NoSharePolicy, OverflowPolicy, Period, RowKey, Rule, SyncMode,
+    UnixMillis,
 };
 
 use super::tests::{ALICE, NOW, charge, is_admitted, limiter, remaining, row, rule};

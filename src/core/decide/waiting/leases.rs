@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
-use super::{QueuesRef, WaitKind, Waiter, WaitHandle, WaitQueues, waiters};
+use super::{QueuesRef, WaitHandle, WaitKind, WaitQueues, Waiter, waiters};
 use crate::table::RowRef;
 use crate::table::tokens::Shortfall;
 
@@ -43,13 +43,18 @@ impl WaitQueues {
         self.shard(row).get(&row).is_some_and(|queue| {
             let front = queue.waiters.iter().take(DECIDING_MAX);
             let deciding = front.filter(|waiter| waiter.is_deciding());
-            queue.certain_hits >= left && queue.certain_hits - deciding.map(Waiter::certain_hits).sum::<u64>() >= left
+            queue.certain_hits >= left
+                && queue.certain_hits - deciding.map(Waiter::certain_hits).sum::<u64>() >= left
         })
     }
 
     /// Queues a request that needs leases, and may still be denied by another limit.
     pub(crate) fn enter_tentative(self: &Arc<Self>, shortfall: &[Shortfall]) -> Option<WaitHandle<'static>> {
-        self.enqueue(shortfall, QueuesRef::Shared(Arc::clone(self)), WaitKind::TentativeLease)
+        self.enqueue(
+            shortfall,
+            QueuesRef::Shared(Arc::clone(self)),
+            WaitKind::TentativeLease,
+        )
     }
 
     /// Denies the requests that wait for `row`, except for the first and those that fit within `hits` together with it.

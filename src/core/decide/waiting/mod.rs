@@ -211,7 +211,12 @@ impl WaitQueues {
         self.enqueue(shortfall, QueuesRef::Shared(Arc::clone(self)), WaitKind::Lease)
     }
 
-    fn enqueue<'r>(&self, shortfall: &[Shortfall], queues: QueuesRef<'r>, kind: WaitKind) -> Option<WaitHandle<'r>> {
+    fn enqueue<'r>(
+        &self,
+        shortfall: &[Shortfall],
+        queues: QueuesRef<'r>,
+        kind: WaitKind,
+    ) -> Option<WaitHandle<'r>> {
         let (count, max) = self.waiter_count(kind);
         let one_more = |count| (count < max).then_some(count + 1);
         if count.fetch_update(Relaxed, Relaxed, one_more).is_err() {
@@ -364,7 +369,9 @@ impl WaitHandle<'_> {
     /// Returns whether the request waits for exactly these rows.
     #[must_use]
     pub fn is_for(&self, shortfall: &[Shortfall]) -> bool {
-        self.rows.iter().eq(shortfall.iter().map(|shortfall| &shortfall.row))
+        self.rows
+            .iter()
+            .eq(shortfall.iter().map(|shortfall| &shortfall.row))
     }
 
     /// Returns whether the request is the first in the queue of any of its rows. Later requests need not ask for the same

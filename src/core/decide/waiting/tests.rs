@@ -179,13 +179,22 @@ fn the_room_is_bounded_for_each_row_and_in_all() {
         inside.extend(std::iter::from_fn(|| queues.enter(&[shortfall(n, 1)])));
     }
     let of_row = |n| inside.iter().filter(|waiting| waiting.rows[0] == row(n)).count();
-    assert_eq!((of_row(0), of_row(15), of_row(16)), (ROW_WAITERS_MAX, ROW_WAITERS_MAX, 0));
-    assert_eq!((inside.len(), queues.stats().waiting), (TOKEN_WAITERS_MAX, TOKEN_WAITERS_MAX));
+    assert_eq!(
+        (of_row(0), of_row(15), of_row(16)),
+        (ROW_WAITERS_MAX, ROW_WAITERS_MAX, 0)
+    );
+    assert_eq!(
+        (inside.len(), queues.stats().waiting),
+        (TOKEN_WAITERS_MAX, TOKEN_WAITERS_MAX)
+    );
     assert_eq!(queues.stats().turned_away, 20);
     // Whoever is turned away by one row waits for no other.
     inside.pop();
     assert!(queues.enter(&[shortfall(30, 7), shortfall(0, 1)]).is_none());
-    assert_eq!((queues.largest(row(30)), queues.stats().waiting), (0, TOKEN_WAITERS_MAX - 1));
+    assert_eq!(
+        (queues.largest(row(30)), queues.stats().waiting),
+        (0, TOKEN_WAITERS_MAX - 1)
+    );
     assert!(queues.enter(&[shortfall(30, 1)]).is_some());
     drop(inside);
     assert!(queues.shards.iter().all(|shard| shard.lock().unwrap().is_empty()));

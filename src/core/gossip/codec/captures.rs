@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use weir_rules::RowKey;
 
 use super::{
-    LeaseMessage, GrantStatus, decode_confirmations, decode_leases, encode_confirmations, encode_leases,
+    GrantStatus, LeaseMessage, decode_confirmations, decode_leases, encode_confirmations, encode_leases,
 };
 use crate::lease::bucket::balance::PoolShape;
 use crate::replica::ReplicaId;

@@ -211,7 +211,9 @@ impl WireMessage {
             LeaseMessage::Grant(grant) => {
                 let amount = match grant.status {
                     GrantStatus::Partial | GrantStatus::Complete => 0,
-                    GrantStatus::Exhausted { most: amount } | GrantStatus::Recall { keep: amount, .. } => amount,
+                    GrantStatus::Exhausted { most: amount } | GrantStatus::Recall { keep: amount, .. } => {
+                        amount
+                    }
                 };
                 grant.lease.max(grant.others).max(amount) <= COUNT_MAX
             }
@@ -563,8 +565,13 @@ mod tests {
             wanted: COUNT_MAX,
             ..LeaseReport::default()
         };
-        let decodes =
-            |report| decode_leases(&encode_leases(&frame(vec![(ROW, LeaseMessage::LeaseReport(report))]))).is_ok();
+        let decodes = |report| {
+            decode_leases(&encode_leases(&frame(vec![(
+                ROW,
+                LeaseMessage::LeaseReport(report),
+            )])))
+            .is_ok()
+        };
         assert!(decodes(valid));
         assert!(!decodes(LeaseReport { count: 3, ..valid }));
         assert!(!decodes(LeaseReport { lease: 1, ..valid }));

@@ -25,8 +25,8 @@ pub use confirmation::{
     decode_confirmations, encode_confirmations, has_confirmations,
 };
 pub(crate) use lease::{
-    NodeCondition, LEASE_HEADER_BYTES_MAX, ArbiterLayout, LeaseFrame, LeaseGrant, LeaseMessage, LeaseReport, GrantStatus,
-    decode_leases, encode_leases, lease_message_bytes,
+    ArbiterLayout, GrantStatus, LEASE_HEADER_BYTES_MAX, LeaseFrame, LeaseGrant, LeaseMessage, LeaseReport,
+    NodeCondition, decode_leases, encode_leases, lease_message_bytes,
 };
 pub use lease::{describe_leases, has_leases};
 pub use size::{

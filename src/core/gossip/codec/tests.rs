@@ -392,7 +392,11 @@ fn the_largest_frame_that_is_sent_decodes_whatever_it_is_full_of() {
     let bodies = [
         Body::Deltas(vec![delta(as_many_as_fit(&row, one, row_bytes(1, 1)))]),
         Body::Deltas(vec![delta(alone.collect())]),
-        Body::Deltas(vec![delta(as_many_as_fit(&decode_with_grants, one, granting_bytes))]),
+        Body::Deltas(vec![delta(as_many_as_fit(
+            &decode_with_grants,
+            one,
+            granting_bytes,
+        ))]),
         Body::Deltas(as_many_as_fit(&delta(Vec::new()), overhead, delta_bytes(&sender))),
         Body::Digest(Digest {
             entries: entries.collect(),

@@ -274,14 +274,17 @@ fn delta_to_wire<G: From<WireGroupV3>>(delta: &Delta, sender: &ReplicaId) -> Wir
             count: row.count,
         };
         let header = (row.subject.as_ref(), row.key.rule, row.key.window);
-        let at = groups.iter().position(|group| group.header == header).unwrap_or_else(|| {
-            groups.push(GroupBuilder {
-                header,
-                rows: Vec::new(),
-                grants: Vec::new(),
+        let at = groups
+            .iter()
+            .position(|group| group.header == header)
+            .unwrap_or_else(|| {
+                groups.push(GroupBuilder {
+                    header,
+                    rows: Vec::new(),
+                    grants: Vec::new(),
+                });
+                groups.len() - 1
             });
-            groups.len() - 1
-        });
         let GroupBuilder { rows, grants, .. } = &mut groups[at];
         let index = u32::try_from(rows.len()).expect("a frame holds fewer rows");
         rows.push(wire);
@@ -321,7 +324,9 @@ fn transfer_to_wire(transfer: &Transfer) -> WireTransfer {
         window_millis: window.end.0.saturating_sub(window.start.0),
         key: key.0.to_le_bytes(),
         kind: match transfer.kind {
-            TransferKind::Ask(TokenRequest { held, target, need }) => WireTransferKind::Request { held, target, need },
+            TransferKind::Ask(TokenRequest { held, target, need }) => {
+                WireTransferKind::Request { held, target, need }
+            }
             TransferKind::Answer(TokenReply { granted, empty }) => WireTransferKind::Reply { granted, empty },
         },
     }

@@ -127,7 +127,9 @@ impl LogEntries {
             }
             return;
         }
-        let chunk = self.chunks.partition_point(|chunk| chunk.last_version() <= entry.version);
+        let chunk = self
+            .chunks
+            .partition_point(|chunk| chunk.last_version() <= entry.version);
         let Some(within) = self.chunks.get_mut(chunk) else {
             return self.push(entry);
         };
@@ -187,8 +189,13 @@ impl LogEntries {
 
     /// Returns the position of the first entry that is not below `version`.
     fn lower_bound(&self, version: Version) -> Position {
-        let chunk = self.chunks.partition_point(|chunk| chunk.last_version() < version);
-        let at = self.chunks.get(chunk).map_or(0, |chunk| chunk.lower_bound(version));
+        let chunk = self
+            .chunks
+            .partition_point(|chunk| chunk.last_version() < version);
+        let at = self
+            .chunks
+            .get(chunk)
+            .map_or(0, |chunk| chunk.lower_bound(version));
         Position { chunk, index: at }
     }
 
@@ -198,7 +205,15 @@ impl LogEntries {
         chunks.flat_map(move |(index, chunk)| {
             let skip = if index == first.chunk { first.index } else { 0 };
             let entries = chunk.entries.iter().enumerate().skip(skip);
-            entries.map(move |(at, packed)| (Position { chunk: index, index: at }, chunk.unpack(*packed)))
+            entries.map(move |(at, packed)| {
+                (
+                    Position {
+                        chunk: index,
+                        index: at,
+                    },
+                    chunk.unpack(*packed),
+                )
+            })
         })
     }
 
@@ -211,7 +226,10 @@ impl LogEntries {
     }
 
     fn packed_mut(&mut self, position: Position) -> Option<&mut PackedEntry> {
-        self.chunks.get_mut(position.chunk)?.entries.get_mut(position.index)
+        self.chunks
+            .get_mut(position.chunk)?
+            .entries
+            .get_mut(position.index)
     }
 }
 

@@ -338,10 +338,7 @@ mod tests {
         assert!(record(&mut progress, 0, 2, 4).is_empty());
         assert!(record(&mut progress, 6, 7, 7).is_empty());
         assert!(record(&mut progress, 8, 9, 9).is_empty());
-        assert_eq!(
-            progress.make_room(range(9, 10, 10), &[10], 4),
-            Vec::<u64>::new()
-        );
+        assert_eq!(progress.make_room(range(9, 10, 10), &[10], 4), Vec::<u64>::new());
         assert!(!progress.has_room(range(9, 10, 10), &[10], 4));
         // Known versions need no room; new ones take that of the last.
         assert!(progress.has_room(range(0, 2, 4), &[1, 2], 4));

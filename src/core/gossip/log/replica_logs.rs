@@ -144,7 +144,8 @@ impl ReplicaLog {
     /// have moved to versions above the hole.
     pub(crate) fn claimable_to(&self, is_owner_live: bool) -> Version {
         let relayed = self.relayable_to(is_owner_live);
-        let is_whole = self.hole.is_none() || self.entries.complete_at(0, relayed, self.confirmed()) <= relayed;
+        let is_whole =
+            self.hole.is_none() || self.entries.complete_at(0, relayed, self.confirmed()) <= relayed;
         if is_whole { relayed } else { 0 }
     }
 
@@ -248,7 +249,8 @@ impl ReplicaLog {
     /// Appends the count of `subject` in `row` to the local log, and returns its version.
     pub(crate) fn append(&mut self, row: RowRef, subject: OriginIndex) -> Version {
         self.local_version += 1;
-        self.entries.insert(LogEntry::new(self.local_version, row, subject));
+        self.entries
+            .insert(LogEntry::new(self.local_version, row, subject));
         self.local_version
     }
 
@@ -268,7 +270,12 @@ impl ReplicaLog {
     }
 
     /// Records the range of `delta` with its `pending` rows. The range is confirmed once all earlier versions are held.
-    pub(crate) fn record_delta(&mut self, delta: &Delta, pending: Vec<(Version, PendingRow)>, rows: &mut RowStore) {
+    pub(crate) fn record_delta(
+        &mut self,
+        delta: &Delta,
+        pending: Vec<(Version, PendingRow)>,
+        rows: &mut RowStore,
+    ) {
         let interval = delta.interval;
         // The row of an empty position can be anywhere up to `complete_at`, also in a later delta.
         if interval.to - interval.after != delta.rows.len() as u64 {
@@ -343,7 +350,13 @@ impl ReplicaLog {
     }
 
     /// Records a hole for the rejected row at `version`, which expires at `expires_at`.
-    pub(crate) fn reject_row(&mut self, version: Version, until: UnixMillis, reason: RowRejection, wall: UnixMillis) {
+    pub(crate) fn reject_row(
+        &mut self,
+        version: Version,
+        until: UnixMillis,
+        reason: RowRejection,
+        wall: UnixMillis,
+    ) {
         let retry_at = match reason {
             RowRejection::FutureWindow => wall.plus(FUTURE_ROW_RETRY),
             RowRejection::TableFull => wall,
@@ -447,7 +460,10 @@ impl ReplicaLogs {
         for owner in &old {
             self.get_mut(*owner).gap_deadline = None;
         }
-        self.next_gap = live.iter().filter_map(|owner| self.get(*owner).gap_deadline).min();
+        self.next_gap = live
+            .iter()
+            .filter_map(|owner| self.get(*owner).gap_deadline)
+            .min();
         old
     }
 

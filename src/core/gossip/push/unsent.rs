@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use weir_rules::{RuleId, SendThresholds, SyncMode, UnixMillis};
 
-use super::urgency::{RowChange, PushUrgency};
+use super::urgency::{PushUrgency, RowChange};
 use crate::gossip::config::ReplicationConfig;
 use crate::gossip::log::replica_logs::PendingRow;
 use crate::gossip::rows::store::RowStore;
@@ -70,7 +70,11 @@ impl PushQueue {
         let Some(limit) = row.limit else {
             // Peers keep using the old counts until they receive a reset.
             let is_urgent = row.key.rule == RuleId::RESETS && has_peers;
-            return if is_urgent { PushUrgency::Now } else { PushUrgency::NextTick };
+            return if is_urgent {
+                PushUrgency::Now
+            } else {
+                PushUrgency::NextTick
+            };
         };
         let is_over = row.key.window.end <= wall;
         let change = RowChange {

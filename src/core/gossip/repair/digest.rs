@@ -127,7 +127,9 @@ impl DigestWriter {
         logs: &ReplicaLogs,
         now: Duration,
     ) -> Vec<Digest> {
-        if origins.inactive_count() <= SHORT_HISTORY_MAX || self.is_idle(now) && now < self.history_sent_at + IDLE_INTERVAL {
+        if origins.inactive_count() <= SHORT_HISTORY_MAX
+            || self.is_idle(now) && now < self.history_sent_at + IDLE_INTERVAL
+        {
             return Vec::new();
         }
         let pages = self.range_pages((origins, logs), (self.history_cursor.as_ref(), None), 1);
@@ -161,8 +163,8 @@ impl DigestWriter {
         (above, up_to): (Option<&ReplicaId>, Option<&ReplicaId>),
         max: usize,
     ) -> Vec<Digest> {
-        let entries =
-            in_range(origins, above, up_to).filter_map(|(index, origin)| logs.get(index).digest_entry(origin));
+        let entries = in_range(origins, above, up_to)
+            .filter_map(|(index, origin)| logs.get(index).digest_entry(origin));
         let (mut pages, is_truncated) = self.paginate(entries, max);
         if pages.is_empty() {
             pages.push(Vec::new());

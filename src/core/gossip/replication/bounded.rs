@@ -5,7 +5,7 @@ use std::sync::Arc;
 use weir_rules::{Now, RowKey, UnixMillis};
 
 use super::Replication;
-use crate::bounded::{TokenReply, TokenRequest, Escrow, LogProgress, EscrowChanges, ShareTable, transfer};
+use crate::bounded::{Escrow, EscrowChanges, LogProgress, ShareTable, TokenReply, TokenRequest, transfer};
 use crate::gossip::codec::{Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
@@ -31,7 +31,13 @@ impl Replication {
         }
     }
 
-    fn handle_token_request(&mut self, requester: OriginIndex, key: &RowKey, ask: TokenRequest, now: Now) -> TokenReply {
+    fn handle_token_request(
+        &mut self,
+        requester: OriginIndex,
+        key: &RowKey,
+        ask: TokenRequest,
+        now: Now,
+    ) -> TokenReply {
         if key.window.start > now.wall {
             // The peer's clock is ahead. There will be tokens to grant once the window starts.
             return transfer::zero_grant(false);

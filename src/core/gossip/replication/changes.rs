@@ -5,7 +5,7 @@ use weir_rules::{CompanionKind, Now, SyncMode, UnixMillis};
 use super::Replication;
 use crate::gossip::push::load::UNBATCHED_NODES_MAX;
 use crate::gossip::push::unsent::{LONG_WINDOW, PushContext};
-use crate::gossip::push::urgency::{RowChange, PushUrgency};
+use crate::gossip::push::urgency::{PushUrgency, RowChange};
 use crate::gossip::rows::row::RowState;
 use crate::table::{RowRef, RowView};
 
@@ -119,7 +119,9 @@ impl Replication {
                     PushUrgency::Now
                 }
             }
-            PushUrgency::HeldBack if view.until > view.key.window.end && self.counters.is_reported(view.key.rule) => {
+            PushUrgency::HeldBack
+                if view.until > view.key.window.end && self.counters.is_reported(view.key.rule) =>
+            {
                 PushUrgency::NextTick
             }
             PushUrgency::HeldBack

@@ -9,7 +9,7 @@ use crate::bounded::transfer::TransferStats;
 use crate::gossip::audit::AuditReport;
 use crate::gossip::codec::Version;
 use crate::gossip::rows::origin::{LOCAL, Origin};
-use crate::gossip::status::{LogClaim, StateSizes, PeerStatus, ReplicationStats};
+use crate::gossip::status::{LogClaim, PeerStatus, ReplicationStats, StateSizes};
 use crate::lease::LeaseHealth;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;

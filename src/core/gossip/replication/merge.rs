@@ -4,7 +4,7 @@ use weir_rules::{Now, RowKey};
 
 use super::Replication;
 use crate::gossip::codec::{Delta, DeltaRow};
-use crate::gossip::log::replica_logs::{RowRejection, PendingRow};
+use crate::gossip::log::replica_logs::{PendingRow, RowRejection};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{LOCAL, Origin};
 use crate::gossip::rows::row::MergeResult;
@@ -131,7 +131,13 @@ impl Replication {
     }
 
     /// Merges the `count` of `subject` into `row`, and makes the increase visible to rate limit decisions.
-    pub(super) fn merge_count(&mut self, row: RowRef, subject: OriginIndex, count: u64, now: Now) -> MergeResult {
+    pub(super) fn merge_count(
+        &mut self,
+        row: RowRef,
+        subject: OriginIndex,
+        count: u64,
+        now: Now,
+    ) -> MergeResult {
         let Some(state) = self.rows.get_mut(row) else {
             return MergeResult::Unchanged;
         };
@@ -182,7 +188,9 @@ impl Replication {
         }
         let until = self.counters.until(row.key.rule, row.key.window);
         if until > now.wall {
-            self.logs.get_mut(log).reject_row(row.version, until, reason, now.wall);
+            self.logs
+                .get_mut(log)
+                .reject_row(row.version, until, reason, now.wall);
         }
     }
 

@@ -23,7 +23,7 @@ use rand::rngs::SmallRng;
 use weir_rules::{FRAME_VERSION_LEASES, Now, UnixMillis};
 
 use super::audit::Audit;
-use super::clock_steps::{TimeNotice, ClockMonitor};
+use super::clock_steps::{ClockMonitor, TimeNotice};
 use super::codec::{self, Body, FrameError};
 use super::config::ReplicationConfig;
 use super::confirmations::Confirmations;
@@ -39,11 +39,11 @@ use super::rows::origin::Origins;
 use super::rows::store::RowStore;
 use super::send::outbox::{Outbox, Transmit};
 use super::snapshot::RestoredRows;
-use super::status::{StateView, ReplicationStats};
+use super::status::{ReplicationStats, StateView};
 use crate::bounded::transfer::TokenTransfers;
 use crate::counters::Counters;
 use crate::lease::peers::stall::GossipStatus;
-use crate::lease::{Leases, LeaseSupport};
+use crate::lease::{LeaseSupport, Leases};
 use crate::membership::ClusterView;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
@@ -290,12 +290,17 @@ impl Replication {
             self.logs.poll_timeout(),
             self.continuations.poll_timeout(),
             (!self.deferred_digests.is_empty()).then(|| self.outbox.repairs_ready_at()),
-            (self.has_backlog || self.counters.waiting().has_demand_changes() || self.counters.pools().has_urgent())
-                .then_some(Duration::ZERO),
+            (self.has_backlog
+                || self.counters.waiting().has_demand_changes()
+                || self.counters.pools().has_urgent())
+            .then_some(Duration::ZERO),
             self.transfers.poll_timeout(),
             self.leases.poll_timeout(),
         ];
-        deadlines.into_iter().flatten().fold(self.next_tick, Duration::min)
+        deadlines
+            .into_iter()
+            .flatten()
+            .fold(self.next_tick, Duration::min)
     }
 
     // Settings.

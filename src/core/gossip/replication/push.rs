@@ -13,7 +13,7 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::repair::digest::list_page;
 use crate::gossip::rows::context::KnownState;
 use crate::gossip::rows::origin::{LOCAL, Origin};
-use crate::gossip::send::compose::{SizedDelta, DeltaBuilder};
+use crate::gossip::send::compose::{DeltaBuilder, SizedDelta};
 use crate::table::{RowRef, RowView};
 
 /// The maximum number of logs that [`Replication::push_all`] lists: 36 kB with the longest node IDs.

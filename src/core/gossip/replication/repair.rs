@@ -89,7 +89,8 @@ impl Replication {
             }
         }
         if let Some(address) = self.origins.get(peer).and_then(Origin::address) {
-            self.outbox.send_repairs(frames.finish(is_truncated), address, now);
+            self.outbox
+                .send_repairs(frames.finish(is_truncated), address, now);
         }
     }
 

@@ -37,7 +37,10 @@ impl Replication {
             let log = self.logs.get(owner);
             (!log.has_live_rows()).then(|| log.last_delta_at())
         };
-        for forgotten in self.origins.remove_expired(&maintained, now.monotonic, last_delta_at) {
+        for forgotten in self
+            .origins
+            .remove_expired(&maintained, now.monotonic, last_delta_at)
+        {
             self.logs.forget(forgotten);
         }
         let losses = self.counters.losses();

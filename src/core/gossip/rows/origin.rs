@@ -162,7 +162,8 @@ impl Origin {
 
     /// Returns whether the replica was sent a digest so recently that another would be redundant.
     pub(crate) fn has_recent_digest(&self, now: Duration) -> bool {
-        self.digest_sent_at.is_some_and(|at| at + DIGEST_INTERVAL_MIN > now)
+        self.digest_sent_at
+            .is_some_and(|at| at + DIGEST_INTERVAL_MIN > now)
     }
 }
 
@@ -244,7 +245,11 @@ impl Origins {
     }
 
     /// Sets the live replicas, marks all others as dead, and returns the changes.
-    pub(crate) fn handle_membership(&mut self, live: &[(ReplicaId, SocketAddr)], now: Duration) -> MemberDiff {
+    pub(crate) fn handle_membership(
+        &mut self,
+        live: &[(ReplicaId, SocketAddr)],
+        now: Duration,
+    ) -> MemberDiff {
         let living: BTreeMap<&ReplicaId, SocketAddr> = live.iter().map(|(id, at)| (id, *at)).collect();
         let mut diff = MemberDiff::default();
         let mut active = std::mem::take(&mut self.active);

@@ -68,7 +68,8 @@ impl RowStore {
 
     /// Returns the row that a log entry refers to, unless another row has taken its slot.
     pub(crate) fn by_entry(&self, entry: LogEntry) -> Option<(RowRef, &RowState)> {
-        self.by_slot(entry.slot()).filter(|(row, _)| entry.refers_to(*row))
+        self.by_slot(entry.slot())
+            .filter(|(row, _)| entry.refers_to(*row))
     }
 
     fn state_index(&self, slot: u32) -> Option<u32> {

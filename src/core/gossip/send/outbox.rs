@@ -9,9 +9,9 @@ use weir_rules::{FRAME_VERSION_MIN, Now, RowKey};
 
 use super::pacer::Pacer;
 use crate::gossip::codec::{
-    self, Body, CONFIRMATION_BYTES_MAX, NodeCondition, Confirmation, ConfirmationFrame, Delta, Digest,
-    FRAME_VERSION, FRAME_VERSION_TOKENS, Frame, LEASE_HEADER_BYTES_MAX, ArbiterLayout, LeaseFrame, LeaseMessage,
-    Transfer,
+    self, ArbiterLayout, Body, CONFIRMATION_BYTES_MAX, Confirmation, ConfirmationFrame, Delta, Digest,
+    FRAME_VERSION, FRAME_VERSION_TOKENS, Frame, LEASE_HEADER_BYTES_MAX, LeaseFrame, LeaseMessage,
+    NodeCondition, Transfer,
 };
 use crate::gossip::config::ReplicationConfig;
 use crate::replica::ReplicaId;

@@ -54,7 +54,12 @@ mod tests {
         let mut pacer = Pacer::new(Duration::from_millis(1), 3);
         let at = Duration::from_secs(5);
         assert_eq!(
-            [pacer.try_acquire(at), pacer.try_acquire(at), pacer.try_acquire(at), pacer.try_acquire(at)],
+            [
+                pacer.try_acquire(at),
+                pacer.try_acquire(at),
+                pacer.try_acquire(at),
+                pacer.try_acquire(at)
+            ],
             [true, true, true, false]
         );
         assert_eq!(pacer.ready_at(), at + Duration::from_millis(1));

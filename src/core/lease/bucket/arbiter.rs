@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::balance::{SAVE_THRESHOLD, PoolShape};
+use super::balance::{PoolShape, SAVE_THRESHOLD};
 use crate::lease::pool::ledger::PoolLedger;
 use crate::table::register::Registers;
 

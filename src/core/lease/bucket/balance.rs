@@ -176,7 +176,8 @@ impl Balance {
 
     /// Replaces the deficit and the holds with the arbiter's, each given as its refill time in nanoseconds.
     pub(crate) fn replace(&mut self, shape: PoolShape, [missing, held]: [u64; 2], now: UnixMillis) {
-        (self.missing, self.held, self.refilled_at) = (shape.units_in_nanos(missing), shape.units_in_nanos(held), now);
+        (self.missing, self.held, self.refilled_at) =
+            (shape.units_in_nanos(missing), shape.units_in_nanos(held), now);
         self.needs_epoch = false;
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::balance::{SAVE_THRESHOLD, PoolShape};
+use super::balance::{PoolShape, SAVE_THRESHOLD};
 use crate::lease::pool::{Pool, Sharing};
 use crate::table::register::Registers;
 
@@ -45,7 +45,12 @@ impl Pool {
 
     /// Changes the shape of an unshared bucket. If this pool does not own the level, it is read from the register in shape
     /// `from`.
-    pub(crate) fn convert_shape(&mut self, registers: Registers<'_>, [from, to]: [PoolShape; 2], now: UnixMillis) {
+    pub(crate) fn convert_shape(
+        &mut self,
+        registers: Registers<'_>,
+        [from, to]: [PoolShape; 2],
+        now: UnixMillis,
+    ) {
         self.update(if self.is_owner { self.shape } else { from }, now);
         self.load(registers, Sharing::default(), now);
         self.resize(to);

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_rules::{CompanionKind, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMode, UnixMillis, WindowLimit};
+use weir_rules::{
+    CompanionKind, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMode, UnixMillis, WindowLimit,
+};
 
 use super::balance::PoolShape;
 use crate::clients::{ClientId, OverrideKind};

@@ -42,7 +42,10 @@ pub(crate) fn layout_of(nodes: usize, has_legacy: bool) -> ArbiterLayout {
 
 /// Returns the layout to use, given the `local` one and those that peers have `announced`. Version 0.3.0 uses only its own
 /// member list, so a node with such a peer does the same.
-pub(crate) fn common_layout(local: ArbiterLayout, announced: impl Iterator<Item = ArbiterLayout>) -> ArbiterLayout {
+pub(crate) fn common_layout(
+    local: ArbiterLayout,
+    announced: impl Iterator<Item = ArbiterLayout>,
+) -> ArbiterLayout {
     if local.is_legacy() {
         local
     } else {

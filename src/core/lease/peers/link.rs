@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use crate::gossip::codec::{NodeCondition, ArbiterLayout};
+use crate::gossip::codec::{ArbiterLayout, NodeCondition};
 use crate::lease::window::size::peer_timeout;
 
 /// The round-trip time assumed until the first echo, typical of a path between continents.
@@ -265,8 +265,15 @@ mod tests {
     fn an_overtaken_frame_does_not_change_the_condition() {
         let (mut link, layout) = (Link::default(), ArbiterLayout::new(2, false));
         link.handle_condition(Some(NodeCondition::Recovering), layout, UnixMillis(5_000));
-        link.handle_condition(Some(NodeCondition::Ready), ArbiterLayout::default(), UnixMillis(4_999));
-        assert_eq!((link.condition(), link.layout()), (NodeCondition::Recovering, layout));
+        link.handle_condition(
+            Some(NodeCondition::Ready),
+            ArbiterLayout::default(),
+            UnixMillis(4_999),
+        );
+        assert_eq!(
+            (link.condition(), link.layout()),
+            (NodeCondition::Recovering, layout)
+        );
         link.handle_condition(None, ArbiterLayout::default(), UnixMillis(3_000));
         assert!(link.condition() == NodeCondition::Ready && link.is_legacy());
     }

@@ -8,7 +8,7 @@ use weir_rules::{KeyHash, Now, RowKey, UnixMillis};
 use super::arbiters::{Arbiters, Candidate, common_layout, layout_of};
 use super::cluster::Cluster;
 use super::link::{Link, retry_interval};
-use crate::gossip::codec::{NodeCondition, ArbiterLayout, LeaseFrame, LeaseMessage};
+use crate::gossip::codec::{ArbiterLayout, LeaseFrame, LeaseMessage, NodeCondition};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{LOCAL, Origin, Origins};
 use crate::gossip::send::outbox::{LeaseBatch, Outbox};

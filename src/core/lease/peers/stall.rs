@@ -90,7 +90,11 @@ impl StallDetector {
         settling: impl Fn() -> Duration,
         time: Now,
     ) -> StallActions {
-        let (mut reaction, now, last) = (StallActions::default(), time.monotonic, self.last_iteration.replace(time));
+        let (mut reaction, now, last) = (
+            StallActions::default(),
+            time.monotonic,
+            self.last_iteration.replace(time),
+        );
         // The monotonic clock stops while the machine is suspended.
         let gap = last.map_or(Duration::ZERO, |last| {
             now.saturating_sub(last.monotonic).max(time.wall.since(last.wall))
@@ -178,7 +182,9 @@ impl StallDetector {
     /// Returns whether a stall has just ended, and its consequences are not known yet.
     pub(crate) fn is_draining(&self, now: Duration) -> bool {
         matches!(self.phase, StallPhase::Draining { .. })
-            || self.last_iteration.is_some_and(|last| now > last.monotonic + STALL_THRESHOLD)
+            || self
+                .last_iteration
+                .is_some_and(|last| now > last.monotonic + STALL_THRESHOLD)
     }
 
     /// Returns whether requests could use leases as of the last iteration.

@@ -152,7 +152,10 @@ impl PoolLeases {
         for key in cx.counters.pools().take_unreported(true) {
             self.review(cx, key, ReviewTrigger::Tick);
         }
-        let cutoff = cx.now.monotonic.saturating_sub(SAVE_THRESHOLD + cx.peers.timeout());
+        let cutoff = cx
+            .now
+            .monotonic
+            .saturating_sub(SAVE_THRESHOLD + cx.peers.timeout());
         while self.ledgers.pop_idle(cutoff).is_some() {}
     }
 
@@ -186,7 +189,9 @@ impl PoolLeases {
             TAKEOVER_PERIOD
         };
         // The holders of a bucket that this node lacks have just copied its level from another ID.
-        let is_successor = self.taken_over_at.is_some_and(|at| cx.now.monotonic < at + period)
+        let is_successor = self
+            .taken_over_at
+            .is_some_and(|at| cx.now.monotonic < at + period)
             || cx.peers.arbiter(key.key) != LOCAL
             || report.shape.is_bucket() && local_shape.is_none();
         let (shape, registers) = (local_shape.unwrap_or(report.shape), registers(cx.counters, key));

@@ -3,7 +3,7 @@
 use super::PoolKey;
 use super::arbiter::{PoolLeases, registers, send};
 use super::message::{PoolGrant, PoolRecall, PoolReport};
-use super::state::{REPLY_TTL, Pool, Sharing};
+use super::state::{Pool, REPLY_TTL, Sharing};
 use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
@@ -110,11 +110,12 @@ impl PoolLeases {
             holding.attempts = 0;
             pool.restart();
         }
-        let must_report = trigger == ReviewTrigger::Timer || pool.needs_report(trigger == ReviewTrigger::Tick);
+        let must_report =
+            trigger == ReviewTrigger::Timer || pool.needs_report(trigger == ReviewTrigger::Tick);
         holding.attempts += u32::from(trigger == ReviewTrigger::Timer && pool.awaits_reply());
         let may_close = trigger != ReviewTrigger::Change;
-        let report =
-            must_report.then(|| pool.report(cx.counters.pools().next_serial(), may_close, sharing, cx.now.wall));
+        let report = must_report
+            .then(|| pool.report(cx.counters.pools().next_serial(), may_close, sharing, cx.now.wall));
         let retry = backoff(cx.peers.retry_interval(arbiter), holding.attempts);
         let timer = match () {
             () if !pool.awaits_reply() => pool.close_after(),

@@ -37,9 +37,9 @@ use state::ReportUrgency;
 pub(crate) use self::key::PoolKey;
 pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
 pub use self::permit::Permit;
-pub(crate) use self::permit::{PoolRequest, PoolRef, PoolStatus, WaitPolicy};
-pub(crate) use self::state::{Pool, RequestState, QueueLimit, Sharing};
-pub(crate) use super::bucket::balance::{SAVE_THRESHOLD, PoolShape};
+pub(crate) use self::permit::{PoolRef, PoolRequest, PoolStatus, WaitPolicy};
+pub(crate) use self::state::{Pool, QueueLimit, RequestState, Sharing};
+pub(crate) use super::bucket::balance::{PoolShape, SAVE_THRESHOLD};
 
 const SHARDS: usize = 64;
 /// A pool takes about four times the memory of a counter row.

@@ -106,7 +106,10 @@ impl PoolModel {
     }
 
     fn with_stall(self) -> Self {
-        Self { has_stall: true, ..self }
+        Self {
+            has_stall: true,
+            ..self
+        }
     }
 
     fn sharing(&self) -> Sharing {
@@ -280,7 +283,10 @@ impl Model for PoolModel {
 
 #[test]
 fn one_arbiter_never_leases_more_than_the_pool() {
-    for (name, shape) in [("slots", PoolShape::slots as fn(u64) -> PoolShape), ("tokens", bucket)] {
+    for (name, shape) in [
+        ("slots", PoolShape::slots as fn(u64) -> PoolShape),
+        ("tokens", bucket),
+    ] {
         assert_holds(
             &format!("{name} below the node count"),
             &PoolModel::new(shape(1), 2, 1),

@@ -7,8 +7,8 @@ use std::task::Waker;
 use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis};
 
-use super::state::{Pool, RequestState, QueueLimit, Sharing};
-use super::{ShardEntry, PoolKey};
+use super::state::{Pool, QueueLimit, RequestState, Sharing};
+use super::{PoolKey, ShardEntry};
 use crate::counters::Counters;
 use crate::lease::bucket::balance::PoolShape;
 use crate::table::register::Registers;
@@ -184,23 +184,22 @@ impl PoolRequest {
         wait: WaitPolicy,
         now: UnixMillis,
     ) -> Option<Self> {
-        let ((ticket, state, status), wakes_replication) =
-            pool.update(counters, now, |entry, sharing| {
-                entry.ref_count += 1;
-                let (pool, mut ticket) = (&mut entry.pool, 0);
-                let mut enqueue = |pool: &mut Pool, queue| {
-                    ticket = counters.pools().next_serial();
-                    pool.enqueue((ticket, cost), queue, sharing, now)
-                };
-                let state = match wait {
-                    _ if pool.try_take(cost, sharing, now) => RequestState::Granted,
-                    WaitPolicy::Never if pool.take_unleased(cost, sharing, now) => RequestState::Granted,
-                    WaitPolicy::ForArbiter if enqueue(pool, None) => RequestState::Waiting(None),
-                    WaitPolicy::InQueue(queue) if enqueue(pool, Some(queue)) => RequestState::Waiting(None),
-                    _ => RequestState::Denied,
-                };
-                (ticket, state, pool_status(pool, cost, sharing, now))
-            })?;
+        let ((ticket, state, status), wakes_replication) = pool.update(counters, now, |entry, sharing| {
+            entry.ref_count += 1;
+            let (pool, mut ticket) = (&mut entry.pool, 0);
+            let mut enqueue = |pool: &mut Pool, queue| {
+                ticket = counters.pools().next_serial();
+                pool.enqueue((ticket, cost), queue, sharing, now)
+            };
+            let state = match wait {
+                _ if pool.try_take(cost, sharing, now) => RequestState::Granted,
+                WaitPolicy::Never if pool.take_unleased(cost, sharing, now) => RequestState::Granted,
+                WaitPolicy::ForArbiter if enqueue(pool, None) => RequestState::Waiting(None),
+                WaitPolicy::InQueue(queue) if enqueue(pool, Some(queue)) => RequestState::Waiting(None),
+                _ => RequestState::Denied,
+            };
+            (ticket, state, pool_status(pool, cost, sharing, now))
+        })?;
         Some(Self {
             counters: Arc::clone(counters),
             pool,
@@ -241,7 +240,11 @@ impl PoolRequest {
         });
     }
 
-    fn advance(&mut self, now: UnixMillis, step: impl FnOnce(&mut Pool, Sharing) -> RequestState) -> RequestState {
+    fn advance(
+        &mut self,
+        now: UnixMillis,
+        step: impl FnOnce(&mut Pool, Sharing) -> RequestState,
+    ) -> RequestState {
         if let RequestState::Waiting(_) = self.state {
             let cost = self.cost;
             let advanced = self.with_pool(now, |entry, sharing| {
@@ -256,7 +259,11 @@ impl PoolRequest {
     }
 
     /// Calls `work` on the pool, under the parameters of its newest request.
-    fn with_pool<T>(&mut self, now: UnixMillis, work: impl FnOnce(&mut ShardEntry, Sharing) -> T) -> Option<T> {
+    fn with_pool<T>(
+        &mut self,
+        now: UnixMillis,
+        work: impl FnOnce(&mut ShardEntry, Sharing) -> T,
+    ) -> Option<T> {
         let pools = self.counters.pools();
         let mut shard = pools.shard(self.pool.key);
         let entry = shard.pools.get_mut(&self.pool.key)?;

@@ -5,7 +5,7 @@
 //! duplicated or reordered.
 
 use crate::decide::LeaseDemand;
-use crate::gossip::codec::{COUNT_MAX, LeaseGrant, LeaseReport, GrantStatus};
+use crate::gossip::codec::{COUNT_MAX, GrantStatus, LeaseGrant, LeaseReport};
 
 /// The generator of serial numbers and terms. There is one per node, so a row can drop its account and open another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -86,14 +86,22 @@ impl Account {
             return false;
         }
         self.lease = self.lease.max(grant.lease);
-        if matches!(grant.status, GrantStatus::Complete | GrantStatus::Exhausted { .. }) {
+        if matches!(
+            grant.status,
+            GrantStatus::Complete | GrantStatus::Exhausted { .. }
+        ) {
             self.request.take_if(|(serial, _)| *serial <= grant.serial);
         }
         true
     }
 
     /// Returns the next report for the arbiter. With `is_request`, the account then expects a reply.
-    pub(crate) fn report(&mut self, usage: &LeaseUsage, is_request: bool, serials: &mut SerialCounter) -> LeaseReport {
+    pub(crate) fn report(
+        &mut self,
+        usage: &LeaseUsage,
+        is_request: bool,
+        serials: &mut SerialCounter,
+    ) -> LeaseReport {
         // Requests that were decided without a lease may have exceeded it.
         self.lease = self.lease.max(usage.covered());
         let serial = serials.next();

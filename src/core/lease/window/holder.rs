@@ -8,7 +8,7 @@ use super::size::{self, Lease};
 use crate::counters::Counters;
 use crate::counters::lease_state::LeasedRow;
 use crate::decide::LeaseDemand;
-use crate::gossip::codec::{LeaseGrant, LeaseMessage, GrantStatus};
+use crate::gossip::codec::{GrantStatus, LeaseGrant, LeaseMessage};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::Context;
 use crate::lease::peers::link::backoff;
@@ -64,7 +64,11 @@ impl WindowLeases {
         }
         let may_be_low = is_local && view.own > 1 && !cx.counters.lead().is_free();
         if may_be_low || self.holdings.has_timers() && self.holdings.timer(&row).is_some() {
-            let trigger = if is_local { ReviewCause::Hits } else { ReviewCause::Demand };
+            let trigger = if is_local {
+                ReviewCause::Hits
+            } else {
+                ReviewCause::Demand
+            };
             self.review_lease(cx, row, trigger);
         }
     }

@@ -10,7 +10,7 @@ use crdts::{CmRDT, Dot, LWWReg, VClock};
 use smallvec::SmallVec;
 
 use super::size;
-use crate::gossip::codec::{COUNT_MAX, LeaseGrant, LeaseReport, GrantStatus};
+use crate::gossip::codec::{COUNT_MAX, GrantStatus, LeaseGrant, LeaseReport};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::cluster::Cluster;
 

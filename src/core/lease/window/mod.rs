@@ -41,7 +41,8 @@ impl WindowLeases {
         for row in self.holdings.expired(cx.now.monotonic) {
             self.review_lease(cx, row, ReviewCause::Retry);
         }
-        self.changed_ledgers.extend(self.ledgers.expired(cx.now.monotonic));
+        self.changed_ledgers
+            .extend(self.ledgers.expired(cx.now.monotonic));
     }
 
     /// Reviews all pending leases and ledgers, after the members, their conditions or the arbiters may have changed.

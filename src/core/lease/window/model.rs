@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use stateright::{Model, Property};
 
-use super::account::{Account, SerialCounter, LeaseUsage};
+use super::account::{Account, LeaseUsage, SerialCounter};
 use super::ledger::Ledger;
 use super::size;
 use crate::bounded::model::{assert_holds, assert_violates};
 use crate::decide::LeaseDemand;
-use crate::gossip::codec::{LeaseMessage, GrantStatus};
+use crate::gossip::codec::{GrantStatus, LeaseMessage};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::cluster::Cluster;
 
@@ -144,7 +144,9 @@ impl LeaseModel {
         let usage = self.usage(node, from);
         let report = node.account.report(&usage, is_request, &mut node.serials);
         node.reports += 1;
-        state.network.insert((from, to, LeaseMessage::LeaseReport(report)));
+        state
+            .network
+            .insert((from, to, LeaseMessage::LeaseReport(report)));
     }
 
     fn deliver(&self, state: &mut State, from: usize, to: usize, message: LeaseMessage) {
@@ -390,7 +392,10 @@ fn an_arbiter_can_forget_an_idle_ledger() {
 #[test]
 fn a_crash_of_the_arbiter_adds_only_the_hits_that_its_successor_cannot_know() {
     assert_holds("crash", &LeaseModel::new(2, 1, 2, Fault::Crash));
-    assert_holds("crash with spare leases", &LeaseModel::new(12, 2, 4, Fault::Crash));
+    assert_holds(
+        "crash with spare leases",
+        &LeaseModel::new(12, 2, 4, Fault::Crash),
+    );
 }
 
 #[test]

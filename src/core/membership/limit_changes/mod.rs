@@ -148,7 +148,9 @@ impl LimitChanges {
         let known = self.0.get(rule);
         let repeated = known.filter(|known| known.windows == windows && known.until == until);
         // The clock of the node that made the last change may be ahead.
-        let millis = known.map_or(0, |known| known.version / COUNT_MODULUS + 1).max(now.0);
+        let millis = known
+            .map_or(0, |known| known.version / COUNT_MODULUS + 1)
+            .max(now.0);
         let count = known.map_or(0, LimitChange::count) + u64::from(repeated.is_none());
         let change = LimitChange {
             version: millis
@@ -214,7 +216,8 @@ impl LimitChanges {
             }
             let known = self.0.get(rule);
             // A node up to 0.4.0 that has not adopted a removal starts the versions of its rule again.
-            let is_newer = |known: &LimitChange| match known.is_old_removal(now) || change.is_old_removal(now) {
+            let is_newer = |known: &LimitChange| match known.is_old_removal(now) || change.is_old_removal(now)
+            {
                 true => (change.at, change.precedence()) > (known.at, known.precedence()),
                 false => change.supersedes(known),
             };
@@ -246,7 +249,8 @@ impl LimitChanges {
     /// Returns whether `change` is the latest known change of `rule`.
     #[must_use]
     pub fn knows(&self, rule: &str, change: &LimitChange) -> bool {
-        self.get(rule).is_some_and(|known| known.precedence() == change.precedence())
+        self.get(rule)
+            .is_some_and(|known| known.precedence() == change.precedence())
     }
 
     /// Marks the changes that all `others` (the other live nodes) know as agreed at `now`, and returns whether any is newly

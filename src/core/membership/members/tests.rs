@@ -46,18 +46,12 @@ fn of_two_lives_of_a_node_only_the_newer_live_one_is_a_peer() {
 
 #[test]
 fn former_lives_of_ourselves_are_no_peers_and_a_newer_one_supersedes_us() {
-    let view = table().view(
-        vec![report("me", 4, true), report("me", 5, true)],
-        Duration::ZERO,
-    );
+    let view = table().view(vec![report("me", 4, true), report("me", 5, true)], Duration::ZERO);
     assert_eq!(
         (peers(&view).len(), view.replicas, view.superseded),
         (0, 1, false)
     );
-    let view = table().view(
-        vec![report("me", 5, true), report("me", 6, true)],
-        Duration::ZERO,
-    );
+    let view = table().view(vec![report("me", 5, true), report("me", 6, true)], Duration::ZERO);
     assert_eq!((peers(&view).len(), view.superseded), (0, true));
     // One that is gone, or goes, supersedes nobody: after a clock was set back a former life seems newer.
     let gone = vec![report("me", 5, true), report("me", 6, false)];

@@ -15,7 +15,11 @@ const SECOND: Duration = Duration::from_secs(1);
 fn newest(modes: &[ModeVersion]) -> ModeVersion {
     let first = ModeVersion::configured(SyncMode::Local);
     let newer = |known: ModeVersion, received: &ModeVersion| {
-        if received.supersedes(known) { *received } else { known }
+        if received.supersedes(known) {
+            *received
+        } else {
+            known
+        }
     };
     modes.iter().fold(first, newer)
 }
@@ -128,7 +132,10 @@ fn a_late_node_adopts_the_switch_time_and_commits_from_when_it_learned() {
     let late = bounded.from.plus(SWITCH_DELAY);
     let said = gossip.after_switch(bounded, late);
     assert_eq!((said.set, said.vouched), (bounded, late));
-    assert_eq!(bounded.transitions(gossip, late), [(SyncMode::Bounded, bounded.from)]);
+    assert_eq!(
+        bounded.transitions(gossip, late),
+        [(SyncMode::Bounded, bounded.from)]
+    );
     // The way back keeps what has begun in bounded mode.
     let back = bounded.next(SyncMode::Gossip, NOW.plus(SECOND));
     let late = back.from.plus(SWITCH_DELAY);
@@ -180,7 +187,10 @@ fn a_window_that_all_nodes_committed_to_is_bounded_on_late_nodes() {
                 }
                 _ => {
                     let received = nodes[other].announcement().set;
-                    if nodes[other].is_known && received.version > 0 && received.supersedes(nodes[one].announcement().set) {
+                    if nodes[other].is_known
+                        && received.version > 0
+                        && received.supersedes(nodes[one].announcement().set)
+                    {
                         nodes[one].adopt(received, now);
                         nodes[one].knows_mode = true;
                     }

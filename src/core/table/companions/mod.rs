@@ -72,7 +72,10 @@ impl CounterTable {
 
     /// Returns whether the rows of `rule` have refunds, and can count beyond their limit.
     pub(crate) fn is_refundable(&self, rule: RuleId) -> bool {
-        matches!(self.refund_role(rule), Some(RowRole::Refundable | RowRole::Holds(_)))
+        matches!(
+            self.refund_role(rule),
+            Some(RowRole::Refundable | RowRole::Holds(_))
+        )
     }
 
     /// Returns whether requests obtain leases for the rows of `rule`.
@@ -161,7 +164,9 @@ impl CounterTable {
     pub(crate) fn audit_policy(&self, key: &RowKey) -> Option<Policy> {
         let is_audited = !key.rule.is_companion()
             && !self.is_refundable(key.rule)
-            && !self.policies.matches(key.rule, |schedule| schedule.has_key_limits);
+            && !self
+                .policies
+                .matches(key.rule, |schedule| schedule.has_key_limits);
         self.loosest_policy(key.rule, key.window).filter(|_| is_audited)
     }
 
@@ -201,7 +206,9 @@ impl CounterTable {
     /// Returns whether the usage of `rule` is reported.
     pub(crate) fn is_reported(&self, rule: RuleId) -> bool {
         rule.companion_kind() == Some(CompanionKind::Metered)
-            || self.policies.matches(rule, |schedule| schedule.report_period.is_some())
+            || self
+                .policies
+                .matches(rule, |schedule| schedule.report_period.is_some())
     }
 
     /// Adds `hits` to a row regardless of its limit. Returns the row, unless the table has no room for it.
@@ -223,7 +230,11 @@ impl CounterTable {
     /// Returns whether `row` is neither a register nor bounded.
     pub(crate) fn is_plain_sum(&self, row: RowRef) -> bool {
         self.rows.group_of(row).is_some_and(|group| {
-            !group.is_bounded() && !group.rule.companion_kind().is_some_and(CompanionKind::is_register)
+            !group.is_bounded()
+                && !group
+                    .rule
+                    .companion_kind()
+                    .is_some_and(CompanionKind::is_register)
         })
     }
 

@@ -3,7 +3,7 @@
 use weir_rules::{Hits, KeyHash, Limit, RowKey, RuleId, SyncMode, UnixMillis, Window};
 
 use crate::lease::window::participants::LeaseScope;
-use crate::table::{RowRequest, GroupSource, CounterTable, AdmitResult, TableFull, CountMode};
+use crate::table::{AdmitResult, CountMode, CounterTable, GroupSource, RowRequest, TableFull};
 
 impl CounterTable {
     /// Returns the key under which the client `key` is counted in `window` of `rule`. Each reset changes it.

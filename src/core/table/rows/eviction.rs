@@ -12,7 +12,7 @@ use weir_rules::{CompanionKind, UnixMillis};
 use super::{RETRIES_MAX, Rows};
 use crate::table::capacity_loss::CapacityLoss;
 use crate::table::storage::group::{Group, GroupGuard};
-use crate::table::storage::index::{IndexEntry, BucketPair};
+use crate::table::storage::index::{BucketPair, IndexEntry};
 use crate::table::storage::slot::{Counts, SlotState};
 
 /// The number of slots sampled besides those in the key's index buckets. In a full table four fifths of them have a row, and
@@ -201,7 +201,9 @@ impl Rows {
         self.evicted.fetch_add(1, Relaxed);
         if is_current {
             self.losses.add(CapacityLoss::CounterEvicted, 1);
-            if group.rule.companion_kind() == Some(CompanionKind::BucketLevel) && group.priority(counts, now) > 0 {
+            if group.rule.companion_kind() == Some(CompanionKind::BucketLevel)
+                && group.priority(counts, now) > 0
+            {
                 self.levels_evicted.fetch_add(1, Relaxed);
             }
         }

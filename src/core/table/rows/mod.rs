@@ -39,8 +39,8 @@ use weir_rules::{KeyHash, UnixMillis, Window};
 use super::capacity_loss::{CapacityLoss, CapacityLosses};
 use super::storage::changed_list::ChangedList;
 use super::storage::group::{Group, GroupGuard, Groups};
-use super::storage::index::{Index, BucketPair, EntryPosition};
-use super::storage::slot::{RowRequest, Counts, AdmitResult, Slot, SlotState, CountMode};
+use super::storage::index::{BucketPair, EntryPosition, Index};
+use super::storage::slot::{AdmitResult, CountMode, Counts, RowRequest, Slot, SlotState};
 use super::storage::slot_array::SlotArray;
 use super::view::{RowRef, RowWatcher};
 use eviction::UnreservedRow;
@@ -428,7 +428,13 @@ impl Rows {
     }
 
     /// Takes a slot for a new row, at its home if possible. In a full table, this evicts another row.
-    fn allocate_slot(&self, group: &Group, fingerprint: u128, buckets: BucketPair, now: UnixMillis) -> Option<u32> {
+    fn allocate_slot(
+        &self,
+        group: &Group,
+        fingerprint: u128,
+        buckets: BucketPair,
+        now: UnixMillis,
+    ) -> Option<u32> {
         let one_more = |live: u32| (live < self.rows_max).then(|| live + 1);
         let counted = self.live.fetch_update(Relaxed, Relaxed, one_more);
         match counted {
@@ -453,7 +459,13 @@ impl Rows {
     }
 
     /// Adds `slot` to the index as pending, evicting a row if both of its buckets are full.
-    fn add_to_index(&self, group: &Group, buckets: BucketPair, slot: u32, now: UnixMillis) -> Option<EntryPosition> {
+    fn add_to_index(
+        &self,
+        group: &Group,
+        buckets: BucketPair,
+        slot: u32,
+        now: UnixMillis,
+    ) -> Option<EntryPosition> {
         for _ in 0..RETRIES_MAX {
             let position = self.index.insert(buckets, slot);
             if position.is_some() || !self.make_room_in_index(group, buckets, now) {

@@ -103,7 +103,9 @@ impl Group {
     /// Records the `counts` of an evicted row. Returns false if other keys may inherit them.
     pub(crate) fn record_evicted(&self, fingerprint: u128, counts: Counts) -> bool {
         let hits = match self.rule.companion_kind() {
-            None | Some(CompanionKind::Holds | CompanionKind::Refunds) if self.is_local.load(Relaxed) => counts.own,
+            None | Some(CompanionKind::Holds | CompanionKind::Refunds) if self.is_local.load(Relaxed) => {
+                counts.own
+            }
             None | Some(CompanionKind::Holds | CompanionKind::Refunds) => counts.total(),
             Some(_) => 0,
         };

@@ -93,15 +93,17 @@ impl Index {
     /// Prefetches both buckets of `pair`.
     #[inline]
     pub(crate) fn prefetch(&self, pair: BucketPair) {
-        pair
-            .buckets
+        pair.buckets
             .into_iter()
             .for_each(|bucket| self.buckets.prefetch(bucket));
     }
 
     /// Returns the entries in `pair` that have its tag.
     #[inline]
-    pub(crate) fn candidates(&self, pair: BucketPair) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
+    pub(crate) fn candidates(
+        &self,
+        pair: BucketPair,
+    ) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
         self.entries(pair)
             .filter(move |(_, entry)| entry.tag() == pair.tag && !entry.is_vacant())
     }

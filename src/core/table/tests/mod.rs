@@ -51,7 +51,9 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn new(rows: u32) -> Self {
         let counters = Counters::new(rows);
-        let group = counters.group(RULE, window(60_000), GroupSource::Request, NOW).unwrap();
+        let group = counters
+            .group(RULE, window(60_000), GroupSource::Request, NOW)
+            .unwrap();
         Self { counters, group }
     }
 
@@ -450,7 +452,9 @@ fn ended_windows_are_swept_and_their_groups_serve_again() {
     let groups_seen: HashSet<u32> = (0..1_000)
         .map(|second| {
             let now = UnixMillis(second * 1000);
-            let group = counters.group(RULE, window(now.0), GroupSource::Request, now).unwrap();
+            let group = counters
+                .group(RULE, window(now.0), GroupSource::Request, now)
+                .unwrap();
             let fingerprint = group.fingerprint(key(second));
             counters.locate_or_insert(&group, fingerprint, now).unwrap();
             group.index()

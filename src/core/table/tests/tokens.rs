@@ -7,7 +7,7 @@ use std::thread;
 
 use weir_rules::{Hits, KeyHash, RowKey, SyncMode, UnixMillis, Window};
 
-use super::tests::{NOW, Table, key, row_key, schedules, run_on_threads, window};
+use super::tests::{NOW, Table, key, row_key, run_on_threads, schedules, window};
 use crate::bounded::share_source::Shares;
 use crate::lease::window::participants::LeaseScope;
 use crate::table::storage::slot::Counts;
@@ -49,7 +49,9 @@ fn request(table: &Table, n: u64, hits: u32) -> RowRequest {
 
 fn offer(table: &Table, n: u64, hits: u32) -> AdmitResult {
     let request = request(table, n, hits);
-    let offered = table.counters.admit(&table.group, &request, CountMode::Count, NOW);
+    let offered = table
+        .counters
+        .admit(&table.group, &request, CountMode::Count, NOW);
     offered.map_or(AdmitResult::Gone, |(_, offer)| offer)
 }
 
@@ -83,7 +85,11 @@ impl TokenTotals {
 /// Simulates a decision over several windows, in which another window denies every third request.
 fn reserve(table: &Table, ledger: &TokenTotals, step: u64) {
     let request = request(table, 1, 2);
-    if let Ok((row, AdmitResult::Admitted(_))) = table.counters.admit(&table.group, &request, CountMode::Reserve, NOW) {
+    if let Ok((row, AdmitResult::Admitted(_))) =
+        table
+            .counters
+            .admit(&table.group, &request, CountMode::Reserve, NOW)
+    {
         if step.is_multiple_of(3) {
             table.counters.release(row.slot, request.hits);
         } else {
@@ -326,7 +332,14 @@ fn reassessing_reaches_rows_of_that_start_that_had_no_share_and_lowers_nothing()
         window: window(start),
         ..row_key(1)
     };
-    let rows = [row_key(1), row_key(2), former(58_000), next_window_row(1), former(59_000)].map(make);
+    let rows = [
+        row_key(1),
+        row_key(2),
+        former(58_000),
+        next_window_row(1),
+        former(59_000),
+    ]
+    .map(make);
     table.counters.raise_allowance(rows[1], 9);
     table.counters.forget(rows[2]);
     shares.0.store(4, SeqCst);

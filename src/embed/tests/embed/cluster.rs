@@ -174,7 +174,10 @@ async fn in_bounded_mode_one_node_can_spend_the_tokens_of_its_peer() {
         for _ in 0..15 {
             admitted += usize::from(admits(&nodes[0], "r", "alice").await);
         }
-        assert!(admitted <= 10 || window.remaining_ms() == 0, "{admitted} admitted");
+        assert!(
+            admitted <= 10 || window.remaining_ms() == 0,
+            "{admitted} admitted"
+        );
         (admitted == 10)
             .then_some(())
             .ok_or(format!("{admitted} admitted"))

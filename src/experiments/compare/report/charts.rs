@@ -122,7 +122,11 @@ pub(crate) fn admitted(
 }
 
 /// Returns the time ranges in which a partition or kill affects `mode`. A kill gets a short range, so that it is visible.
-pub(crate) fn fault_intervals(mode: ComparedMode, faults: &[Fault], duration: Duration) -> Vec<Range<Duration>> {
+pub(crate) fn fault_intervals(
+    mode: ComparedMode,
+    faults: &[Fault],
+    duration: Duration,
+) -> Vec<Range<Duration>> {
     // Gateways that count in Redis do not gossip, so partitions do not affect them.
     let mut times = match mode {
         ComparedMode::Redis => Vec::new(),
@@ -179,7 +183,11 @@ fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> 
 pub(crate) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
     let last = times.len().saturating_sub(1);
     let rank = |step: u32| last * step as usize / CURVE_STEPS as usize;
-    let steps = if times.is_empty() { 0..0 } else { 0..CURVE_STEPS + 1 };
+    let steps = if times.is_empty() {
+        0..0
+    } else {
+        0..CURVE_STEPS + 1
+    };
     let percentile = |step: u32| f64::from(step) * 100.0 / f64::from(CURVE_STEPS);
     let point = |step| (millis(times[rank(step)]), percentile(step));
     steps.map(point).collect()

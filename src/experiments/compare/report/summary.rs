@@ -82,8 +82,9 @@ fn cells(run: &ModeResult) -> Vec<(&'static str, String)> {
             |times| format!("{:.2} / {:.2}", times.p50, times.p99),
         )
     };
-    let rate =
-        |rate: Option<f64>, divisor: f64| rate.map_or_else(|| "–".to_owned(), |rate| format!("{:.1}", rate / divisor));
+    let rate = |rate: Option<f64>, divisor: f64| {
+        rate.map_or_else(|| "–".to_owned(), |rate| format!("{:.1}", rate / divisor))
+    };
     let (limit, worst) = match run.windows {
         0 => ("exact limiter", "worst client"),
         _ => ("limit", "worst window"),

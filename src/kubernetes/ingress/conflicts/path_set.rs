@@ -40,7 +40,11 @@ impl<'p> PathSet<'p> {
         } else {
             prefix.to_ascii_lowercase()
         };
-        Self { prefix, coverage, path }
+        Self {
+            prefix,
+            coverage,
+            path,
+        }
     }
 
     pub(crate) fn is_exact(&self) -> bool {

@@ -74,8 +74,7 @@ impl<'i> PathClaim<'i> {
 
     /// Whether both may match a request for which `self` is not clearly more specific than `other`.
     fn overlaps(&self, other: &Self) -> bool {
-        other.prefix.starts_with(&self.prefix)
-            || (other.is_partial && self.prefix.starts_with(&other.prefix))
+        other.prefix.starts_with(&self.prefix) || (other.is_partial && self.prefix.starts_with(&other.prefix))
     }
 
     /// Returns the tier of the longest `protected` path that is a prefix of this one, or the tier just below a protected path
@@ -139,10 +138,11 @@ pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy)
         for (index, claim) in claims {
             let tier = claim.tier(&protected);
             // A shorter literal path yields to a longer one on any host.
-            let could_win = |other: &PathClaim<'_>| claim.is_regex || claim.prefix.len() >= other.prefix.len();
+            let could_win =
+                |other: &PathClaim<'_>| claim.is_regex || claim.prefix.len() >= other.prefix.len();
             let mut others = protected.iter().zip(&protected_tiers);
-            let winner =
-                others.find(|(other, other_tier)| **other_tier > tier && claim.overlaps(other) && could_win(other));
+            let winner = others
+                .find(|(other, other_tier)| **other_tier > tier && claim.overlaps(other) && could_win(other));
             let note = winner.map(|(other, _)| {
                 format!(
                     "path `{}` yields to the protected path `{}` of Ingress `{}`, because `{host}` has regular expressions and \
@@ -152,8 +152,9 @@ pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy)
             });
             // Neither of two protected paths in one tier yields, so the router's order picks one access control.
             let mut others = protected.iter().zip(&protected_tiers);
-            let competitor = others
-                .find(|(other, other_tier)| claim.is_protected && **other_tier == tier && claim.may_bypass(other));
+            let competitor = others.find(|(other, other_tier)| {
+                claim.is_protected && **other_tier == tier && claim.may_bypass(other)
+            });
             let note = note.or_else(|| {
                 let (other, _) = competitor?;
                 Some(format!(

@@ -205,7 +205,10 @@ impl<'d> SharedHost<'d> {
         let current_tier = |index: usize| drafts[index].route.host_ranks.get(self.name).copied();
         let is_not_found = |index: &usize| drafts[*index].role == RouteSource::NotFound;
         let mut unmatched: Vec<_> = tenants.iter().flatten().copied().filter(is_not_found).collect();
-        let has_any_tier = tenants.iter().flatten().any(|index| current_tier(*index).is_some());
+        let has_any_tier = tenants
+            .iter()
+            .flatten()
+            .any(|index| current_tier(*index).is_some());
         let mut solvers = Vec::new();
         for indexes in tenants {
             let (mut entries, mut challenges) = (Vec::new(), Vec::new());
@@ -232,7 +235,11 @@ impl<'d> SharedHost<'d> {
                 .iter()
                 .any(|one| one.paths.matches_all() && !one.has_conditions)
             {
-                changes.extend(unmatched.drain(..).map(|index| (index, RouteChange::DropNotFound)));
+                changes.extend(
+                    unmatched
+                        .drain(..)
+                        .map(|index| (index, RouteChange::DropNotFound)),
+                );
             }
             let has_tiers = indexes.iter().any(|index| current_tier(*index).is_some());
             let layer = self.layer(&entries, has_tiers, &mut changes);
@@ -267,12 +274,21 @@ impl<'d> SharedHost<'d> {
         }
         // Within one tier, an exact path comes first anyway.
         if has_any_tier || self.layer_range != (0, 0) {
-            changes.extend(solvers.into_iter().map(|index| (index, RouteChange::Tier(usize::MAX))));
+            changes.extend(
+                solvers
+                    .into_iter()
+                    .map(|index| (index, RouteChange::Tier(usize::MAX))),
+            );
         }
         changes
     }
 
-    fn entries(&self, index: usize, draft: &'d RouteDraft<'d, 'd>, limits: &LimitPolicies<'_>) -> Vec<HostMatch<'d>> {
+    fn entries(
+        &self,
+        index: usize,
+        draft: &'d RouteDraft<'d, 'd>,
+        limits: &LimitPolicies<'_>,
+    ) -> Vec<HostMatch<'d>> {
         let matches = || draft.route.rules.iter().flat_map(|rule| &rule.matches);
         let has_http_match = matches().any(|one| one.is_plain_http);
         let (options, mut services) = (&draft.ingress.options, draft.route.services.iter());
@@ -334,7 +350,12 @@ impl<'d> SharedHost<'d> {
     }
 
     /// Returns the layer for the `entries` of one namespace: 0, which keeps the router's order, if that is safe.
-    fn layer(&self, entries: &[HostMatch<'d>], has_tiers: bool, changes: &mut Vec<(usize, RouteChange)>) -> isize {
+    fn layer(
+        &self,
+        entries: &[HostMatch<'d>],
+        has_tiers: bool,
+        changes: &mut Vec<(usize, RouteChange)>,
+    ) -> isize {
         let (mut is_hidden, mut has_conflict, mut yielding) = (false, false, BTreeMap::new());
         for newer in entries {
             for older in self.overlapping(newer) {
@@ -375,17 +396,18 @@ impl<'d> SharedHost<'d> {
         for newer in entries {
             let loses = |older: &&HostMatch<'d>| {
                 let is_fallback = older.role == RouteSource::DefaultBackend && !older.is_restricted();
-                let is_first = is_fallback
-                    || layer > older.layer
-                    || (layer == older.layer && newer.may_outrank(older));
+                let is_first =
+                    is_fallback || layer > older.layer || (layer == older.layer && newer.may_outrank(older));
                 is_first && self.may_precede(newer, older) && !self.delegates_auth(older, newer)
             };
             let candidates = self.overlapping(newer).filter(loses);
             if let Some(older) = candidates.max_by_key(|older| older.paths.prefix.len()) {
-                taken.entry(newer.index).or_insert_with(|| RouteChange::TakesRequests {
-                    path: newer.paths.prefix.clone(),
-                    older: older.index,
-                });
+                taken
+                    .entry(newer.index)
+                    .or_insert_with(|| RouteChange::TakesRequests {
+                        path: newer.paths.prefix.clone(),
+                        older: older.index,
+                    });
             }
         }
         taken
@@ -446,7 +468,8 @@ impl HostMatch<'_> {
     fn is_restricted_for(&self, newer: &Self) -> bool {
         let newer_options = &newer.ingress.options;
         self.is_restricted()
-            || (self.ingress.options.is_protected() && (newer_options.has_own_access_rules || !newer_options.is_nginx))
+            || (self.ingress.options.is_protected()
+                && (newer_options.has_own_access_rules || !newer_options.is_nginx))
     }
 
     /// Whether the router may prefer this match to `other` within one tier.
@@ -473,7 +496,11 @@ fn sandbox(route: &mut Route<'_>) {
     let response = json!({"set": {"Content-Security-Policy": "sandbox"}, "remove": ["Set-Cookie"]});
     let response = Item::of_json(&origin, &response);
     for rule in &mut route.rules {
-        let Filters { forward: upstream, common: always, .. } = &mut rule.action.filters;
+        let Filters {
+            forward: upstream,
+            common: always,
+            ..
+        } = &mut rule.action.filters;
         upstream.retain(|(key, _)| !matches!(*key, "request_headers" | "session_cookie"));
         upstream.push(("request_headers", request.clone()));
         always.retain(|(key, _)| *key != "response_headers");

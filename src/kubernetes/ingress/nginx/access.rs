@@ -45,7 +45,10 @@ pub(crate) fn source_ranges(annotations: &Annotations<'_>, options: &mut Ingress
         .filter(|list| Some(*list) != blocked);
     let mut item = Item::section(annotations.origin);
     for (key, lists) in [("allow", [allowed, None]), ("deny", [denied, blocked])] {
-        let networks = Item::texts(annotations.origin, lists.into_iter().flatten().flat_map(split_list));
+        let networks = Item::texts(
+            annotations.origin,
+            lists.into_iter().flatten().flat_map(split_list),
+        );
         if !networks.is_empty() {
             item.put(key, networks);
         } else if lists != [None, None] {
@@ -81,8 +84,7 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut Ingress
         ));
     }
     let Some(mut service) = AuthService::parse(url, annotations.origin) else {
-        return options
-            .close("`auth-url` must be an HTTP URL whose only variable is `$host`, as its host");
+        return options.close("`auth-url` must be an HTTP URL whose only variable is `$host`, as its host");
     };
     if let Some(method) = get("auth-method") {
         service.settings.set("method", method);

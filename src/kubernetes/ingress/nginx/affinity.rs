@@ -3,7 +3,7 @@
 use weir_config::HashBy;
 
 use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::{SessionCookie, IngressOptions};
+use crate::ingress::settings::{IngressOptions, SessionCookie};
 use crate::resources::is_alphanumeric_or;
 
 pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {

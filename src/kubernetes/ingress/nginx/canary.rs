@@ -7,7 +7,11 @@ use crate::route_model::{ValueMatch, WEIGHT_MAX};
 
 pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     if annotations.flag("canary") != Some(true) {
-        if annotations.explicit.keys().any(|name| name.starts_with("canary-")) {
+        if annotations
+            .explicit
+            .keys()
+            .any(|name| name.starts_with("canary-"))
+        {
             options.warnings.push(format!(
                 "canary annotations are ignored without `{PREFIX}canary: \"true\"`"
             ));

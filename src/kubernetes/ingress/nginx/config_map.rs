@@ -82,7 +82,8 @@ pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<Str
     if options.nginx_config_map != NginxConfigMap::Standard || !options.take_over.contains("nginx") {
         return None;
     }
-    let Some(DataObject { mut data, .. }) = objects.parse(Kind::ConfigMap, &options.nginx_config_map.name()) else {
+    let Some(DataObject { mut data, .. }) = objects.parse(Kind::ConfigMap, &options.nginx_config_map.name())
+    else {
         return options.last_nginx_settings.clone().or_else(|| {
             let mut service = objects.metadata(Kind::Service, &services::ingress_service(options))?;
             service.annotations.remove(NGINX_SETTINGS)
@@ -112,8 +113,8 @@ fn load(
         return Some(found.data);
     }
     let Some(copy) = nginx_settings(objects, options) else {
-        let is_optional =
-            options.nginx_config_map == NginxConfigMap::Standard || objects.is_assumed(Kind::ConfigMap, &name);
+        let is_optional = options.nginx_config_map == NginxConfigMap::Standard
+            || objects.is_assumed(Kind::ConfigMap, &name);
         return is_optional.then(BTreeMap::new);
     };
     let data: BTreeMap<String, String> = serde_json::from_str(&copy).ok()?;

@@ -44,7 +44,10 @@ pub(crate) fn apply_snippet(directives: &[Vec<String>], options: &mut IngressOpt
             }
             ["proxy_hide_header" | "more_clear_headers", ref names @ ..] => {
                 for name in names {
-                    response.apply(Some(*name).filter(|name| !name.starts_with('-'))?, HeaderChange::Remove)?;
+                    response.apply(
+                        Some(*name).filter(|name| !name.starts_with('-'))?,
+                        HeaderChange::Remove,
+                    )?;
                 }
             }
             _ => return None,

@@ -105,7 +105,9 @@ fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location>
         match directive.words()[..] {
             ["return", status] => {
                 let is_supported = |status: &u16| matches!(status, 200 | 204 | 400..=443 | 445..=599);
-                returned = returned.or(Some(LocationResponse::Status(status.parse().ok().filter(is_supported)?)));
+                returned = returned.or(Some(LocationResponse::Status(
+                    status.parse().ok().filter(is_supported)?,
+                )));
             }
             ["return", status @ ("301" | "302" | "303" | "307" | "308"), url]
                 if !url.contains(['?', '#']) =>

@@ -10,7 +10,12 @@ const NO_EFFECT: [&str; 2] = ["log_not_found", "server_tokens"];
 
 /// Applies the snippet in `annotation` and returns true, if it only changes headers, or if it has supported rewrites and locations
 /// and is otherwise harmless.
-pub(crate) fn apply(snippet: &str, scope: AccessScope, annotation: &str, options: &mut IngressOptions) -> bool {
+pub(crate) fn apply(
+    snippet: &str,
+    scope: AccessScope,
+    annotation: &str,
+    options: &mut IngressOptions,
+) -> bool {
     let Some(directives) = parse(snippet) else {
         return false;
     };

@@ -1,7 +1,7 @@
 //! Every annotation of ingress-nginx 1.15, and what Weir does with it. The translation and docs/from-ingress-nginx.md both come
 //! from this table.
 
-use super::annotations::{Annotations, AccessScope};
+use super::annotations::{AccessScope, Annotations};
 use super::{access, affinity, canary, headers, htpasswd, limits, routing, upstream};
 use crate::ingress::settings::IngressOptions;
 use Handling::{Closes, Ignored, NoEffect, Snippet, Supported, Unenforced};

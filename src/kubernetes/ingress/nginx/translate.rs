@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use weir_config::Origin;
 
-use super::annotations::{Annotations, PREFIX, AccessScope};
+use super::annotations::{AccessScope, Annotations, PREFIX};
 use super::config_map::Defaults;
-use super::table::{Handling, AnnotationGroup, TABLE};
+use super::table::{AnnotationGroup, Handling, TABLE};
 use super::{access, canary, directives, snippet};
 use crate::ingress::settings::IngressOptions;
 use crate::resources::{Objects, with_prefix};
@@ -39,7 +39,8 @@ pub(crate) fn read(
         .filter(is_similar)
         .filter(|_| defaults.is_some())
     {
-        options.advisories
+        options
+            .advisories
             .push(format!("`{key}` is ignored, as in ingress-nginx"));
     }
     let is_empty = |name: &str| {
@@ -86,11 +87,7 @@ pub(crate) fn read(
 
 impl Annotations<'_> {
     fn apply(&self, row: &AnnotationGroup, options: &mut IngressOptions) {
-        let is_active = |value: &&str| {
-            !row.off_values
-                .iter()
-                .any(|off| off.eq_ignore_ascii_case(value))
-        };
+        let is_active = |value: &&str| !row.off_values.iter().any(|off| off.eq_ignore_ascii_case(value));
         for (name, value) in row
             .names
             .iter()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::annotations::{Annotations, PREFIX};
 use crate::backend::timeout_item;
-use crate::ingress::settings::{ProxyTls, IngressOptions};
+use crate::ingress::settings::{IngressOptions, ProxyTls};
 
 /// The default read timeout in seconds, of ingress-nginx and of Weir.
 const READ_TIMEOUT: u32 = 60;

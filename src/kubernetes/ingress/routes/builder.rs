@@ -66,7 +66,9 @@ impl<'o> Ingress<'o> {
         let mut hostnames = match name {
             "" => vec![Hostname::Any],
             host => vec![match Hostname::parse(host) {
-                Some(Hostname::Wildcard(parent)) if !self.options.is_kong => Hostname::OneLabelWildcard(parent),
+                Some(Hostname::Wildcard(parent)) if !self.options.is_kong => {
+                    Hostname::OneLabelWildcard(parent)
+                }
                 read => read.ok_or_else(|| unsupported(format!("invalid hostname `{host}`")))?,
             }],
         };
@@ -99,7 +101,8 @@ impl<'o> Ingress<'o> {
 
     /// Whether the backend of this path gets the TLS connections of its host.
     pub(crate) fn is_passthrough(&self, entry: &PathEntry<'_>) -> bool {
-        entry.path.is_none_or(is_root) && entry.host.passthrough.owner(entry.host_name) == Ok(Some(self.object.name))
+        entry.path.is_none_or(is_root)
+            && entry.host.passthrough.owner(entry.host_name) == Ok(Some(self.object.name))
     }
 
     pub(crate) fn is_acme_challenge(&self, entry: &PathEntry<'_>, matched: &Path) -> bool {

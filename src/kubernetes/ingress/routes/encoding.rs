@@ -138,12 +138,12 @@ pub(crate) fn reject_encodings(label: &str, path: &Path) -> Option<Rule> {
             _ => format!("{}%{byte:02X}", &text[..at]),
         });
     }
-    let matches = starts.into_iter().map(Path::StartsWith).map(Match::from).collect();
-    Some(Rule::new(
-        format!("{label}-encoded"),
-        matches,
-        Action::error(400),
-    ))
+    let matches = starts
+        .into_iter()
+        .map(Path::StartsWith)
+        .map(Match::from)
+        .collect();
+    Some(Rule::new(format!("{label}-encoded"), matches, Action::error(400)))
 }
 
 /// The properties of the Ingress that a regular expression comes from.

@@ -5,7 +5,7 @@ use regex_syntax::ast::parse::Parser;
 use weir_config::{Pattern, required_prefix};
 use weir_kong::prefix_regex;
 
-use super::encoding::{PatternSource, percent_encode, for_normalized_paths, supported_prefix};
+use super::encoding::{PatternSource, for_normalized_paths, percent_encode, supported_prefix};
 use super::paths::PathEntry;
 use crate::ingress::resource::Ingress;
 use crate::resources::{Problem, unsupported};
@@ -57,7 +57,10 @@ impl Ingress<'_> {
             let message = format!(
                 "path `{path}` is not supported; paths that start with `{prefix}` are rejected with 503"
             );
-            return Ok((Path::StartsWith(normalize_path(prefix)?), Some(unsupported(message))));
+            return Ok((
+                Path::StartsWith(normalize_path(prefix)?),
+                Some(unsupported(message)),
+            ));
         }
         let matched = match &*one.path_type {
             "Exact" => Path::Exact(normalize_path(&path)?),

@@ -35,7 +35,10 @@ impl PathEntry<'_> {
 
     /// Returns the reason if a host-wide access control rejects all requests to this path. ACME challenges are exempt.
     pub(crate) fn host_closed_reason(&self) -> Option<&str> {
-        self.host.closed_reason.as_deref().filter(|_| !self.is_acme_solver())
+        self.host
+            .closed_reason
+            .as_deref()
+            .filter(|_| !self.is_acme_solver())
     }
 
     /// Returns the path as written, with any appended slash; `None` for a default backend.
@@ -61,7 +64,14 @@ impl Ingress<'_> {
     /// alphabetical order.
     pub(crate) fn rank(&self, entry: &PathEntry<'_>) -> (usize, String) {
         let path = entry.path_text().unwrap_or_default();
-        (path.len(), if self.options.is_nginx { path } else { String::new() })
+        (
+            path.len(),
+            if self.options.is_nginx {
+                path
+            } else {
+                String::new()
+            },
+        )
     }
 
     /// Returns the served paths, followed by the default backend or a 404 entry for each host. Also returns a message for each

@@ -35,13 +35,19 @@ impl Ingress<'_> {
     /// Inserts a redirect to HTTPS before `rules` if one is required, and returns whether it did.
     pub(crate) fn add_https_redirect(&self, rules: &mut Vec<Rule>, label: &str, has_tls: bool) -> bool {
         let options = &self.options;
-        let Some(status) = options.https_status.filter(|_| options.is_https_forced || has_tls) else {
+        let Some(status) = options
+            .https_status
+            .filter(|_| options.is_https_forced || has_tls)
+        else {
             return false;
         };
         let item = section_of(&self.origin, &[("scheme", &"https"), ("status", &status)]);
         let mut action = Action::redirect(item);
         // nginx rejects a large body first, so that it is not uploaded twice.
-        let limit = options.common_settings.iter().filter(|(key, _)| *key == "body_bytes_max");
+        let limit = options
+            .common_settings
+            .iter()
+            .filter(|(key, _)| *key == "body_bytes_max");
         action.filters.common.extend(limit.cloned());
         let matches = rules
             .iter()

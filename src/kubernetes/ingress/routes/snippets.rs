@@ -48,7 +48,11 @@ impl<'o> Ingress<'o> {
                     .iter()
                     .filter(|other| other.host_name == entry.host_name)
                     .collect();
-                if rewrite.is_host_wide || own.iter().any(|one| may_reach(one, &literal_prefixes(&rewrite.pattern))) {
+                if rewrite.is_host_wide
+                    || own
+                        .iter()
+                        .any(|one| may_reach(one, &literal_prefixes(&rewrite.pattern)))
+                {
                     self.add_snippet_rewrite(
                         &mut route,
                         (format!("{number}-rewrite-{index}"), index),
@@ -60,9 +64,11 @@ impl<'o> Ingress<'o> {
             }
             for (index, location) in snippets.locations.iter().enumerate() {
                 let mut route = self.empty_route(hostnames.clone(), parent);
-                route
-                    .rules
-                    .push(location_rule(format!("{number}-location-{index}"), location, entry));
+                route.rules.push(location_rule(
+                    format!("{number}-location-{index}"),
+                    location,
+                    entry,
+                ));
                 routes.push(route);
             }
         }
@@ -141,9 +147,16 @@ impl<'o> Ingress<'o> {
     }
 
     /// Returns the path in `own` that serves requests after the rewrite at `index`.
-    fn rewrite_destination<'p>(&self, index: usize, own: &[&'p PathEntry<'p>]) -> Result<&'p PathEntry<'p>, Problem> {
+    fn rewrite_destination<'p>(
+        &self,
+        index: usize,
+        own: &[&'p PathEntry<'p>],
+    ) -> Result<&'p PathEntry<'p>, Problem> {
         let rewrite = &self.options.snippet_routes.rewrites[index];
-        if self.options.is_passthrough || self.options.nginx_target.is_some() || self.options.redirect.is_some() {
+        if self.options.is_passthrough
+            || self.options.nginx_target.is_some()
+            || self.options.redirect.is_some()
+        {
             return Err(unsupported_rewrite(
                 rewrite,
                 "it cannot be combined with `rewrite-target`, a redirect or TLS passthrough",
@@ -229,7 +242,11 @@ type OwnedPath<'p> = (&'p Ingress<'p>, &'p IngressPath);
 
 /// Returns the longest path of the host that matches all requests beginning with `start`, and the other paths that may match
 /// some. If `is_exact`, `start` is the complete request path.
-fn candidate_paths<'p>(entry: &PathEntry<'p>, start: &str, is_exact: bool) -> (Option<OwnedPath<'p>>, Vec<OwnedPath<'p>>) {
+fn candidate_paths<'p>(
+    entry: &PathEntry<'p>,
+    start: &str,
+    is_exact: bool,
+) -> (Option<OwnedPath<'p>>, Vec<OwnedPath<'p>>) {
     let fold = |text: &str| {
         if entry.host.has_patterns {
             text.to_ascii_lowercase()

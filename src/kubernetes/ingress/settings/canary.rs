@@ -1,6 +1,6 @@
 //! Selects the requests of a canary Ingress, by header, cookie or weight.
 
-use crate::route_model::{Action, Backend, ValueMatch, Match, Rule};
+use crate::route_model::{Action, Backend, Match, Rule, ValueMatch};
 
 /// The settings that select the requests of a canary Ingress.
 pub(crate) struct Canary {

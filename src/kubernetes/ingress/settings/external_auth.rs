@@ -3,7 +3,7 @@
 use weir_config::Origin;
 use weir_config::document::Item;
 
-use crate::backend::{BackendTls, Resolver, UpstreamOptions, Upstream};
+use crate::backend::{BackendTls, Resolver, Upstream, UpstreamOptions};
 use crate::document::text_at;
 use crate::resources::spec::route::BackendRef;
 use crate::resources::{Hostname, Kind, Name, Objects, Problem, unsupported};

@@ -50,24 +50,40 @@ impl HeaderChanges {
         let scheme = r#"$(headers["x-forwarded-proto"])"#;
         let port = r#"$(headers["x-forwarded-proto"] == "https" and "443" or "80")"#;
         Self(vec![
-            ("X-Forwarded-Port".to_owned(), HeaderChange::Default(port.to_owned())),
-            ("X-Forwarded-Scheme".to_owned(), HeaderChange::Set(scheme.to_owned())),
+            (
+                "X-Forwarded-Port".to_owned(),
+                HeaderChange::Default(port.to_owned()),
+            ),
+            (
+                "X-Forwarded-Scheme".to_owned(),
+                HeaderChange::Set(scheme.to_owned()),
+            ),
             ("X-Scheme".to_owned(), HeaderChange::Set(scheme.to_owned())),
         ])
     }
 
     /// Sets a header, unless a snippet changes it.
     pub(crate) fn set_unless_changed(&mut self, name: &str, value: &str) {
-        if !self.0.iter().any(|(existing, _)| existing.eq_ignore_ascii_case(name)) {
-            self.0.push((name.to_owned(), HeaderChange::Set(value.to_owned())));
+        if !self
+            .0
+            .iter()
+            .any(|(existing, _)| existing.eq_ignore_ascii_case(name))
+        {
+            self.0
+                .push((name.to_owned(), HeaderChange::Set(value.to_owned())));
         }
     }
 
     /// Sets a header, or removes the client's header if `value` is unsupported. Does nothing if Weir already sets the header,
     /// or if `value` copies a client header.
     pub(crate) fn set_or_remove(&mut self, name: &str, value: &str) {
-        let is_own = BUILT_IN_HEADERS.iter().any(|(existing, _)| existing.eq_ignore_ascii_case(name))
-            || self.0.iter().any(|(existing, _)| existing.eq_ignore_ascii_case(name));
+        let is_own = BUILT_IN_HEADERS
+            .iter()
+            .any(|(existing, _)| existing.eq_ignore_ascii_case(name))
+            || self
+                .0
+                .iter()
+                .any(|(existing, _)| existing.eq_ignore_ascii_case(name));
         if !is_own
             && !value.starts_with("$http_")
             && self.apply(name, HeaderChange::Set(value.to_owned())).is_none()
@@ -96,7 +112,9 @@ impl HeaderChanges {
             return Some(());
         };
         *existing = match (&*existing, change) {
-            (HeaderChange::Add(first), HeaderChange::Add(second)) => HeaderChange::Add([&first[..], &second].concat()),
+            (HeaderChange::Add(first), HeaderChange::Add(second)) => {
+                HeaderChange::Add([&first[..], &second].concat())
+            }
             // `proxy_hide_header` with `add_header` replaces the backend's value.
             (HeaderChange::Remove, HeaderChange::Add(mut values)) => HeaderChange::Set(values.pop()?),
             (HeaderChange::Add(_), _) | (_, HeaderChange::Add(_)) => return None,

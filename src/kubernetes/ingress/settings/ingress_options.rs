@@ -8,7 +8,7 @@ use super::headers::{HeaderChanges, Variables};
 use super::proxy_tls::ProxyTls;
 use super::session_cookie::SessionCookie;
 use super::snippet_routes::SnippetRoutes;
-use crate::backend::{UpstreamOptions, Upstream};
+use crate::backend::{Upstream, UpstreamOptions};
 use crate::resources::spec::ingress::IngressPath;
 use crate::resources::{Hostname, Keychain, Name, Problem};
 use crate::validation::{is_enforcing, restricts_addresses};

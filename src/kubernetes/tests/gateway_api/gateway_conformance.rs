@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::tests::{ConformanceCase, Cluster, check, elements, text};
+use crate::tests::{Cluster, ConformanceCase, check, elements, text};
 
 #[test]
 fn listener_statuses_are_as_the_conformance_suite_expects() {

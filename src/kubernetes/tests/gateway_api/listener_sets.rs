@@ -69,7 +69,9 @@ fn a_conflict_rejects_only_the_later_listener() {
         ("port: 80, protocol: TCP", "ProtocolConflict"),
     ] {
         let cluster = Cluster::new(
-            &(open_gateway() + &listener_set("web", "old", 2020, HTTP) + &listener_set("infra", "new", 2021, listener)),
+            &(open_gateway()
+                + &listener_set("web", "old", 2020, HTTP)
+                + &listener_set("infra", "new", 2021, listener)),
         );
         let expected = format!(
             "Accepted=ListenersNotValid Programmed=ListenersNotValid; http: Accepted={reason} Programmed={reason}"

@@ -1,6 +1,6 @@
 //! The core conformance tests for `HTTPRoute`, with objects modeled on those of the suite.
 
-use crate::tests::{ConformanceCase, Cluster, check};
+use crate::tests::{Cluster, ConformanceCase, check};
 
 const HEALTHY: &str = "same: Accepted ResolvedRefs";
 

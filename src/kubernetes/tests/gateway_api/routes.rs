@@ -332,6 +332,10 @@ fn the_oldest_backend_tls_policy_applies() {
         ),
         ("d", ""),
     ] {
-        assert_eq!(cluster.conditions(&format!("BackendTLSPolicy {name}")), told, "{name}");
+        assert_eq!(
+            cluster.conditions(&format!("BackendTLSPolicy {name}")),
+            told,
+            "{name}"
+        );
     }
 }

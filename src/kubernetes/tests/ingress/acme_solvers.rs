@@ -154,7 +154,11 @@ fn nothing_but_a_plain_challenge_is_exempt_from_protection() {
             guest.clone(),
         ]);
         for request in [CHALLENGE.to_owned(), CHALLENGE.replace("a.test", "id.test")] {
-            assert_ne!(cluster.send(HTTP, &request), SOLVER, "{annotations} {url} {guest}");
+            assert_ne!(
+                cluster.send(HTTP, &request),
+                SOLVER,
+                "{annotations} {url} {guest}"
+            );
         }
     }
     let mut cluster = cluster(&[ingress("web", ALLOWLIST, "a.test/ one", ""), solver]);

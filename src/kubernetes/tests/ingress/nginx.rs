@@ -558,8 +558,9 @@ fn a_duplicate_path_is_dropped_with_its_redirect() {
 
 #[test]
 fn limits_become_buckets_and_concurrency_limits_in_every_sync_mode() {
-    let (mut cluster, _) =
-        single_ingress("limit-connections: '7', limit-rpm: '20', limit-rps: '0', limit-burst-multiplier: '2'");
+    let (mut cluster, _) = single_ingress(
+        "limit-connections: '7', limit-rpm: '20', limit-rps: '0', limit-burst-multiplier: '2'",
+    );
     for mode in ["gossip", "local", "bounded"] {
         cluster.options.mode = mode.to_owned();
         cluster.settle();

@@ -185,7 +185,12 @@ fn a_pattern_of_kong_that_is_too_large_for_all_spellings_is_served_as_written() 
 fn overlapping_protected_paths_of_two_classes_are_reported() {
     let cluster = cluster(&[
         with_class(
-            &ingress("other", &format!("{ALLOWLIST}, {REGEX}"), "a.test/admin.* one", ""),
+            &ingress(
+                "other",
+                &format!("{ALLOWLIST}, {REGEX}"),
+                "a.test/admin.* one",
+                "",
+            ),
             "weir",
         ),
         ingress("guarded", ALLOWLIST, "a.test/admin two", ""),
@@ -238,7 +243,10 @@ fn a_pattern_of_another_class_or_namespace_yields_to_a_protected_path() {
     for pair in [
         [open("/(.*)"), with_class(&guarded("", "/admin"), "weir")],
         [open("/()()(.*)"), native(guarded("", "/admin"))],
-        [open("/[a-z/]+(.*)"), with_class(&guarded(REGEX, "/(admin)"), "weir")],
+        [
+            open("/[a-z/]+(.*)"),
+            with_class(&guarded(REGEX, "/(admin)"), "weir"),
+        ],
         [with_class(&open("/(.*)"), "weir"), guarded("", "/admin")],
         [with_class(&open("/(.*)"), "weir"), native(guarded("", "/admin"))],
         [
@@ -332,10 +340,12 @@ fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected
         ingress("old", REGEX, "a.test/ one", ""),
         ingress("open", REGEX, "b.test/ one", ""),
     ]);
-    cluster.put(&ingress("guarded", ALLOWLIST, "b.test/admin/a{400} two", "").replace(
-        "kind: Ingress,",
-        "kind: Ingress, created: '2028-01-01T00:00:00Z',",
-    ));
+    cluster.put(
+        &ingress("guarded", ALLOWLIST, "b.test/admin/a{400} two", "").replace(
+            "kind: Ingress,",
+            "kind: Ingress, created: '2028-01-01T00:00:00Z',",
+        ),
+    );
     let backend = json!({"service": {"name": "one", "port": {"number": 8080}}});
     // Longer paths rank first. These and the protected one are large regular expressions.
     let rule = |number| json!({"host": format!("h{number}.test"), "http": {"paths": [{"path": format!("/~/{number}/a{{400}}"), "pathType": "Prefix", "backend": backend}]}});
@@ -365,7 +375,8 @@ fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected
 
 #[test]
 fn a_request_that_matches_no_path_is_checked_before_its_404() {
-    let route = cluster(&[ingress("web", ALLOWLIST, "a.test/api one", "")]).route("ingress_infra_web_0-default");
+    let route =
+        cluster(&[ingress("web", ALLOWLIST, "a.test/api one", "")]).route("ingress_infra_web_0-default");
     assert!(
         route["ip_restriction"].is_object() && !route["body_bytes_max"].is_null(),
         "{route}"

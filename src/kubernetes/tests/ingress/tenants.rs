@@ -231,8 +231,10 @@ fn the_older_of_two_equal_paths_is_served_whatever_their_types() {
             for (path, older, newer) in [("/", 0, 1), ("/admin", 1, 0), ("/admin", 0, 1)] {
                 let url = format!("a.test{path} one");
                 let pair = [
-                    in_namespace("infra", 2020, &ingress("old", annotations, &url, "")).replace(types[1], types[older]),
-                    in_namespace(namespace, 2030, &ingress("new", "", &url, "")).replace(types[1], types[newer]),
+                    in_namespace("infra", 2020, &ingress("old", annotations, &url, ""))
+                        .replace(types[1], types[older]),
+                    in_namespace(namespace, 2030, &ingress("new", "", &url, ""))
+                        .replace(types[1], types[newer]),
                 ];
                 let cluster = cluster(
                     &pair
@@ -361,9 +363,16 @@ fn regular_expressions_of_several_namespaces_keep_their_own_requests() {
             ["infra", "web"],
         ),
         (String::new(), "/api", rewrite, "/()(.*)", ["infra", "web"]),
-        (rewrite.to_owned(), "/()(.*)", ALLOWLIST, "/api-v2", ["infra", "web"]),
+        (
+            rewrite.to_owned(),
+            "/()(.*)",
+            ALLOWLIST,
+            "/api-v2",
+            ["infra", "web"],
+        ),
     ] {
-        let newer_ingress = newer_ingress(theirs, &format!("a.test{their_path}")).replace("Name: nginx", "Name: weir");
+        let newer_ingress =
+            newer_ingress(theirs, &format!("a.test{their_path}")).replace("Name: nginx", "Name: weir");
         let cluster = cluster(&[
             ingress("web", &own, &format!("a.test{path} one"), "")
                 .replace("ImplementationSpecific", "Prefix"),

@@ -83,7 +83,11 @@ fn an_unusable_match_annotation_closes_the_rule_instead_of_exposing_another_rout
         cluster.settle();
         for listener in ["infra_same_80", "weir_ingress__80"] {
             assert_eq!(cluster.send(listener, "a.test/api"), "503", "{annotation}");
-            assert_eq!(cluster.send(listener, "a.test/"), "infra_one_8080", "{annotation}");
+            assert_eq!(
+                cluster.send(listener, "a.test/"),
+                "infra_one_8080",
+                "{annotation}"
+            );
         }
         let events = cluster.events();
         for object in ["HTTPRoute infra/a", "Ingress infra/a"] {

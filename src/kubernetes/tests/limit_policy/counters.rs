@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use weir_rules::{CountBy, RuleScope, LlmTokens};
+use weir_rules::{CountBy, LlmTokens, RuleScope};
 
 use crate::tests::Cluster;
 use crate::tests::ingress::nginx::{cluster, ingress};

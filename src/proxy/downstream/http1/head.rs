@@ -4,7 +4,9 @@ use http::{Method, Request, Response, StatusCode, Version, header};
 use hyper::body::Body;
 use hyper::ext::ReasonPhrase;
 
-use crate::protocol::headers::hop_by_hop::{accepts_trailers, content_length, has_connection_close, requests_keep_alive};
+use crate::protocol::headers::hop_by_hop::{
+    accepts_trailers, content_length, has_connection_close, requests_keep_alive,
+};
 use crate::protocol::http1::{Encoder, has_no_content, write_field};
 
 /// The properties of a request that determine how its response is framed.
@@ -44,7 +46,11 @@ pub(super) fn write<B: Body>(
     let has_close = has_connection_close(headers);
     options.keep_alive &= !has_close && !is_upgrade && encoder != Encoder::UntilClose;
 
-    out.extend_from_slice(if options.is_http10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
+    out.extend_from_slice(if options.is_http10 {
+        b"HTTP/1.0 "
+    } else {
+        b"HTTP/1.1 "
+    });
     out.extend_from_slice(status.as_str().as_bytes());
     out.push(b' ');
     let reason = response.extensions().get().map(ReasonPhrase::as_bytes);

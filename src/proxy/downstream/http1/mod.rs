@@ -22,7 +22,7 @@ use super::preface::PrefixedStream;
 use crate::connection::{Connection, RequestGuard, Tunnel};
 use crate::exchange::ServeResult;
 use crate::exchange::response::body::ResponseBody;
-use crate::protocol::body::{InboundBody, Http1Body};
+use crate::protocol::body::{Http1Body, InboundBody};
 use crate::protocol::headers::title_case::TitleCase;
 use crate::protocol::http1::buffer::spare::return_lines;
 use crate::protocol::http1::{Encoder, Limits};
@@ -69,7 +69,10 @@ impl Http1Connection {
 
     /// Reads the next request head, and returns the future that produces its response. Returns `None` if the connection ends
     /// first.
-    fn poll_request(&self, cx: &mut Context<'_>) -> Poll<Option<(Boxed<'static, ServeResult>, ResponseOptions)>> {
+    fn poll_request(
+        &self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<(Boxed<'static, ServeResult>, ResponseOptions)>> {
         let mut shared = self.shared.borrow_mut();
         if shared.input.bytes.is_empty() && !ready!(self.poll_read_head(&mut shared, cx)) {
             return Poll::Ready(None);

@@ -16,7 +16,7 @@ use crate::connection::Connection;
 use crate::downstream::preface::PrefixedStream;
 use crate::protocol::body::{BodySource, DISCARDED_BYTES_MAX};
 use crate::protocol::headers::expect::has_expect_continue;
-use crate::protocol::http1::{BodyReader, Limits, RequestReader, ReadBuffer, WriteBuffer};
+use crate::protocol::http1::{BodyReader, Limits, ReadBuffer, RequestReader, WriteBuffer};
 
 /// The maximum number of request body bytes that are read ahead of the body's reader.
 const READ_AHEAD_MAX: usize = 8 * 1024;
@@ -109,7 +109,8 @@ impl SharedIo {
     /// Starts the response. Returns whether it must announce `Connection: close` because of the request body. Otherwise the
     /// body will be read to its end, even if the upstream stops reading it.
     pub(super) fn begin_response(&mut self, is_rejection: bool) -> bool {
-        let is_withheld = std::mem::replace(&mut self.continue_state, ContinueState::Done) == ContinueState::Expected;
+        let is_withheld =
+            std::mem::replace(&mut self.continue_state, ContinueState::Done) == ContinueState::Expected;
         self.connection.set_waiting_bytes(0);
         self.discard_buffered();
         let left = self.body.size_hint().exact();
@@ -184,11 +185,8 @@ impl SharedIo {
         }
         let is_queued = self.connection.is_queued.get();
         let polled = self.poll_read_ahead(is_queued, cx);
-        self.connection.set_waiting_bytes(if is_queued {
-            self.input.bytes.capacity()
-        } else {
-            0
-        });
+        self.connection
+            .set_waiting_bytes(if is_queued { self.input.bytes.capacity() } else { 0 });
         polled
     }
 
@@ -207,7 +205,10 @@ impl SharedIo {
         } else {
             READ_AHEAD_MAX
         };
-        while self.read_error.is_none() && self.continue_state != ContinueState::Expected && self.input.bytes.len() < enough {
+        while self.read_error.is_none()
+            && self.continue_state != ContinueState::Expected
+            && self.input.bytes.len() < enough
+        {
             let polled = self.poll_fill(cx);
             // No reader is waiting, so this time does not count toward the body timeout.
             let io_state = self.connection.io_state();

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::frame_meter::{FrameViolation, FrameMeter};
+use super::frame_meter::{FrameMeter, FrameViolation};
 use crate::connection::io_state::ConnectionIo;
 use crate::transport::write_through::write_through;
 
@@ -34,7 +34,8 @@ impl<T> FrameGuard<T> {
     fn record_write(&mut self, polled: &Poll<io::Result<usize>>) {
         if let Poll::Ready(Ok(bytes)) = polled {
             let mut debt = self.io_state.control_debt();
-            self.io_state.exclude_written(self.meter.record_write(*bytes, &mut debt));
+            self.io_state
+                .exclude_written(self.meter.record_write(*bytes, &mut debt));
             self.io_state.set_control_debt(debt);
         }
     }

@@ -331,7 +331,10 @@ mod tests {
         let reply_bytes = [frame(8, 0, 4).repeat(3), frame(6, 0, 8)].concat();
         let bytes = [vec![0; PREFACE_BYTES], reply_bytes.repeat(2250)].concat();
         assert_eq!(meter.inspect(&bytes, &mut debt).1, Ok(()));
-        assert_eq!(meter.inspect(&frame(8, 0, 4), &mut debt).1, Err(FrameViolation::Flood));
+        assert_eq!(
+            meter.inspect(&frame(8, 0, 4), &mut debt).1,
+            Err(FrameViolation::Flood)
+        );
     }
 
     #[test]

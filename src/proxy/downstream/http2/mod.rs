@@ -32,7 +32,9 @@ use weir_config::ProxyConfig;
 use super::preface::PrefixedStream;
 use crate::connection::io_state::ConnectionIo;
 use crate::connection::{Connection, Signal};
-use crate::protocol::http2::{DATA_FRAME_BUDGET, RecvBodies, RESET_STREAMS_MAX, SEND_BUFFER_BYTES, BudgetedIo};
+use crate::protocol::http2::{
+    BudgetedIo, DATA_FRAME_BUDGET, RESET_STREAMS_MAX, RecvBodies, SEND_BUFFER_BYTES,
+};
 use cork::Cork;
 use frame_guard::FrameGuard;
 use upload_window::UploadWindow;
@@ -200,7 +202,8 @@ impl Http2Connection {
                             continue;
                         }
                         let keep_alive = keep_alive.as_mut();
-                        let lost = keep_alive.map(|keep_alive| keep_alive.poll_timeout(self.connection.io_state(), cx));
+                        let lost = keep_alive
+                            .map(|keep_alive| keep_alive.poll_timeout(self.connection.io_state(), cx));
                         return lost.unwrap_or(Poll::Pending).map(|()| Shutdown::Abrupt);
                     }
                 },

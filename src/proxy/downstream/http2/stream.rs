@@ -17,11 +17,11 @@ use super::send_timeout::SendTimeout;
 use crate::connection::{Connection, Signal};
 use crate::exchange::ServeResult;
 use crate::exchange::response::body::{ResponseBody, ResponseError};
-use crate::protocol::body::{InboundBody, Http2Body};
+use crate::protocol::body::{Http2Body, InboundBody};
 use crate::protocol::headers::expect::has_expect_continue;
 use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
 use crate::protocol::http1::target;
-use crate::protocol::http2::{RecvBodies, BodySender, Responder, SendTimer, reset_reason};
+use crate::protocol::http2::{BodySender, RecvBodies, Responder, SendTimer, reset_reason};
 use crate::runtime::deferred::Boxed;
 
 /// The maximum size of an error response that is buffered before it is sent, because its status may make the client abort its

@@ -126,7 +126,10 @@ fn subject<'a>(
 }
 
 /// Returns the target of an admitted request, or the response of its route.
-fn target<'c>(authed: &Authenticated<'_, 'c>, step: RouteOutcome<'c>) -> Result<ForwardTarget<'c>, LocalReply> {
+fn target<'c>(
+    authed: &Authenticated<'_, 'c>,
+    step: RouteOutcome<'c>,
+) -> Result<ForwardTarget<'c>, LocalReply> {
     if authed.routed.context.is_forward_auth && matches!(step, RouteOutcome::Forward(..)) {
         // The proxy can copy these to its request.
         let mut headers = HeaderMap::new();

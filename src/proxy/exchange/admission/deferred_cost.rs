@@ -1,6 +1,6 @@
 //! Costs under `hits.hold: false`: a request passes while its limit is not exhausted, and is counted only after its response.
 
-use weir_core::decide::{Adjustment, Charge, Decision, SyncAction, Outcome, WindowState};
+use weir_core::decide::{Adjustment, Charge, Decision, Outcome, SyncAction, WindowState};
 use weir_telemetry::clock::wall_clock;
 
 use crate::rate_limit::charge::Charges;
@@ -24,7 +24,9 @@ impl DeferredCharges {
         }
         let mut deferred = Box::<Self>::default();
         for charges in charges {
-            charges.retain(|charge| !(shared.deferred_rules.contains(&charge.rule) && deferred.try_defer(shared, *charge)));
+            charges.retain(|charge| {
+                !(shared.deferred_rules.contains(&charge.rule) && deferred.try_defer(shared, *charge))
+            });
         }
         (!deferred.charges.is_empty()).then_some(deferred)
     }

@@ -15,17 +15,21 @@ use crate::route::{RouteState, meets_conditions};
 
 /// Returns the usage of `rules` as JSON. `subject` is the request as the quota route sees it.
 #[cold]
-pub(crate) fn usage_json(authed: &Authenticated<'_, '_>, subject: &RequestAttrs<'_>, rules: &[QuotaRule]) -> Vec<u8> {
+pub(crate) fn usage_json(
+    authed: &Authenticated<'_, '_>,
+    subject: &RequestAttrs<'_>,
+    rules: &[QuotaRule],
+) -> Vec<u8> {
     let charges = rules.iter().filter_map(|rule| find_charge(authed, subject, rule));
-    quota::to_json(
-        charges,
-        authed.routed.context.shared().limiter(),
-        wall_clock(),
-    )
+    quota::to_json(charges, authed.routed.context.shared().limiter(), wall_clock())
 }
 
 /// Returns the counter of `rule` on the first of its routes that the caller can use.
-fn find_charge(authed: &Authenticated<'_, '_>, subject: &RequestAttrs<'_>, rule: &QuotaRule) -> Option<Charge> {
+fn find_charge(
+    authed: &Authenticated<'_, '_>,
+    subject: &RequestAttrs<'_>,
+    rule: &QuotaRule,
+) -> Option<Charge> {
     let shared = authed.routed.context.shared();
     let admit = |route: usize| authorize_route(authed, subject, route);
     if rule.needs_all_routes && !rule.routes.iter().all(|(route, _)| admit(*route).is_some()) {
@@ -58,7 +62,10 @@ fn find_charge(authed: &Authenticated<'_, '_>, subject: &RequestAttrs<'_>, rule:
             path: "",
             ..*subject
         };
-        let Some(charges) = destination.charge_plan.quota_charges(&route_subject, shared.hasher()) else {
+        let Some(charges) = destination
+            .charge_plan
+            .quota_charges(&route_subject, shared.hasher())
+        else {
             continue;
         };
         let mut charged = charges

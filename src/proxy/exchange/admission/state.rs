@@ -10,7 +10,7 @@ use http::{HeaderMap, Request, StatusCode};
 use smallvec::SmallVec;
 use weir_config::DenyReason;
 use weir_core::decide::headers::{HeaderSink as _, X_WEIR_DENIED, explanation, write_headers};
-use weir_core::decide::{Charge, Decision, DenialReason, SyncAction, Outcome, Reservation, WindowState};
+use weir_core::decide::{Charge, Decision, DenialReason, Outcome, Reservation, SyncAction, WindowState};
 use weir_core::{DenialResponse, HeaderStyle, Hits, Identity, Money, UnixMillis};
 use weir_node::admission::Slots;
 use weir_node::{Announcement, AttemptResult, PendingDecision, WaitBudget};
@@ -23,7 +23,7 @@ use crate::local_reply::{LlmError, Rejection};
 use crate::protocol::body::InboundBody;
 use crate::protocol::headers::writer::HeaderWriter;
 use crate::rate_limit::charge::{ChargePlan, Charges, RequestAttrs};
-use crate::rate_limit::metering::{ExchangeEnd, Estimate, Meter};
+use crate::rate_limit::metering::{Estimate, ExchangeEnd, Meter};
 use crate::state::shared::ProxyShared;
 use crate::telemetry::access_log::{CountedClient, Denial, LimitDecision};
 use crate::upstream::UpstreamError;
@@ -436,7 +436,11 @@ impl<'c> RateLimitState<'c> {
     }
 
     /// Sets the rate limit headers of the response. Returns the decision, if there was one.
-    pub(crate) fn set_headers(&self, shared: &ProxyShared, fields: &mut HeaderWriter<'_>) -> Option<&Decision> {
+    pub(crate) fn set_headers(
+        &self,
+        shared: &ProxyShared,
+        fields: &mut HeaderWriter<'_>,
+    ) -> Option<&Decision> {
         let settings = shared.config().limits.headers;
         if let Some((rule, reason)) = self.rejection
             && settings.explains_denials
@@ -538,10 +542,12 @@ fn begin_response(meter: &mut Meter, response: &ClientResponse) {
                 &response.response.body().lines,
             );
         }
-        ResponseOrigin::Rejection(Rejection::Upstream(UpstreamError::ResponseTimeout | UpstreamError::TotalTimeout)) => {
-            ExchangeEnd::Interrupted(Estimate::Timeout)
+        ResponseOrigin::Rejection(Rejection::Upstream(
+            UpstreamError::ResponseTimeout | UpstreamError::TotalTimeout,
+        )) => ExchangeEnd::Interrupted(Estimate::Timeout),
+        ResponseOrigin::Rejection(Rejection::Upstream(UpstreamError::ClientGone)) => {
+            ExchangeEnd::Interrupted(Estimate::Disconnect)
         }
-        ResponseOrigin::Rejection(Rejection::Upstream(UpstreamError::ClientGone)) => ExchangeEnd::Interrupted(Estimate::Disconnect),
         ResponseOrigin::Rejection(Rejection::Upstream(error)) if error.may_be_processed() => {
             ExchangeEnd::Interrupted(Estimate::Aborted)
         }

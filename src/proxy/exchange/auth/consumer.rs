@@ -1,7 +1,7 @@
 //! Authentication: finds the consumer of a request.
 
 use http::Request;
-use weir_auth::{Caller, AuthRejection, TokenRejection};
+use weir_auth::{AuthRejection, Caller, TokenRejection};
 use weir_telemetry::clock::wall_clock;
 
 use crate::exchange::debug_events;
@@ -102,7 +102,10 @@ impl<'r, 'c> Authenticated<'r, 'c> {
     }
 }
 
-fn verify<'c>(routed: &RoutedRequest<'_, 'c>, authentication: &RouteAuth) -> Result<Caller<'c>, AuthRejection> {
+fn verify<'c>(
+    routed: &RoutedRequest<'_, 'c>,
+    authentication: &RouteAuth,
+) -> Result<Caller<'c>, AuthRejection> {
     let request = routed.request;
     let credentials = (request.headers(), request.uri().query().unwrap_or_default());
     authentication.verify(&routed.context.shared().consumers, credentials, wall_clock)

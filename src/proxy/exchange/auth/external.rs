@@ -25,7 +25,7 @@ use crate::protocol::headers::sanitize::drop_with_aliases;
 use crate::route::DirectResponse;
 use crate::route::policy::authentication;
 use crate::telemetry::metrics::AccessOutcome;
-use crate::upstream::{ForwardParams, SendOptions, PinnedConnection, HashInput, Attempts, UpstreamError};
+use crate::upstream::{Attempts, ForwardParams, HashInput, PinnedConnection, SendOptions, UpstreamError};
 
 /// How long the unused response body is read so that the connection can be reused. It usually arrives with the headers.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);

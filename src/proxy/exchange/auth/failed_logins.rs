@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 use http::{HeaderMap, StatusCode};
-use weir_core::decide::{Charge, Decision, SyncAction, Outcome, Reservation, WindowState};
+use weir_core::decide::{Charge, Decision, Outcome, Reservation, SyncAction, WindowState};
 use weir_node::admission::Slots;
 use weir_telemetry::clock::wall_clock;
 
@@ -42,7 +42,10 @@ pub(crate) fn is_limited(routed: &RoutedRequest<'_, '_>) -> bool {
     let authenticates = route.external_auth.is_some()
         || route.basic_auth.is_some()
         || (route.authentication.as_ref()).is_some_and(|auth| !auth.skips(routed.request.method()));
-    authenticates && route.destinations().any(|to| to.charge_plan.counts_failed_logins())
+    authenticates
+        && route
+            .destinations()
+            .any(|to| to.charge_plan.counts_failed_logins())
 }
 
 /// Returns the status under which a denial by the external authentication service is counted. A redirect to a sign-in page
@@ -109,7 +112,12 @@ impl<'c> LoginAttempt<'c> {
     }
 
     /// Counts a request that authentication rejected with `status`. An outage of the authentication service is not a failure.
-    pub(crate) fn reject(mut self, status: StatusCode, routed: &RoutedRequest<'_, 'c>, limits: &mut RateLimitState<'c>) {
+    pub(crate) fn reject(
+        mut self,
+        status: StatusCode,
+        routed: &RoutedRequest<'_, 'c>,
+        limits: &mut RateLimitState<'c>,
+    ) {
         let shared = routed.context.shared();
         if !LOGIN_FAILURES.contains(&status) {
             return self.release(shared);
@@ -153,7 +161,8 @@ fn charges<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<(&'c Destination, Charg
     let rules = shared.limiter().rules();
     let (mut first, mut all) = (None, Charges::new());
     for destination in routed.route.destinations() {
-        let of_subject = |subject: &RequestAttrs<'_>| destination.charge_plan.login_charges(subject, shared.hasher());
+        let of_subject =
+            |subject: &RequestAttrs<'_>| destination.charge_plan.login_charges(subject, shared.hasher());
         for charge in with_subject(routed, destination, of_subject) {
             let is_new = !all
                 .iter()
@@ -180,7 +189,13 @@ fn record<'c>(
     limits: &mut RateLimitState<'c>,
 ) -> Result<(), Rejection> {
     with_subject(routed, destination, |subject| {
-        limits.record_decision(routed.context, decision, charges, &destination.charge_plan, subject)
+        limits.record_decision(
+            routed.context,
+            decision,
+            charges,
+            &destination.charge_plan,
+            subject,
+        )
     })
 }
 

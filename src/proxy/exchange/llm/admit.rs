@@ -17,11 +17,11 @@ use crate::exchange::report::RequestReport;
 use crate::exchange::response::reply::LocalReply;
 use crate::exchange::routing::RoutedRequest;
 use crate::local_reply::Rejection;
-use crate::protocol::body::{BodyError, BodySource as _, InboundBody, Http1Body};
+use crate::protocol::body::{BodyError, BodySource as _, Http1Body, InboundBody};
 use crate::protocol::headers::hop_by_hop::{is_websocket, requested_upgrade};
 use crate::protocol::http1::Violation;
 use crate::rate_limit::metering::ExchangeEnd;
-use crate::rate_limit::usage::{LlmRequest, LlmRequestError, BodyEdit};
+use crate::rate_limit::usage::{BodyEdit, LlmRequest, LlmRequestError};
 use crate::route::{Destination, LlmRoute};
 use crate::upstream::UpstreamError;
 
@@ -95,7 +95,10 @@ pub(crate) fn forwarded_body(body: &Rc<BufferedBody>, headers: &mut HeaderMap) -
     InboundBody::Http1(Http1Body::new(Rc::clone(body) as _))
 }
 
-async fn read_body(routed: &RoutedRequest<'_, '_>, inbound: InboundBody) -> Result<(BufferedBody, Bytes), Rejection> {
+async fn read_body(
+    routed: &RoutedRequest<'_, '_>,
+    inbound: InboundBody,
+) -> Result<(BufferedBody, Bytes), Rejection> {
     let (context, headers) = (routed.context, routed.request.headers());
     let mut codings = headers.get_all(CONTENT_ENCODING).iter();
     if !inbound.is_end_stream() && codings.any(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"identity"))
@@ -106,14 +109,7 @@ async fn read_body(routed: &RoutedRequest<'_, '_>, inbound: InboundBody) -> Resu
     }
     let bytes_max = BODY_BYTES_MAX
         .min(routed.route.body_bytes_max().unwrap_or(u64::MAX))
-        .min(
-            context
-                .shared()
-                .config()
-                .proxy
-                .body_bytes_max
-                .unwrap_or(u64::MAX),
-        )
+        .min(context.shared().config().proxy.body_bytes_max.unwrap_or(u64::MAX))
         .min(context.connection.worker().memory().waiting_bytes_max());
     match BufferedBody::read(inbound, context.connection, bytes_max).await {
         Ok(read) => read.ok_or_else(|| context.reject_for_memory()),
@@ -124,7 +120,10 @@ async fn read_body(routed: &RoutedRequest<'_, '_>, inbound: InboundBody) -> Resu
         Err(BodyError::TooSlow) => Err(Rejection::Protocol(Violation::BodyTooSlow)),
         Err(_) => {
             let violation = context.connection.io_state().violation();
-            Err(violation.map_or(Rejection::Upstream(UpstreamError::ClientGone), Rejection::Protocol))
+            Err(violation.map_or(
+                Rejection::Upstream(UpstreamError::ClientGone),
+                Rejection::Protocol,
+            ))
         }
     }
 }
@@ -154,7 +153,10 @@ fn select_destination<'c>(
             "`{key}` is not supported, because access or limits depend on `model`"
         )));
     }
-    let model = call.model.as_deref().ok_or_else(|| invalid(LlmRequestError::NoModel))?;
+    let model = call
+        .model
+        .as_deref()
+        .ok_or_else(|| invalid(LlmRequestError::NoModel))?;
     if !llm.lists_models() {
         return Ok(routed.next_destination());
     }

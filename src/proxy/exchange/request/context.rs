@@ -14,7 +14,7 @@ use hyper::body::Body as _;
 use super::{forward_auth, validate};
 use crate::client_ip::{X_FORWARDED_FOR, client_ip, single_address};
 use crate::connection::Connection;
-use crate::local_reply::{ReplyFormat, Rejection};
+use crate::local_reply::{Rejection, ReplyFormat};
 use crate::protocol::body::InboundBody;
 use crate::protocol::headers::hop_by_hop;
 use crate::protocol::headers::sanitize::{drop_untrusted, drop_with_aliases};

@@ -26,8 +26,8 @@ pub(crate) fn restore_original<B>(
         ));
     }
     let headers = request.headers();
-    let [Some(method), Some(host), Some(uri)] =
-        ["x-forwarded-method", "x-forwarded-host", "x-forwarded-uri"].map(|name| single_header(headers, name))
+    let [Some(method), Some(host), Some(uri)] = ["x-forwarded-method", "x-forwarded-host", "x-forwarded-uri"]
+        .map(|name| single_header(headers, name))
     else {
         return Err(Rejection::BadRequest(
             "forward auth requires exactly one X-Forwarded-Method, X-Forwarded-Host and X-Forwarded-Uri header",

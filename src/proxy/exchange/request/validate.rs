@@ -106,7 +106,8 @@ fn check_target<B>(request: &Request<B>) -> Result<(), Rejection> {
         return Ok(());
     }
     let target = request.uri().path_and_query().map_or("", PathAndQuery::as_str);
-    target::check_relative(request.method().as_str().as_bytes(), target.as_bytes()).map_err(Rejection::Protocol)
+    target::check_relative(request.method().as_str().as_bytes(), target.as_bytes())
+        .map_err(Rejection::Protocol)
 }
 
 /// Rejects any `Expect` value other than `100-continue`. The header is ignored in HTTP/1.0 (RFC 9110 §10.1.1).

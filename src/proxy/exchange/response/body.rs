@@ -14,10 +14,10 @@ use crate::connection::RequestGuard;
 use crate::protocol::body::BodyProgress;
 use crate::protocol::headers::sanitize::drop_forbidden_trailers;
 use crate::protocol::headers::writer::HeaderLines;
-use crate::rate_limit::metering::{ExchangeEnd, Estimate, Meter};
+use crate::rate_limit::metering::{Estimate, ExchangeEnd, Meter};
 use crate::telemetry::access_log::AccessEntry;
 use crate::telemetry::metrics::UpstreamFailure;
-use crate::upstream::{UpstreamResponse, UpstreamBody, TransportError, Lease, BodyTimeoutError, BodyTimer};
+use crate::upstream::{BodyTimeoutError, BodyTimer, Lease, TransportError, UpstreamBody, UpstreamResponse};
 
 /// The body of a response to a client. The request counts as in flight until this is dropped.
 pub(crate) struct ResponseBody {
@@ -129,7 +129,10 @@ impl ResponseBody {
         };
         let ending = ending(&self.source, frame.as_ref());
         let data = frame.iter().flatten().find_map(Frame::data_ref);
-        let filtered = meter.scan(data.map_or(&[], |data| data), ending == Some(ExchangeEnd::Complete));
+        let filtered = meter.scan(
+            data.map_or(&[], |data| data),
+            ending == Some(ExchangeEnd::Complete),
+        );
         ending.into_iter().for_each(|ending| meter.settle(ending));
         match filtered {
             Some(bytes) if !bytes.is_empty() => *polled = Poll::Ready(Some(Ok(Frame::data(bytes)))),
@@ -196,8 +199,12 @@ impl Body for ResponseBody {
 
     fn size_hint(&self) -> SizeHint {
         match &self.source {
-            ResponseSource::Local(text) => SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64)),
-            ResponseSource::Upstream(..) if self.meter.as_ref().is_some_and(|meter| meter.removes_usage()) => {
+            ResponseSource::Local(text) => {
+                SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64))
+            }
+            ResponseSource::Upstream(..)
+                if self.meter.as_ref().is_some_and(|meter| meter.removes_usage()) =>
+            {
                 SizeHint::new()
             }
             ResponseSource::Upstream(content, ..) => content.size_hint(),
@@ -215,7 +222,10 @@ impl Drop for ResponseBody {
 }
 
 /// Returns how the response has ended, if `frame` is the last of `source`.
-pub(crate) fn ending(source: &ResponseSource, frame: Option<&Result<Frame<Bytes>, ResponseError>>) -> Option<ExchangeEnd> {
+pub(crate) fn ending(
+    source: &ResponseSource,
+    frame: Option<&Result<Frame<Bytes>, ResponseError>>,
+) -> Option<ExchangeEnd> {
     match frame {
         Some(Ok(frame)) if !source.is_end_stream() && !frame.is_trailers() => None,
         Some(Ok(_)) | None => Some(ExchangeEnd::Complete),
@@ -311,7 +321,8 @@ fn record_failure(lease: &mut Option<Lease>, failure: UpstreamFailure) {
     if request.is_some_and(BodyProgress::is_client_error) {
         return;
     }
-    let waits = failure == UpstreamFailure::BodyTimeout && request.is_some_and(BodyProgress::waits_for_client);
+    let waits =
+        failure == UpstreamFailure::BodyTimeout && request.is_some_and(BodyProgress::waits_for_client);
     if !waits {
         lease.record_failure();
     }

@@ -11,7 +11,7 @@ use weir_config::HeaderCase;
 use weir_core::decide::headers::HeaderSink as _;
 
 use super::body::ResponseBody;
-use super::reply::{ClientResponse, LocalReply, ForwardedResponse, ResponseOrigin};
+use super::reply::{ClientResponse, ForwardedResponse, LocalReply, ResponseOrigin};
 use crate::connection::{RequestGuard, Tunnel};
 use crate::exchange::report::RequestReport;
 use crate::exchange::request::context::RequestContext;
@@ -26,7 +26,11 @@ use crate::upstream::UpstreamResponse;
 
 impl ClientResponse {
     /// Builds the client's response from `reply`. The request counts as in flight until the body is dropped.
-    pub(crate) fn new(reply: Result<ForwardedResponse, LocalReply>, report: &RequestReport<'_>, in_flight: RequestGuard) -> Self {
+    pub(crate) fn new(
+        reply: Result<ForwardedResponse, LocalReply>,
+        report: &RequestReport<'_>,
+        in_flight: RequestGuard,
+    ) -> Self {
         let context = report.context();
         match reply {
             Ok(upstream) => Self {
@@ -121,7 +125,11 @@ impl ClientResponse {
 }
 
 /// Converts an upstream's response to the client's response.
-fn from_upstream(upstream: ForwardedResponse, context: &RequestContext<'_>, mut in_flight: RequestGuard) -> Response<ResponseBody> {
+fn from_upstream(
+    upstream: ForwardedResponse,
+    context: &RequestContext<'_>,
+    mut in_flight: RequestGuard,
+) -> Response<ResponseBody> {
     let ForwardedResponse {
         reply: UpstreamResponse { mut response, lease },
         upgrade,
@@ -175,7 +183,10 @@ fn from_upstream(upstream: ForwardedResponse, context: &RequestContext<'_>, mut 
         fields.set_unique(&X_WEIR_UPSTREAM_REQUEST_ID, &id);
     }
     fields.set_number(&X_WEIR_PROXY_LATENCY, millis(times.sent_at - context.started));
-    fields.set_count(&X_WEIR_UPSTREAM_LATENCY, millis(times.received_at - times.sent_at));
+    fields.set_count(
+        &X_WEIR_UPSTREAM_LATENCY,
+        millis(times.received_at - times.sent_at),
+    );
     response.body_mut().lines = lines.unwrap_or_default();
     response
 }

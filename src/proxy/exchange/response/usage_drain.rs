@@ -9,7 +9,7 @@ use std::time::Duration;
 use weir_node::admission::Slots;
 
 use super::body::{ResponseSource, ending};
-use crate::rate_limit::metering::{ExchangeEnd, Estimate, Meter};
+use crate::rate_limit::metering::{Estimate, ExchangeEnd, Meter};
 use crate::telemetry::access_log::AccessEntry;
 
 /// The wait for the usage once the model has finished. Providers send it within milliseconds, but a proxy may first count tokens.

@@ -85,7 +85,8 @@ impl Http2Body {
         };
         let polled = frames.poll_frame(cx);
         if std::mem::take(&mut self.expects_continue) && polled.is_pending() {
-            self.responder.send_interim(StatusCode::CONTINUE, HeaderMap::new());
+            self.responder
+                .send_interim(StatusCode::CONTINUE, HeaderMap::new());
         }
         polled
     }

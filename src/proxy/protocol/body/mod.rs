@@ -19,10 +19,10 @@ mod replay;
 pub(crate) mod request;
 mod upload;
 
-pub(crate) use discard::{DISCARDED_BYTES_MAX, CLOSING_TIMEOUT, LINGER_TIMEOUT, discard};
+pub(crate) use discard::{CLOSING_TIMEOUT, DISCARDED_BYTES_MAX, LINGER_TIMEOUT, discard};
 pub(crate) use error::BodyError;
-pub(crate) use inbound::{BodySource, InboundBody, Http1Body, Http2Body};
+pub(crate) use inbound::{BodySource, Http1Body, Http2Body, InboundBody};
 pub(crate) use min_rate::RateCheck;
-pub(crate) use replay::{ReplayBuffer, ReplayBody};
+pub(crate) use replay::{ReplayBody, ReplayBuffer};
 pub(crate) use request::{BodyProgress, RequestBody};
 pub(crate) use upload::{ClientBody, UploadMonitor, Uploads};

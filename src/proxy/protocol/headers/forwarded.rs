@@ -12,7 +12,7 @@ use weir_config::{ClientIpHeader, ProxyConfig, UrlScheme};
 use weir_core::decide::headers::HeaderSink as _;
 
 use super::hop_by_hop::remove_all;
-use super::writer::{HeaderWriter, HeaderLines};
+use super::writer::{HeaderLines, HeaderWriter};
 use crate::transport::tls::ClientCertificate;
 
 pub(crate) const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
@@ -238,7 +238,12 @@ mod tests {
         peer
     }
 
-    fn forwarded_headers(setting: &str, address: &str, tls: bool, sent: &[(&'static str, &str)]) -> Vec<String> {
+    fn forwarded_headers(
+        setting: &str,
+        address: &str,
+        tls: bool,
+        sent: &[(&'static str, &str)],
+    ) -> Vec<String> {
         let peer = peer(setting, address, tls);
         let mut headers = HeaderMap::new();
         for (name, value) in sent {

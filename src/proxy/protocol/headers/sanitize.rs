@@ -113,7 +113,8 @@ fn is_alias(name: &str) -> bool {
     let same = |(a, b): (u8, u8)| a == b || (b == b'-' && is_symbol(a));
     let has_prefix = |known: &str| name.len() >= known.len() && name.bytes().zip(known.bytes()).all(same);
     let is_protected = |known: &&str| name.len() == known.len() && has_prefix(known);
-    (has_prefix(FORWARDED_PREFIX) && !name.starts_with(FORWARDED_PREFIX)) || PROTECTED.iter().any(is_protected)
+    (has_prefix(FORWARDED_PREFIX) && !name.starts_with(FORWARDED_PREFIX))
+        || PROTECTED.iter().any(is_protected)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use hyper::body::{Frame, SizeHint};
 
-use super::chunk::{ChunkScanner, ChunkPart};
+use super::chunk::{ChunkPart, ChunkScanner};
 use super::limits::Limits;
 use super::violation::Violation;
 

@@ -75,7 +75,7 @@ impl ChunkScanner {
 
     /// The part of the body that the next byte belongs to.
     pub(super) fn part(&self) -> ChunkPart {
-        use State::{Data, EndLf, FieldLf, FieldName, FieldStart, FieldValue, Done};
+        use State::{Data, Done, EndLf, FieldLf, FieldName, FieldStart, FieldValue};
         match self.state {
             Data => ChunkPart::Data,
             FieldStart | FieldName | FieldValue | FieldLf | EndLf | Done => ChunkPart::Trailers,
@@ -121,9 +121,9 @@ impl ChunkScanner {
 
     fn step(&mut self, state: State, byte: u8, limits: &Limits) -> Result<State, Violation> {
         use State::{
-            AfterName, AfterQuoted, BeforeSemicolon, Data, DataCr, DataLf, EndLf, ExtensionName,
-            ExtensionStart, FieldLf, FieldName, FieldStart, FieldValue, Done, Quoted, QuotedPair, Size,
-            SizeLf, Value, ValueStart,
+            AfterName, AfterQuoted, BeforeSemicolon, Data, DataCr, DataLf, Done, EndLf, ExtensionName,
+            ExtensionStart, FieldLf, FieldName, FieldStart, FieldValue, Quoted, QuotedPair, Size, SizeLf,
+            Value, ValueStart,
         };
         match state {
             Size => self.size_byte(byte, limits),
@@ -206,7 +206,7 @@ impl ChunkScanner {
     }
 
     fn trailer_byte(&mut self, state: State, byte: u8, limits: &Limits) -> Result<State, Violation> {
-        use State::{EndLf, FieldLf, FieldName, FieldStart, FieldValue, Done};
+        use State::{Done, EndLf, FieldLf, FieldName, FieldStart, FieldValue};
         self.trailer_bytes += 1;
         if self.trailer_bytes > limits.head_bytes_max {
             return Err(Violation::Trailer);

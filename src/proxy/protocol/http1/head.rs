@@ -130,7 +130,8 @@ impl HeadScanner {
     }
 
     fn scan_lines(&mut self, bytes: &[u8], limits: &Limits) -> Result<Option<ScannedHead>, Violation> {
-        while let Some(more) = memchr::memchr(b'\n', bytes.get(self.progress.searched_to..).unwrap_or_default())
+        while let Some(more) =
+            memchr::memchr(b'\n', bytes.get(self.progress.searched_to..).unwrap_or_default())
         {
             let (at, end) = (self.progress.line_start, self.progress.searched_to + more);
             let line = bytes.get(at..end).unwrap_or_default();
@@ -245,7 +246,11 @@ impl HeadScanner {
     }
 
     fn finish(&self, start: StartLine) -> Result<ScannedHead, Violation> {
-        let ScanProgress { line_start: line, fields, .. } = &self.progress;
+        let ScanProgress {
+            line_start: line,
+            fields,
+            ..
+        } = &self.progress;
         Ok(ScannedHead {
             bytes: *line,
             start_line: start,

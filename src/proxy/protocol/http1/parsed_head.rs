@@ -8,7 +8,7 @@ use super::body::BodyReader;
 use super::chunk::ChunkScanner;
 use super::decoder::Decoder;
 use super::fields::Framing;
-use super::head::{ScannedHead, HeadScanner};
+use super::head::{HeadScanner, ScannedHead};
 use super::limits::Limits;
 use super::{Violation, names};
 

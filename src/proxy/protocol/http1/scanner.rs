@@ -2,7 +2,7 @@
 
 use super::chunk::ChunkScanner;
 use super::fields::Framing;
-use super::head::{ScannedHead, HeadScanner};
+use super::head::{HeadScanner, ScannedHead};
 use super::limits::Limits;
 use super::violation::Violation;
 

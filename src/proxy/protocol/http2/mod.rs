@@ -18,7 +18,7 @@ use http::{HeaderMap, HeaderValue};
 
 pub(crate) use hpack::RecentValues;
 pub(crate) use read_budget::BudgetedIo;
-pub(crate) use recv_body::{RecvBody, RecvBodies};
+pub(crate) use recv_body::{RecvBodies, RecvBody};
 pub(crate) use responder::Responder;
 pub(crate) use send_body::{BodySender, SendTimer, reset_reason};
 

@@ -196,7 +196,9 @@ impl RecvBody {
             };
             if let Some(data) = data {
                 state.stream.flow_control().release_capacity(data.len())?;
-                self.remaining = self.remaining.map(|remaining| remaining.saturating_sub(data.len() as u64));
+                self.remaining = self
+                    .remaining
+                    .map(|remaining| remaining.saturating_sub(data.len() as u64));
                 return Poll::Ready(Some(Ok(Frame::data(data))));
             }
             self.has_data = false;
@@ -212,13 +214,17 @@ impl RecvBody {
     }
 
     pub(crate) fn size_hint(&self) -> SizeHint {
-        self.remaining.map_or_else(SizeHint::default, SizeHint::with_exact)
+        self.remaining
+            .map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }
 
 impl RecvState {
     fn start_reading(&mut self) {
-        if !matches!(std::mem::replace(&mut self.phase, ReadPhase::Reading), ReadPhase::Reading) {
+        if !matches!(
+            std::mem::replace(&mut self.phase, ReadPhase::Reading),
+            ReadPhase::Reading
+        ) {
             self.connection
                 .waiting_bytes
                 .update(|total| total - self.queued_bytes);

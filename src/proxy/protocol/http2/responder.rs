@@ -68,7 +68,11 @@ impl Responder {
     ///
     /// # Errors
     /// The headers cannot be sent, and the stream is reset.
-    pub(crate) fn respond(&self, head: Response<()>, end_of_stream: bool) -> Result<SendStream<Bytes>, h2::Error> {
+    pub(crate) fn respond(
+        &self,
+        head: Response<()>,
+        end_of_stream: bool,
+    ) -> Result<SendStream<Bytes>, h2::Error> {
         let Some(mut stream) = self.lock().stream.take() else {
             return Err(Reason::STREAM_CLOSED.into());
         };

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
 use weir_config::OnMissingKey;
 use weir_core::{
-    CompositeKey, CountBy, FormEncoded, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, MissingPolicy, Rule,
-    Selector,
+    CompositeKey, CountBy, FormEncoded, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart,
+    MissingPolicy, Rule, Selector,
 };
 
 use super::RequestAttrs;
@@ -98,7 +98,11 @@ impl KeyExtractor {
 
     /// Returns the key under which the request is counted.
     #[inline]
-    pub(super) fn hash(&self, subject: &RequestAttrs<'_>, hasher: &IdentityHasher) -> Result<KeyHash, OnMissingKey> {
+    pub(super) fn hash(
+        &self,
+        subject: &RequestAttrs<'_>,
+        hasher: &IdentityHasher,
+    ) -> Result<KeyHash, OnMissingKey> {
         match self.fixed {
             Some(key) => Ok(key),
             None => self.with_identity(subject, |identity| hasher.hash(identity)),
@@ -135,7 +139,11 @@ impl KeyExtractor {
     }
 
     /// A group, a certificate and a model are identified by their text, like the headers in which upstreams receive them.
-    fn find_part<'s>(&'s self, part: &'s KeyPart, subject: &'s RequestAttrs<'_>) -> Result<Identity<'s>, KeyError> {
+    fn find_part<'s>(
+        &'s self,
+        part: &'s KeyPart,
+        subject: &'s RequestAttrs<'_>,
+    ) -> Result<Identity<'s>, KeyError> {
         let name = match part {
             KeyPart::Basic(part) => return find(part, subject, self),
             KeyPart::Group => self.groups.as_ref().and_then(|groups| groups.choose(subject)),

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName};
 use smallvec::SmallVec;
-use weir_auth::{ConsumerIndex, CONSUMER_HEADERS as CONSUMER_HEADERS};
+use weir_auth::{CONSUMER_HEADERS, ConsumerIndex};
 use weir_config::{
-    DenyReason, SelectableRule, Config, CounterNames, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
-    selector_headers, rule_headers, select,
+    Config, CounterNames, DenyReason, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
+    SelectableRule, rule_headers, select, selector_headers,
 };
 use weir_core::clients::PropertiesByRule;
 use weir_core::decide::{Charge, Rules};
@@ -253,7 +253,8 @@ impl ChargePlan {
             rules.filter_map(|(_, listed)| listed.ok()).collect()
         });
         let is_tracked = |(_, rule, _): &&IndexedRule| {
-            rule_set.traits
+            rule_set
+                .traits
                 .get(&rule.name)
                 .is_some_and(|it| it.reports_usage || it.tracks_tier)
         };
@@ -266,7 +267,9 @@ impl ChargePlan {
             quota,
             identity_headers: rule_set.identity_headers(route, read),
             global: rule_set.global.clone(),
-            is_simple: applicable.iter().all(|(_, rule, _)| rule.options.decides_plainly()),
+            is_simple: applicable
+                .iter()
+                .all(|(_, rule, _)| rule.options.decides_plainly()),
             cost_headers: applicable
                 .iter()
                 .filter_map(|(_, rule, _)| rule.options.hits.hidden())
@@ -304,7 +307,10 @@ impl ChargePlan {
 
     /// Returns the cost of this route under the rule at `rule_index`, if `hits.by_route` has one.
     pub(crate) fn route_cost(&self, rule_index: usize) -> Option<Hits> {
-        let planned = self.entries.iter().find(|planned| planned.rule_index == rule_index)?;
+        let planned = self
+            .entries
+            .iter()
+            .find(|planned| planned.rule_index == rule_index)?;
         planned.has_route_cost.then_some(planned.hits)
     }
 
@@ -322,7 +328,8 @@ impl ChargePlan {
 
     /// Returns whether the rules select, exempt and deny requests for both paths in the same way.
     pub(crate) fn treats_equally(&self, one: &str, other: &str) -> bool {
-        self.all_selectors().all(|selectors| selectors.treats_equally(one, other))
+        self.all_selectors()
+            .all(|selectors| selectors.treats_equally(one, other))
     }
 
     /// Returns whether this plan limits a request for the first of `paths` at least as strictly as `other` limits one for the
@@ -347,7 +354,9 @@ impl ChargePlan {
         let mut enforced = other
             .sets()
             .filter(|set| !set.iter().all(|planned| planned.is_shadow));
-        self.global.as_ref().is_none_or(|selectors| selectors.covers(paths))
+        self.global
+            .as_ref()
+            .is_none_or(|selectors| selectors.covers(paths))
             && enforced.all(|theirs| self.sets().any(|own| covers_set(own, theirs)))
     }
 
@@ -358,7 +367,8 @@ impl ChargePlan {
 
     /// Whether a rule selects, exempts or denies `directory` or a path in it.
     pub(crate) fn has_path_in(&self, directory: &str) -> bool {
-        self.all_selectors().any(|selectors| selectors.has_path_in(directory))
+        self.all_selectors()
+            .any(|selectors| selectors.has_path_in(directory))
     }
 
     pub(crate) fn counts_by_path(&self) -> bool {
@@ -399,7 +409,8 @@ impl ChargePlan {
     /// Returns whether any denylist selects the request, even that of a rule which another one excludes. `global` is the result
     /// of the lists that apply to all rules.
     pub(super) fn is_denylisted(&self, global: RuleMatch, subject: &RequestAttrs<'_>) -> bool {
-        let denies = |planned: &PlannedRule| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;
+        let denies =
+            |planned: &PlannedRule| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;
         global == RuleMatch::Denied || self.entries.iter().any(denies)
     }
 
@@ -412,7 +423,10 @@ impl ChargePlan {
         mut visit: impl FnMut(&Charge, &Identity<'_>),
     ) {
         for charge in charges {
-            let planned = self.entries.iter().find(|planned| planned.rule_index == charge.rule);
+            let planned = self
+                .entries
+                .iter()
+                .find(|planned| planned.rule_index == charge.rule);
             if let Some(planned) = planned {
                 // A missing key was already handled when the charges were computed.
                 let _ = planned

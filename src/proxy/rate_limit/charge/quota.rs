@@ -37,7 +37,11 @@ impl ChargePlan {
     /// Returns the first rule of each set that applies to `subject`, or `None` if a denylist rejects it.
     ///
     /// Unlike [`Self::charges`], it ignores `missing: deny`: a real request may have keys that the quota request lacks.
-    pub(crate) fn quota_charges(&self, subject: &RequestAttrs<'_>, hasher: &IdentityHasher) -> Option<Charges> {
+    pub(crate) fn quota_charges(
+        &self,
+        subject: &RequestAttrs<'_>,
+        hasher: &IdentityHasher,
+    ) -> Option<Charges> {
         let mut charges = Charges::new();
         let global = RuleSelectors::matches(self.global.as_deref(), subject);
         let selected = select(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use http::HeaderName;
 use subtle::ConstantTimeEq as _;
-use weir_auth::{ConsumerSet, ConsumerIndex};
+use weir_auth::{ConsumerIndex, ConsumerSet};
 use weir_config::{RuleDefinition, RuleMatch, RuleSelector};
 use weir_core::decide::Networks;
 use weir_core::{Selector, is_model_match};
@@ -122,7 +122,9 @@ impl SelectorSet {
                     .as_ref()
                     .is_some_and(|it| it.has_claim(name, value)),
                 RuleSelector::ClientCert(name) => subject.certificate.name.as_deref() == Some(name),
-                RuleSelector::Model(pattern) => subject.model.is_some_and(|model| is_model_match(pattern, model)),
+                RuleSelector::Model(pattern) => {
+                    subject.model.is_some_and(|model| is_model_match(pattern, model))
+                }
             })
     }
 
@@ -131,9 +133,7 @@ impl SelectorSet {
     }
 
     fn has_path(&self, path: &str) -> bool {
-        self.paths
-            .binary_search_by(|set| set.as_str().cmp(path))
-            .is_ok()
+        self.paths.binary_search_by(|set| set.as_str().cmp(path)).is_ok()
     }
 
     /// Returns whether a header selector matches. The value may be a secret, so it is compared in constant time.

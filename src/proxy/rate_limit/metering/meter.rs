@@ -8,12 +8,12 @@ use bytes::Bytes;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use weir_core::LlmTokens;
-use weir_core::decide::{Charge, SyncAction, Reservation};
+use weir_core::decide::{Charge, Reservation, SyncAction};
 
 use super::Metering;
 use super::metrics::Estimate;
 use crate::protocol::body::RequestBody;
-use crate::rate_limit::usage::{UsageScanner, UsageFilter};
+use crate::rate_limit::usage::{UsageFilter, UsageScanner};
 use crate::telemetry::access_log::{AccessEntry, Usage};
 
 /// The statuses of a proxy whose upstream was too slow: the standard one, and Cloudflare's.
@@ -185,7 +185,8 @@ impl Meter {
             tokens,
             estimated: estimate.map(Estimate::label),
         };
-        let named = |charge: &RuleCharge| Some((self.metering.rule(charge.rule_index)?.name.clone(), charge.hits));
+        let named =
+            |charge: &RuleCharge| Some((self.metering.rule(charge.rule_index)?.name.clone(), charge.hits));
         entry.add_usage(usage, self.rules.iter().filter_map(named));
     }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use http::{HeaderMap, StatusCode};
 use weir_core::decide::Rules;
 use weir_core::{RequestHits, UnixMillis};
-use weir_node::{ShardedMap, Sharded};
+use weir_node::{Sharded, ShardedMap};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::EVENT_TTL;
 

@@ -70,7 +70,9 @@ impl Metering {
     }
 
     fn rule(&self, rule_index: usize) -> Option<&MeteredRule> {
-        let at = self.rules.binary_search_by_key(&rule_index, |(rule_index, _)| *rule_index);
+        let at = self
+            .rules
+            .binary_search_by_key(&rule_index, |(rule_index, _)| *rule_index);
         Some(&self.rules[at.ok()?].1)
     }
 }

@@ -3,7 +3,7 @@
 //! It tracks only strings and nesting, and validates nothing: SDKs accept unpaired surrogates and `NaN`, so rejecting those would let a
 //! client avoid its charge through the model's output. Keys are compared as written, without decoding escapes.
 
-use super::observed::{UsageField, ObservedUsage, Position, ShortText};
+use super::observed::{ObservedUsage, Position, ShortText, UsageField};
 use super::string;
 
 /// An incremental JSON scanner, which keeps its state between the parts of a document.
@@ -133,13 +133,20 @@ impl JsonScanner {
                 self.close(observed);
             }
             b' ' | b'\t' | b'\r' | b'\n' => {}
-            _ if self.depth == 0 || matches!(self.role, Some(ValueRole::Count(_))) => self.token.push(&[byte]),
+            _ if self.depth == 0 || matches!(self.role, Some(ValueRole::Count(_))) => {
+                self.token.push(&[byte])
+            }
             _ => {}
         }
     }
 
     /// Reads up to the end of the string, and returns the remaining bytes.
-    fn scan_string<'b>(&mut self, bytes: &'b [u8], mut is_escaped: bool, observed: &mut ObservedUsage) -> &'b [u8] {
+    fn scan_string<'b>(
+        &mut self,
+        bytes: &'b [u8],
+        mut is_escaped: bool,
+        observed: &mut ObservedUsage,
+    ) -> &'b [u8] {
         let (content, rest) = string::split(bytes, &mut is_escaped);
         self.state = State::String { is_escaped };
         self.record_content(content, observed);
@@ -166,10 +173,12 @@ impl JsonScanner {
     fn end_string(&mut self, observed: &mut ObservedUsage) {
         self.state = State::Structure;
         match self.role {
-            Some(ValueRole::Model) if !self.token.bytes().is_empty() => match observed.iterations.last_mut() {
-                Some(iteration) if self.scope() == Scope::Iteration => iteration.model = self.token,
-                _ => observed.model = self.token,
-            },
+            Some(ValueRole::Model) if !self.token.bytes().is_empty() => {
+                match observed.iterations.last_mut() {
+                    Some(iteration) if self.scope() == Scope::Iteration => iteration.model = self.token,
+                    _ => observed.model = self.token,
+                }
+            }
             Some(ValueRole::EventType) => {
                 if matches!(self.token.bytes(), b"error" | b"response.failed") {
                     self.record_error(observed);
@@ -207,7 +216,9 @@ impl JsonScanner {
             _ if self.depth == 0 && self.ignored_depth == 0 && is_object => Scope::Root,
             Some(ValueRole::Delta | ValueRole::Container(Scope::Output)) => Scope::Output,
             Some(ValueRole::Container(scope)) if is_object != (scope == Scope::Iterations) => scope,
-            None if is_object && self.ignored_depth == 0 && self.scope() == Scope::Iterations => Scope::Iteration,
+            None if is_object && self.ignored_depth == 0 && self.scope() == Scope::Iterations => {
+                Scope::Iteration
+            }
             _ => {
                 self.ignored_depth = self.ignored_depth.saturating_add(1);
                 return self.token.clear();
@@ -273,7 +284,9 @@ impl JsonScanner {
             (Root, b"choices" | b"content" | b"output") => ValueRole::Container(Output),
             (Usage, b"prompt_tokens") => ValueRole::Count(UsageField::Prompt),
             (Usage | Iteration, b"input_tokens") => ValueRole::Count(UsageField::Input),
-            (Usage | Iteration, b"completion_tokens" | b"output_tokens") => ValueRole::Count(UsageField::Output),
+            (Usage | Iteration, b"completion_tokens" | b"output_tokens") => {
+                ValueRole::Count(UsageField::Output)
+            }
             (Usage | Iteration, b"cache_read_input_tokens") => ValueRole::Count(UsageField::CacheRead),
             (Usage | Iteration, b"cache_creation_input_tokens") => ValueRole::Count(UsageField::CacheWrite),
             (Usage, b"total_tokens") => ValueRole::Count(UsageField::Total),

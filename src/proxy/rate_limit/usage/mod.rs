@@ -22,8 +22,8 @@ mod tests;
 
 pub use filter::UsageFilter;
 use json::{Document, JsonScanner};
-pub use observed::{UsageField, Iteration, ObservedUsage, Position, ShortText};
-pub use request::{LlmRequest, LlmRequestError, BodyEdit};
+pub use observed::{Iteration, ObservedUsage, Position, ShortText, UsageField};
+pub use request::{BodyEdit, LlmRequest, LlmRequestError};
 
 /// The start of a line with data (HTML standard, section 9.2.6).
 const DATA: &[u8] = b"data:";

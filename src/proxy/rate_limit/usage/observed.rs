@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use weir_core::{TokenCost, LlmTokens};
+use weir_core::{LlmTokens, TokenCost};
 
 /// The typical number of bytes per token in English text and code.
 const BYTES_PER_TOKEN: u64 = 4;
@@ -88,8 +88,11 @@ impl ObservedUsage {
             Position::BetweenDocuments => is_complete,
             Position::End => true,
         };
-        let has_output =
-            self.text_bytes == 0 || self.count(UsageField::Output).or(self.count(UsageField::Total)).is_some();
+        let has_output = self.text_bytes == 0
+            || self
+                .count(UsageField::Output)
+                .or(self.count(UsageField::Total))
+                .is_some();
         self.tokens_so_far()
             .filter(|_| has_ended && has_output && !self.is_provisional)
     }
@@ -167,7 +170,10 @@ impl ObservedUsage {
         // A proxy that translates between the APIs may report the same tokens under both names.
         let cache_read = read.max(self.count(UsageField::CacheRead)).unwrap_or(0);
         let cache_write = written.max(self.count(UsageField::CacheWrite)).unwrap_or(0);
-        let (output, total) = (self.count(UsageField::Output).unwrap_or(0), self.count(UsageField::Total));
+        let (output, total) = (
+            self.count(UsageField::Output).unwrap_or(0),
+            self.count(UsageField::Total),
+        );
         let from_prompt = self
             .count(UsageField::Prompt)
             .map(|prompt| prompt.saturating_sub(cache_read + cache_write));

@@ -2,7 +2,10 @@
 
 use serde_json::{Map, Value};
 
-use super::{LlmRequest, LlmRequestError, UsageField, Iteration, ObservedUsage, Position, UsageScanner, ShortText, UsageFilter};
+use super::{
+    Iteration, LlmRequest, LlmRequestError, ObservedUsage, Position, ShortText, UsageField, UsageFilter,
+    UsageScanner,
+};
 
 type Object = Map<String, Value>;
 

@@ -172,7 +172,9 @@ impl<'j> Object<'j> {
         if !written.is_ascii() || written.contains(&b'\\') {
             let decoded = serde_json::from_slice::<String>(&self.json[key.start - 1..=key.end]);
             // Go's parser folds `ſ` to `s`, and the Kelvin sign to `k`.
-            let folded = decoded.map_err(|_| LlmRequestError::Syntax(key.start))?.to_uppercase();
+            let folded = decoded
+                .map_err(|_| LlmRequestError::Syntax(key.start))?
+                .to_uppercase();
             name = folded.to_lowercase().into_bytes().into();
         }
         let mut known = KEYS.iter().zip(&mut self.values);

@@ -385,7 +385,10 @@ fn a_request_that_cannot_be_metered_or_that_parsers_read_differently_is_rejected
         &named(257),
     ] {
         assert!(
-            matches!(LlmRequest::scan(body.as_bytes()), Err(LlmRequestError::Type("model", _))),
+            matches!(
+                LlmRequest::scan(body.as_bytes()),
+                Err(LlmRequestError::Type("model", _))
+            ),
             "{body}"
         );
     }

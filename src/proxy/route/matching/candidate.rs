@@ -65,8 +65,14 @@ impl MatchCandidate {
 /// Returns whether a request meets the header and query parts of `conditions`.
 #[inline]
 pub(crate) fn meets_conditions(conditions: &RouteMatch, headers: &HeaderMap, query: &str) -> bool {
-    conditions.headers.iter().all(|header| matches_header(header, headers))
-        && conditions.query.iter().all(|parameter| matches_query(parameter, query))
+    conditions
+        .headers
+        .iter()
+        .all(|header| matches_header(header, headers))
+        && conditions
+            .query
+            .iter()
+            .all(|parameter| matches_query(parameter, query))
 }
 
 fn matches_header(condition: &HeaderMatch, headers: &HeaderMap) -> bool {

@@ -99,7 +99,9 @@ impl Search<'_> {
     /// longest prefix.
     fn descend(&self, node: &TrieNode, mut rest: Split<'_, char>) -> Option<usize> {
         let deeper = match rest.next() {
-            None => self.first_match(&node.exact).or_else(|| self.first_match(self.patterns)),
+            None => self
+                .first_match(&node.exact)
+                .or_else(|| self.first_match(self.patterns)),
             Some(segment) => match node.children.get(segment) {
                 Some(child) => self.descend(child, rest),
                 None => self.first_match(self.patterns),
@@ -127,7 +129,9 @@ impl TrieNode {
     fn partial_mut(&mut self, part: &str) -> &mut Vec<usize> {
         let known = self.partial.iter().position(|(other, _)| **other == *part);
         let at = known.unwrap_or_else(|| {
-            let at = self.partial.partition_point(|(other, _)| other.len() > part.len());
+            let at = self
+                .partial
+                .partition_point(|(other, _)| other.len() > part.len());
             self.partial.insert(at, (part.into(), Vec::new()));
             at
         });

@@ -9,7 +9,12 @@ use crate::route::state::RouteState;
 
 /// Returns whether no interpretation of the raw path `sent` can bypass a route or a rule. `route` matches the normalized path.
 #[cold]
-pub(crate) fn may_keep_dots(sent: &str, request: &MatchInput<'_>, route: &RouteState, router: &Router) -> bool {
+pub(crate) fn may_keep_dots(
+    sent: &str,
+    request: &MatchInput<'_>,
+    route: &RouteState,
+    router: &Router,
+) -> bool {
     let Some((directory, has_parent)) = confining_directory(sent, request.path) else {
         return false;
     };

@@ -27,7 +27,8 @@ pub(crate) fn are_harmless<'c>(
                 let paths = [(hit.path, &**path.normal()), (read.path, &*variant)];
                 hit.route == read.route
                     && route.destinations().all(|one| {
-                        one.charge_plan.treats_equally(path.normal(), &variant) && one.action.rewrites_equally(paths)
+                        one.charge_plan.treats_equally(path.normal(), &variant)
+                            && one.action.rewrites_equally(paths)
                     })
             }
             (None, None) => true,

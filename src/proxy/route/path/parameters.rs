@@ -4,7 +4,7 @@
 //! without its parameters, whichever applies the restrictions of all interpretations.
 
 use weir_config::request::path::{
-    EscapedSlashes, RequestPath, RawPath, last_parameter, normalize, parameter_variants, with_leading_slash,
+    EscapedSlashes, RawPath, RequestPath, last_parameter, normalize, parameter_variants, with_leading_slash,
     without_parameters,
 };
 use weir_config::{Forward, PathChange, PathMatch, RouteAction, RouteConfig, literal_prefix};
@@ -217,7 +217,11 @@ impl PathVariant<'_> {
             }
             None => path.to_owned(),
         };
-        Some(normalize(&with_leading_slash(&changed), slashes).ok()?.into_owned())
+        Some(
+            normalize(&with_leading_slash(&changed), slashes)
+                .ok()?
+                .into_owned(),
+        )
     }
 }
 

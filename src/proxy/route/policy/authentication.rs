@@ -3,8 +3,8 @@
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Method};
 use weir_auth::{
-    AccessList, AuthConfig, Caller, ConsumerIndex, CONSUMER_HEADERS, AuthRequest, AuthRejection, CredentialSource, TokenRejection,
-    TokenPolicy, AuthFailure,
+    AccessList, AuthConfig, AuthFailure, AuthRejection, AuthRequest, CONSUMER_HEADERS, Caller, ConsumerIndex,
+    CredentialSource, TokenPolicy, TokenRejection,
 };
 use weir_config::{CredentialType, RouteConfig};
 use weir_core::UnixMillis;
@@ -92,9 +92,12 @@ impl RouteAuth {
         if !self.access.admits(caller) {
             return None;
         }
-        let is_accepted = |source: &&CredentialSource| CredentialType::from_source(source).is_in(&self.sources);
+        let is_accepted =
+            |source: &&CredentialSource| CredentialType::from_source(source).is_in(&self.sources);
         let sources: Vec<_> = other.sources.iter().filter(is_accepted).cloned().collect();
-        if sources.len() == other.sources.len() && (other.token_policy.is_none() || other.token_policy == self.token_policy) {
+        if sources.len() == other.sources.len()
+            && (other.token_policy.is_none() || other.token_policy == self.token_policy)
+        {
             return Some(caller.clone());
         }
         let again = self.verify_in(&sources, directory, credentials, now).ok()?;
@@ -182,7 +185,10 @@ impl RouteAuth {
 }
 
 /// Returns `target` without the query parameters of `sources`, or `None` if it has none of them.
-pub(crate) fn without_credentials(sources: &[CredentialSource], target: &PathAndQuery) -> Option<PathAndQuery> {
+pub(crate) fn without_credentials(
+    sources: &[CredentialSource],
+    target: &PathAndQuery,
+) -> Option<PathAndQuery> {
     let mut query = None;
     for source in sources {
         let shown = query.as_deref().or(target.query()).unwrap_or_default();

@@ -56,8 +56,13 @@ impl Cors {
             .as_ref()
             .or(request.get(ACCESS_CONTROL_REQUEST_HEADERS));
         // Browsers take a literal `*` as a method name if the request has credentials.
-        let methods = self.methods.as_ref().or(request.get(ACCESS_CONTROL_REQUEST_METHOD));
-        let private = request.get(REQUEST_PRIVATE_NETWORK).filter(|value| *value == TRUE);
+        let methods = self
+            .methods
+            .as_ref()
+            .or(request.get(ACCESS_CONTROL_REQUEST_METHOD));
+        let private = request
+            .get(REQUEST_PRIVATE_NETWORK)
+            .filter(|value| *value == TRUE);
         let private = private.filter(|_| self.config.private_network);
         for (name, value) in [
             (ACCESS_CONTROL_ALLOW_METHODS, methods),
@@ -91,7 +96,8 @@ impl Cors {
         };
         // Without this, a cache could serve one origin the response for another.
         headers.append(VARY, HeaderValue::from_name(ORIGIN));
-        let Some(origin) = origin.filter(|origin| allowed.iter().any(|one| matches_origin(one, origin))) else {
+        let Some(origin) = origin.filter(|origin| allowed.iter().any(|one| matches_origin(one, origin)))
+        else {
             return;
         };
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());

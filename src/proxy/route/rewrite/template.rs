@@ -6,7 +6,7 @@ use http::{HeaderMap, HeaderValue};
 use weir_auth::Caller;
 use weir_config::request::path::{last_parameter, without_parameters};
 use weir_config::{
-    Changes, TemplateContext, HeaderChanges, PathMatch, Pattern, QueryChanges, RouteMatch, Template,
+    Changes, HeaderChanges, PathMatch, Pattern, QueryChanges, RouteMatch, Template, TemplateContext,
 };
 
 /// The templates in a route's header and query changes, which are expanded for each request.

@@ -129,7 +129,10 @@ fn kong_route(routes: &[KongRoute], base: &str, request: &Request) -> Option<(us
     Some((at, format!("{}{slash}{rest}", base.trim_end_matches('/'))))
 }
 
-fn subset<T: Clone + std::fmt::Debug + 'static>(items: Vec<T>, len_max: usize) -> impl Strategy<Value = Vec<T>> {
+fn subset<T: Clone + std::fmt::Debug + 'static>(
+    items: Vec<T>,
+    len_max: usize,
+) -> impl Strategy<Value = Vec<T>> {
     let len_min = 0;
     prop::sample::subsequence(items, len_min..=len_max)
 }

@@ -16,7 +16,10 @@ fn listeners(names: &[&str]) -> Vec<ListenerConfig> {
 }
 
 /// Returns the routes that apply to `listener`, each with its index in `routes`.
-fn listener_routes<'r>(routes: &'r [RouteConfig], listener: &ListenerConfig) -> Vec<(usize, &'r RouteConfig)> {
+fn listener_routes<'r>(
+    routes: &'r [RouteConfig],
+    listener: &ListenerConfig,
+) -> Vec<(usize, &'r RouteConfig)> {
     let applies = |route: &RouteConfig| {
         let is_named = |name: &String| Some(name) == listener.name.as_ref();
         route.listeners.is_empty() || route.listeners.iter().any(is_named)

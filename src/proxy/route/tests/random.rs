@@ -61,8 +61,12 @@ fn host_rank(host: &HostMatch, requested: &str) -> Option<(u8, usize)> {
             .split_once('.')
             .filter(|(_, parent)| parent == name)
             .map(|_| (3, name.len())),
-        HostMatch::Below(name) => requested.ends_with(&format!(".{name}")).then_some((2, name.len())),
-        HostMatch::Above(name) => requested.starts_with(&format!("{name}.")).then_some((1, name.len())),
+        HostMatch::Below(name) => requested
+            .ends_with(&format!(".{name}"))
+            .then_some((2, name.len())),
+        HostMatch::Above(name) => requested
+            .starts_with(&format!("{name}."))
+            .then_some((1, name.len())),
     }
 }
 

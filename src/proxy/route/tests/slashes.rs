@@ -1,7 +1,7 @@
 //! Tests encoded slashes on random routes against the ways in which servers interpret them.
 
 use proptest::prelude::*;
-use weir_config::request::path::{RequestPath, RawPath};
+use weir_config::request::path::{RawPath, RequestPath};
 
 use super::random::{expected_route, route};
 use super::*;

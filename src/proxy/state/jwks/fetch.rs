@@ -12,7 +12,7 @@ use hyper_util::rt::TokioIo;
 use thiserror::Error;
 use tokio::io::AsyncReadExt as _;
 use tokio::task::JoinSet;
-use weir_auth::{DiscoveryError, JwksUrl, EmptyJwks, JwksCache, TOKEN_BYTES_MAX};
+use weir_auth::{DiscoveryError, EmptyJwks, JwksCache, JwksUrl, TOKEN_BYTES_MAX};
 use weir_io::connector::Connector;
 
 use crate::transport::socket::Socket;
@@ -122,9 +122,7 @@ async fn bearer_token(path: &Path) -> io::Result<HeaderValue> {
 async fn client_tls(ca: Option<PathBuf>) -> Result<ClientTls, FetchError> {
     let load = move || {
         let options = ClientTlsOptions {
-            trust: ca
-                .as_deref()
-                .map_or(ServerTrust::System, ServerTrust::CaFile),
+            trust: ca.as_deref().map_or(ServerTrust::System, ServerTrust::CaFile),
             identity: None,
             http2: false,
         };

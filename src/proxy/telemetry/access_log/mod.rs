@@ -58,7 +58,9 @@ impl AccessLog {
             AccessLogPath::Stdout => Output::start(OUTPUT_OPTIONS, output::stdout()?),
             AccessLogPath::Stderr => Output::start(OUTPUT_OPTIONS, io::stderr()),
             AccessLogPath::File(path) => {
-                Output::start_reopening(OUTPUT_OPTIONS, file::open(&path)?, move || Some(file::open(&path)))
+                Output::start_reopening(OUTPUT_OPTIONS, file::open(&path)?, move || {
+                    Some(file::open(&path))
+                })
             }
         };
         Ok(Some(Self::new(Arc::new(output?), format, config)))

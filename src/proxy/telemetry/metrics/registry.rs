@@ -9,7 +9,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use weir_auth::{JwksCache, TokenRejection};
 use weir_config::RouteConfig;
 use weir_node::admission::{LATENCY_BUCKETS, WaitOutcome};
-use weir_node::{DecisionCounts, DenialStats, ShardedMap, Sharded};
+use weir_node::{DecisionCounts, DenialStats, Sharded, ShardedMap};
 use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
 use weir_telemetry::problem::Problems;
 
@@ -163,7 +163,11 @@ impl ProxyMetrics {
             "Requests that left a rule's queue: served, timed_out (denied) or client_gone",
             |it, to| {
                 let counts = it.decisions.waits().queues().outcomes();
-                for end in [WaitOutcome::Served, WaitOutcome::TimedOut, WaitOutcome::ClientGone] {
+                for end in [
+                    WaitOutcome::Served,
+                    WaitOutcome::TimedOut,
+                    WaitOutcome::ClientGone,
+                ] {
                     to.labeled([end.label()], counts[end as usize]);
                 }
             },

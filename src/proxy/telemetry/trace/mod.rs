@@ -84,7 +84,8 @@ impl RequestTracer {
         is_trusted: bool,
         rng: &mut impl Rng,
     ) -> Option<Box<RequestSpan>> {
-        let parent = TraceContextPropagator::new().extract_with_context(&Context::new(), &HeaderExtractor(headers));
+        let parent =
+            TraceContextPropagator::new().extract_with_context(&Context::new(), &HeaderExtractor(headers));
         let incoming = parent.span().span_context().clone();
         let is_sampled = match is_trusted && incoming.is_valid() {
             true => incoming.is_sampled(),

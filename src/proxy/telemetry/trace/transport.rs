@@ -45,7 +45,10 @@ impl Transport {
             authority.host().trim_matches(['[', ']']),
             authority.port_u16().unwrap_or(80),
         );
-        let stream = match Connector::new(&self.name_servers).connect_http(host, port).await? {
+        let stream = match Connector::new(&self.name_servers)
+            .connect_http(host, port)
+            .await?
+        {
             HttpConnection::Direct(stream) => {
                 *request.uri_mut() = uri.path().try_into()?;
                 stream

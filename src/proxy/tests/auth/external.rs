@@ -198,11 +198,7 @@ async fn forged_copies_reach_neither_the_service_nor_the_trailers() {
 
 #[tokio::test]
 async fn load_balancing_hashes_the_copied_header() {
-    let (a, b, (service, _requests)) = (
-        Upstream::echo().await,
-        Upstream::echo().await,
-        service().await,
-    );
+    let (a, b, (service, _requests)) = (Upstream::echo().await, Upstream::echo().await, service().await);
     let yaml = format!(
         "  - {{name: auth, targets: 'http://{}'}}\n  \
          - {{name: pool, balance: 'hash:header:x-user', targets: ['http://{}', 'http://{}']}}\n\

@@ -11,9 +11,9 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
-use super::jwt::{get, final_status};
-use crate::tests::access_log::{with_access_log, next};
-use crate::tests::downstream::tls::{TestCa, CertAndKey};
+use super::jwt::{final_status, get};
+use crate::tests::access_log::{next, with_access_log};
+use crate::tests::downstream::tls::{CertAndKey, TestCa};
 use crate::tests::*;
 
 const ISSUER: &str = "https://id.test/";

@@ -1,6 +1,6 @@
 //! Listeners behind a load balancer that sends the PROXY protocol.
 
-use super::tls::{TestCa, ONE_CERT};
+use super::tls::{ONE_CERT, TestCa};
 use crate::telemetry::metrics::labels::TransportFailure;
 use crate::tests::*;
 

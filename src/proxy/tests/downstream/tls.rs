@@ -224,7 +224,8 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
         certificate("exact", ""),
         certificate("named", ", hosts: [Named.test, '*.named.test']"),
     ];
-    let (gateway, _upstream) = tls_gateway(&authority, &format!("certificates: [{}]", all.join(", ")), "").await;
+    let (gateway, _upstream) =
+        tls_gateway(&authority, &format!("certificates: [{}]", all.join(", ")), "").await;
     within(async {
         for (host, expected) in [
             ("first.test", &first),
@@ -291,10 +292,16 @@ async fn of_two_certificates_for_a_name_a_client_gets_one_that_it_can_check() {
         .unwrap();
     let mut client = authority.client();
     within(async {
-        assert_eq!(server_cert(&client.connect(&gateway, "a.test").await.unwrap()), common);
+        assert_eq!(
+            server_cert(&client.connect(&gateway, "a.test").await.unwrap()),
+            common
+        );
         client.schemes = Some(&all[only..=only]);
         client.versions = TLS13_ONLY;
-        assert_eq!(server_cert(&client.connect(&gateway, "a.test").await.unwrap()), other);
+        assert_eq!(
+            server_cert(&client.connect(&gateway, "a.test").await.unwrap()),
+            other
+        );
     })
     .await;
 }

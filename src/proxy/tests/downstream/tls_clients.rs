@@ -7,7 +7,7 @@ use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio_rustls::rustls::HandshakeKind;
 
-use super::tls::{TestCa, GET, ONE_CERT, replace, connect_tls, tls_gateway};
+use super::tls::{GET, ONE_CERT, TestCa, connect_tls, replace, tls_gateway};
 use crate::telemetry::metrics::labels::{ReloadOutcome, TransportFailure};
 use crate::tests::*;
 
@@ -99,7 +99,10 @@ async fn a_required_certificate_is_checked_and_told_of() {
             client.send(FORGED_REQUEST).await;
             let forwarded_cert = forwarded_cert(&client.receive().await).unwrap();
             let expected = ";Subject=\"CN=client.test\";DNS=client.test;URI=spiffe://weir.test/client";
-            assert!(forwarded_cert.starts_with("Hash=") && forwarded_cert.ends_with(expected), "{forwarded_cert}");
+            assert!(
+                forwarded_cert.starts_with("Hash=") && forwarded_cert.ends_with(expected),
+                "{forwarded_cert}"
+            );
             // A session that was resumed would not be checked against the authority again.
             assert_eq!(
                 client.stream.get_ref().1.handshake_kind(),
@@ -180,13 +183,21 @@ async fn a_changed_authority_decides_about_new_connections() {
     within(async {
         let mut client = after.connect(&gateway, "a.test").await.unwrap();
         client.send(GET).await;
-        assert!(forwarded_cert(&client.receive().await).unwrap().contains("CN=after"));
+        assert!(
+            forwarded_cert(&client.receive().await)
+                .unwrap()
+                .contains("CN=after")
+        );
         if let Ok(mut client) = before.connect(&gateway, "a.test").await {
             let _ = client.stream.write_all(GET.as_bytes()).await;
             assert!(client.is_at_end().await, "{:?}", client.unread);
         }
         running.send(GET).await;
-        assert!(forwarded_cert(&running.receive().await).unwrap().contains("CN=before"));
+        assert!(
+            forwarded_cert(&running.receive().await)
+                .unwrap()
+                .contains("CN=before")
+        );
     })
     .await;
 }

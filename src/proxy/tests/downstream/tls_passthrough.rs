@@ -1,6 +1,6 @@
 //! TLS passthrough, with a second gateway as the backend that terminates TLS.
 
-use super::tls::{TestCa, GET, connect_tls, connect_tls_at, tls_gateway, server_cert};
+use super::tls::{GET, TestCa, connect_tls, connect_tls_at, server_cert, tls_gateway};
 use crate::tests::*;
 
 const OWN: &str = "certificates: [{cert: FOLDER/own.pem, key: FOLDER/own.key}]";
@@ -42,7 +42,11 @@ async fn the_server_name_decides_who_terminates_tls() {
         client.send(&GET.replace("a.test", host)).await;
         assert_eq!(within(client.receive()).await.status(), 200, "{host}");
     }
-    assert!(within(connect_tls(&connector, &front, "denied.test")).await.is_err());
+    assert!(
+        within(connect_tls(&connector, &front, "denied.test"))
+            .await
+            .is_err()
+    );
 }
 
 #[tokio::test]

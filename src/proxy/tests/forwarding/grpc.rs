@@ -5,7 +5,7 @@ use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full};
 
 use crate::telemetry::metrics::labels::RefusalReason;
-use crate::tests::access_log::{with_access_log, next};
+use crate::tests::access_log::{next, with_access_log};
 use crate::tests::*;
 
 /// Makes a call, and returns the HTTP status, the headers, and whether they ended the stream.

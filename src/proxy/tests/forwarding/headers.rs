@@ -30,8 +30,15 @@ async fn an_upstream_compresses_as_it_would_without_a_gateway_unless_it_is_to_kn
             let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\n{sent}\r\n");
             let response = gateway.send(&request).await;
-            assert_eq!(echoed_head(&response).field("via").as_deref(), expected, "{proxy}{sent}");
-            assert_eq!(echoed_head(&response).field("accept-encoding").as_deref(), Some("gzip"));
+            assert_eq!(
+                echoed_head(&response).field("via").as_deref(),
+                expected,
+                "{proxy}{sent}"
+            );
+            assert_eq!(
+                echoed_head(&response).field("accept-encoding").as_deref(),
+                Some("gzip")
+            );
             assert_eq!(response.field("via").as_deref(), Some("1.1 weir"));
         }
     })

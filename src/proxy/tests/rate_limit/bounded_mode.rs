@@ -30,7 +30,10 @@ impl BoundedNode {
             upstream.address
         );
         let gateway = Gateway::start_with(&yaml, on_due);
-        Self { gateway, wakeups: woken }
+        Self {
+            gateway,
+            wakeups: woken,
+        }
     }
 
     /// Waits until replication is woken, and returns the next row that needs tokens.
@@ -108,7 +111,10 @@ async fn a_request_without_tokens_waits_and_passes_when_they_arrive() {
         node.grant(row, 4, 1);
         assert_eq!(node.gateway.send(GET).await.status(), 200);
         let metrics = node.gateway.metrics();
-        assert_eq!((node.ended_waits(WaitOutcome::Served), metrics.waits_started), (3, 3));
+        assert_eq!(
+            (node.ended_waits(WaitOutcome::Served), metrics.waits_started),
+            (3, 3)
+        );
         assert_eq!(metrics.wait_time.iter().sum::<u64>(), 3);
         assert_eq!((metrics.admitted, metrics.denied, node.waiting()), (4, 0, 0));
     })
@@ -178,7 +184,10 @@ async fn a_client_that_disconnects_leaves_the_queue_and_spends_no_token() {
         assert_eq!(clients[0].receive().await.status(), 200);
         assert_eq!([month, year].map(own), [1, 1]);
         assert_eq!(
-            (node.ended_waits(WaitOutcome::Served), node.ended_waits(WaitOutcome::ClientGone)),
+            (
+                node.ended_waits(WaitOutcome::Served),
+                node.ended_waits(WaitOutcome::ClientGone)
+            ),
             (1, 1)
         );
         assert_eq!(node.waiting(), 0);

@@ -6,7 +6,7 @@ use hyper::body::Frame;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use crate::tests::access_log::{with_access_log, next};
+use crate::tests::access_log::{next, with_access_log};
 use crate::tests::*;
 
 const CHAT: &str = "/v1/chat/completions";
@@ -437,7 +437,10 @@ async fn a_stalled_upload_times_out_in_both_protocols() {
     let gateway = Gateway::start(upstream.address, &route("on"));
     let mut config = gateway.shared.config().clone();
     config.proxy.body_timeout = Duration::from_millis(100);
-    let gateway = Gateway::serve(build_shared_from(config, Arc::new(|| Box::pin(std::future::ready(())))));
+    let gateway = Gateway::serve(build_shared_from(
+        config,
+        Arc::new(|| Box::pin(std::future::ready(()))),
+    ));
     let pending = futures_util::stream::pending::<Result<Frame<Bytes>, std::io::Error>>();
     let request = http::Request::post("http://a/")
         .body(StreamBody::new(pending))

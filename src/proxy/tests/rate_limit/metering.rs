@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 
-use crate::tests::access_log::{with_access_log, next};
+use crate::tests::access_log::{next, with_access_log};
 use crate::tests::*;
 
 const LIMIT: u64 = 1_000_000;

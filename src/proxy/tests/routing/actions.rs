@@ -96,7 +96,10 @@ async fn the_example_does_what_it_says() {
                 "{}",
                 echoed_line(&response)
             );
-            assert_eq!(echoed_header(&response, "host").as_deref(), Some("canary.internal"));
+            assert_eq!(
+                echoed_header(&response, "host").as_deref(),
+                Some("canary.internal")
+            );
             assert_eq!(
                 echoed_header(&response, "x-forwarded-host").as_deref(),
                 Some("www.example.com")

@@ -117,7 +117,10 @@ async fn a_mirror_that_hangs_or_is_gone_harms_no_request_and_gets_no_more_than_s
             client.send(GET).await;
             assert_eq!(client.receive().await.status(), 200);
         }
-        eventually("all but ten are copied", async || mirror_counts(&gateway) == [100, 10]).await;
+        eventually("all but ten are copied", async || {
+            mirror_counts(&gateway) == [100, 10]
+        })
+        .await;
         eventually("the mirror has them", async || heard.lock().unwrap().len() == 100).await;
     })
     .await;

@@ -58,7 +58,10 @@ async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
             }
             bytes
         };
-        assert_eq!(tokio::join!(gateway.proxy.stop(TEST_TIMEOUT), download), (0, BYTES));
+        assert_eq!(
+            tokio::join!(gateway.proxy.stop(TEST_TIMEOUT), download),
+            (0, BYTES)
+        );
     })
     .await;
 }

@@ -375,7 +375,10 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
         // Without a reload, after one that changes nothing, and after one that replaces the upstream.
         for timeout in [None, Some(9 + index), Some(10 + index)] {
             if let Some(timeout) = timeout {
-                gateway.reload_raw(&with_defaults(&config(timeout))).await.unwrap();
+                gateway
+                    .reload_raw(&with_defaults(&config(timeout)))
+                    .await
+                    .unwrap();
             }
             // A lookup sends up to two SRV queries, and so may the one that a reload ends.
             let before = queries.load(SeqCst);

@@ -498,7 +498,11 @@ async fn a_post_is_sent_again_only_if_the_server_says_that_it_did_not_begin_with
     let table: [(&[Action], &str, Seen); 14] = [
         (&[Action::Echo, Action::GoAway], "", (200, 2, 2)),
         (&[Action::Echo, Action::GoAway], "{tries: 1, on: []}", (200, 2, 2)),
-        (&[Action::Echo, Action::GoAway], "{body_bytes_max: 1}", (502, 1, 1)),
+        (
+            &[Action::Echo, Action::GoAway],
+            "{body_bytes_max: 1}",
+            (502, 1, 1),
+        ),
         (
             &[Action::Echo, Action::GoAwayAndClose(h2::Reason::NO_ERROR)],
             "",
@@ -520,7 +524,11 @@ async fn a_post_is_sent_again_only_if_the_server_says_that_it_did_not_begin_with
         (&[Action::Echo, REFUSE], "{on: []}", (502, 1, 1)),
         (&[Action::Echo, REFUSE, REFUSE, REFUSE], "{tries: 3}", (502, 3, 1)),
         (&[Action::Echo, REFUSE], "{body_bytes_max: 1}", (502, 1, 1)),
-        (&[Action::Echo, Action::Reset(h2::Reason::CANCEL)], "", (502, 1, 1)),
+        (
+            &[Action::Echo, Action::Reset(h2::Reason::CANCEL)],
+            "",
+            (502, 1, 1),
+        ),
         (&[Action::Echo, Action::Fail], "{on: [500]}", (500, 1, 1)),
     ];
     for (at, (actions, retries, expected)) in table.into_iter().enumerate() {

@@ -73,7 +73,10 @@ async fn the_messages_of_a_handshake_go_over_one_connection() {
         }
         for client in &mut clients {
             assert_eq!(send_with_auth(client, "").await.0, 401);
-            assert_eq!(send_with_auth(client, "Authorization: NTLM hello\r\n").await.0, 401);
+            assert_eq!(
+                send_with_auth(client, "Authorization: NTLM hello\r\n").await.0,
+                401
+            );
         }
         for (client, name) in clients.iter_mut().zip(["a", "b", "c"]) {
             let answer = send_with_auth(client, &format!("Authorization: NTLM {name}\r\n")).await;

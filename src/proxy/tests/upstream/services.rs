@@ -1,7 +1,7 @@
 //! Kubernetes Service targets, whose addresses change with their pods.
 
 use tokio::sync::Notify;
-use weir_config::{Layer, HostInfo};
+use weir_config::{HostInfo, Layer};
 
 use super::load_balancing::Server;
 use crate::tests::*;

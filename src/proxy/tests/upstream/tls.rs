@@ -7,7 +7,7 @@ use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use crate::telemetry::metrics::labels::{ReloadOutcome, UpstreamFailure};
-use crate::tests::downstream::tls::{TestCa, CertAndKey, ONE_CERT, replace, tls_gateway};
+use crate::tests::downstream::tls::{CertAndKey, ONE_CERT, TestCa, replace, tls_gateway};
 use crate::tests::*;
 
 const GET: &str = "GET /x HTTP/1.1\r\nHost: shop.test\r\n\r\n";

@@ -140,7 +140,9 @@ impl Inspector {
     fn check_pair(&mut self, cert: &FileSetting, key: &FileSetting) {
         let cert_file = self.read(cert);
         let key_file = self.read(key);
-        let certificate = cert_file.as_ref().and_then(|file| self.check_certificate(cert, file));
+        let certificate = cert_file
+            .as_ref()
+            .and_then(|file| self.check_certificate(cert, file));
         let private = key_file.as_ref().and_then(|file| {
             let private = file.private_key();
             private.map_err(|error| self.error(key.key.clone(), &error)).ok()

@@ -31,7 +31,7 @@ pub(crate) use client::{ClientIdentity, ClientTls, ClientTlsOptions, ServerTrust
 pub(crate) use client_cert::ClientCertificate;
 pub(crate) use reload_status::ReloadStatus;
 pub(crate) use server::{TlsConnection, TlsTerminator};
-pub(crate) use watcher::{TlsListeners, POLL_INTERVAL, TlsWatcher};
+pub(crate) use watcher::{POLL_INTERVAL, TlsListeners, TlsWatcher};
 pub(crate) use weir_tls::provider;
 
 pub use inspect::{FileFinding, inspect_files};

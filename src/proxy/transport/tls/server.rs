@@ -15,7 +15,7 @@ use tokio_rustls::server::{StartHandshake, TlsStream};
 use weir_config::{ClientAuth, PemSource, TlsConfig, TlsVersion};
 use weir_tls::{ClientVerifier, explain};
 
-use super::certificate::{SniResolver, ServedCertificate};
+use super::certificate::{ServedCertificate, SniResolver};
 use super::client_cert::{ClientCertificate, client_name, header_value};
 use super::pem::{PemFile, digest};
 use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};

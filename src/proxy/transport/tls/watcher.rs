@@ -153,7 +153,9 @@ impl FilePoller {
 
     fn expiries(&self) -> Vec<(PathBuf, u64)> {
         let followed = self.listeners.iter();
-        followed.flat_map(|followed| followed.terminator.expiries()).collect()
+        followed
+            .flat_map(|followed| followed.terminator.expiries())
+            .collect()
     }
 
     fn warn_expiring(&self, now: SystemTime) {

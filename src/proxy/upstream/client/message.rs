@@ -59,7 +59,10 @@ impl Body for UpstreamBody {
     type Data = Bytes;
     type Error = TransportError;
 
-    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, TransportError>>> {
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, TransportError>>> {
         match self.get_mut() {
             Self::Http1(content) => Pin::new(content).poll_frame(cx),
             Self::Http2(inflow) => poll_body(inflow, cx),

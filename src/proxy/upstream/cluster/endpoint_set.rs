@@ -16,7 +16,7 @@ use weir_config::{Balance, UpstreamConfig};
 use super::endpoint::Endpoint;
 use super::health::Health;
 use super::outlier_detection::{Ejection, may_eject};
-use super::snapshot::{EndpointState, EndpointSnapshot, EndpointStatus};
+use super::snapshot::{EndpointSnapshot, EndpointState, EndpointStatus};
 use crate::upstream::discovery::address::Address;
 use crate::upstream::load_balancer::ring_hash::HashRing;
 
@@ -98,7 +98,9 @@ impl EndpointSet {
             .partition_point(|member| member.endpoint.target < target);
         let end = first + self.members.iter().filter(|member| is_of_target(member)).count();
         let previous = self.members.drain(first..end);
-        let mut previous: HashMap<_, _> = previous.map(|member| (member.endpoint.resolved, member)).collect();
+        let mut previous: HashMap<_, _> = previous
+            .map(|member| (member.endpoint.resolved, member))
+            .collect();
         let member = |address: Address| {
             let new = || Member::new(Endpoint::new(target, config, address), slow_start_at);
             previous.remove(&address).unwrap_or_else(new)
@@ -146,8 +148,8 @@ impl EndpointSet {
                 && other.state().status == EndpointStatus::Healthy
         };
         // A standby takes over only once all endpoints before it are ejected.
-        let is_allowed =
-            may_eject(ejected, self.members.len(), &self.config.ejection) || self.members.iter().any(is_standby);
+        let is_allowed = may_eject(ejected, self.members.len(), &self.config.ejection)
+            || self.members.iter().any(is_standby);
         let Some(member) = find(&mut self.members, endpoint) else {
             return false;
         };

@@ -73,7 +73,9 @@ impl Upstreams {
     /// # Errors
     /// A file is unreadable or invalid, or the system has no CA certificates.
     pub(crate) fn load_tls(&self) -> Result<(), TlsError> {
-        self.states.iter().try_for_each(|state| state.load_tls().map(drop))
+        self.states
+            .iter()
+            .try_for_each(|state| state.load_tls().map(drop))
     }
 
     /// Returns the state of each upstream, in configuration order.

@@ -82,7 +82,10 @@ mod tests {
             ejection.eject(&config, now);
             assert!(!ejection.try_readmit(now + BASE * factor - Duration::from_nanos(1)));
             now += BASE * factor;
-            assert!(ejection.try_readmit(now) && ejection.until().is_none(), "{factor}");
+            assert!(
+                ejection.try_readmit(now) && ejection.until().is_none(),
+                "{factor}"
+            );
         }
         // Four times in a row, less two good base times.
         now += BASE * 2;

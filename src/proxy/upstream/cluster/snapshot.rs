@@ -71,7 +71,8 @@ impl EndpointSnapshot {
             .iter()
             .any(|state| state.endpoint.resolved.is_routable());
         move |state| {
-            state.status == EndpointStatus::Healthy && (state.endpoint.resolved.is_routable() || !any_routable)
+            state.status == EndpointStatus::Healthy
+                && (state.endpoint.resolved.is_routable() || !any_routable)
         }
     }
 

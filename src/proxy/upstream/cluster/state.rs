@@ -17,7 +17,7 @@ use super::consecutive_failures::FailureStreak;
 use super::endpoint::Endpoint;
 use super::endpoint_set::EndpointSet;
 use super::retry_budget::RetryBudget;
-use super::snapshot::{EndpointState, EndpointSnapshot, EndpointStatus};
+use super::snapshot::{EndpointSnapshot, EndpointState, EndpointStatus};
 use super::stats::{EndpointStats, UpstreamStats};
 use super::target::TargetInfo;
 use crate::telemetry::metrics::{Count, UpstreamFailure, add_all};
@@ -217,13 +217,18 @@ impl UpstreamState {
 
     /// Requests in flight from all workers.
     pub(crate) fn in_flight(&self) -> u64 {
-        self.counters.iter().map(|counters| counters.in_flight.get()).sum()
+        self.counters
+            .iter()
+            .map(|counters| counters.in_flight.get())
+            .sum()
     }
 
     /// Returns the upstream's statistics.
     pub(crate) fn stats(&self) -> UpstreamStats {
         let snapshot = self.snapshot.load();
-        let sum = |count: fn(&WorkerCounters) -> &Count| self.counters.iter().map(|counters| count(counters).get()).sum();
+        let sum = |count: fn(&WorkerCounters) -> &Count| {
+            self.counters.iter().map(|counters| count(counters).get()).sum()
+        };
         let endpoint = |state: &EndpointState| EndpointStats {
             name: state.endpoint.name.clone(),
             is_healthy: state.status != EndpointStatus::Unhealthy,

@@ -50,7 +50,12 @@ impl TargetInfo {
     }
 
     /// Prepares `request` for a connection with the given HTTP version, and appends `path` to the target's base path.
-    pub(crate) fn prepare<B: Body>(&self, request: &mut Request<B>, path: &PathAndQuery, version: HttpVersion) {
+    pub(crate) fn prepare<B: Body>(
+        &self,
+        request: &mut Request<B>,
+        path: &PathAndQuery,
+        version: HttpVersion,
+    ) {
         self.prepare_exact(request, join_base_path(&self.base_path, path), version);
     }
 
@@ -160,7 +165,10 @@ mod tests {
             ("https://app.test:80", "app.test:80"),
             ("http://[::1]", "[::1]"),
         ] {
-            assert_eq!(prepared(url, None, HttpVersion::Http1).headers()[header::HOST], host);
+            assert_eq!(
+                prepared(url, None, HttpVersion::Http1).headers()[header::HOST],
+                host
+            );
         }
         let request = prepared("http://app.test:81", Some("shop.test"), HttpVersion::Http1);
         assert_eq!(
@@ -174,7 +182,11 @@ mod tests {
 
     #[test]
     fn http2_gets_an_authority_and_nothing_that_concerns_one_connection() {
-        let request = prepared("https://app.test/base", Some("shop.test:8443"), HttpVersion::Http2);
+        let request = prepared(
+            "https://app.test/base",
+            Some("shop.test:8443"),
+            HttpVersion::Http2,
+        );
         assert_eq!(request.uri(), "https://shop.test:8443/base/x?y");
         assert!(
             !request.headers().contains_key(header::HOST)

@@ -38,7 +38,12 @@ impl Address {
     /// Creates an address. One to which this host has no route ranks behind all SRV priorities (RFC 6724 §6, rule 1).
     pub(crate) fn new(socket: SocketAddr, priority: u16, is_routable: impl Fn(SocketAddr) -> bool) -> Self {
         Self {
-            priority: u32::from(priority) + if is_routable(socket) { 0 } else { UNROUTABLE_PENALTY },
+            priority: u32::from(priority)
+                + if is_routable(socket) {
+                    0
+                } else {
+                    UNROUTABLE_PENALTY
+                },
             ..socket.into()
         }
     }

@@ -59,12 +59,14 @@ pub(crate) async fn watch_services(
 ) {
     let mut targets = Vec::new();
     for state in &states {
-        targets.extend(service_targets(&state.config).map(|(target, service)| ServiceTarget {
-            state: Arc::clone(state),
-            target,
-            service: service.to_owned(),
-            addresses: None,
-        }));
+        targets.extend(
+            service_targets(&state.config).map(|(target, service)| ServiceTarget {
+                state: Arc::clone(state),
+                target,
+                service: service.to_owned(),
+                addresses: None,
+            }),
+        );
     }
     let Some(mut known) = known else {
         return targets

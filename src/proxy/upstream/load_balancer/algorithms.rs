@@ -32,7 +32,11 @@ impl RoundRobin {
 
     /// Returns a round robin for new `weights`, in which remaining endpoints keep their credit. `former` maps a new index to
     /// the old one.
-    pub(crate) fn reweighted(&self, weights: &[u32], previous_index: impl Fn(usize) -> Option<usize>) -> Self {
+    pub(crate) fn reweighted(
+        &self,
+        weights: &[u32],
+        previous_index: impl Fn(usize) -> Option<usize>,
+    ) -> Self {
         let credit = |index| {
             let credit = previous_index(index).and_then(|index| self.credit.get(index));
             credit.copied().unwrap_or(0)
@@ -138,7 +142,9 @@ mod tests {
     use super::*;
 
     fn order(round_robin: &mut RoundRobin, weights: &[u32], count: usize) -> Vec<usize> {
-        (0..count).filter_map(|_| round_robin.next(weights, |_| true)).collect()
+        (0..count)
+            .filter_map(|_| round_robin.next(weights, |_| true))
+            .collect()
     }
 
     #[test]

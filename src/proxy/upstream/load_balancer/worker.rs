@@ -21,11 +21,11 @@ use crate::runtime::ticks::TickClock;
 use crate::upstream::client::pending_queue::PendingQueue;
 use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::snapshot::EndpointSnapshot;
-use crate::upstream::cluster::state::{WorkerCounters, UpstreamState};
+use crate::upstream::cluster::state::{UpstreamState, WorkerCounters};
 use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::UpstreamError;
 use crate::upstream::pool::connect::connect;
-use crate::upstream::pool::endpoint_pool::{Pool, Checkout};
+use crate::upstream::pool::endpoint_pool::{Checkout, Pool};
 use crate::upstream::timeouts::Timeouts;
 
 /// One worker's load balancer and connection pools for one upstream.
@@ -237,7 +237,12 @@ impl Upstream {
     }
 
     /// Whether a failed connection attempt is not counted as a try: it was rejected at once, and an untried endpoint remains.
-    pub(crate) fn is_free_attempt(&self, tried: &TriedEndpoints, error: &UpstreamError, started: Instant) -> bool {
+    pub(crate) fn is_free_attempt(
+        &self,
+        tried: &TriedEndpoints,
+        error: &UpstreamError,
+        started: Instant,
+    ) -> bool {
         matches!(error, UpstreamError::Connect(_))
             && tried.count() < FREE_ATTEMPTS_MAX
             && started.elapsed() < self.state.config.connect_timeout
@@ -272,7 +277,13 @@ impl Upstream {
         let reserved = tokio::time::timeout(self.state.config.pending_timeout, waiting).await;
         drop(entry);
         // Requests that arrived while this one was being woken are queued behind it, and nothing else would wake them.
-        if self.view.borrow().pools.iter().any(|pool| pool.has_capacity(None)) {
+        if self
+            .view
+            .borrow()
+            .pools
+            .iter()
+            .any(|pool| pool.has_capacity(None))
+        {
             self.queue.wake_one();
         }
         reserved.map_err(|_| {
@@ -325,7 +336,11 @@ impl Upstream {
             }
             round_robin.next(weights, fits)
         };
-        let has_room = |index: usize| pools.get(index).is_some_and(|pool| pool.has_capacity(request.version));
+        let has_room = |index: usize| {
+            pools
+                .get(index)
+                .is_some_and(|pool| pool.has_capacity(request.version))
+        };
         let is_new = |index: &usize| !request.tried.contains(&pools[*index]);
         let chosen = if request.tried.count() == 0 {
             choose_among(&has_room)

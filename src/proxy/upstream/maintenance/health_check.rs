@@ -74,9 +74,14 @@ async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) 
         let result = tokio::time::timeout(config.timeout, check(&state, &endpoint, config)).await;
         let outcome = result.unwrap_or(Err(CheckError::Timeout));
         // A lack of local resources is no evidence of the server's health.
-        let is_local_failure = matches!(outcome, Err(CheckError::Connect(UpstreamError::ResourcesExhausted(_))));
+        let is_local_failure = matches!(
+            outcome,
+            Err(CheckError::Connect(UpstreamError::ResourcesExhausted(_)))
+        );
         let passed = outcome.is_ok();
-        if !is_local_failure && state.update(|endpoints| endpoints.record_check(&endpoint, passed, Instant::now())) {
+        if !is_local_failure
+            && state.update(|endpoints| endpoints.record_check(&endpoint, passed, Instant::now()))
+        {
             let (upstream, endpoint) = (&state.config.name, &endpoint.name);
             match outcome {
                 Ok(()) => weir_telemetry::log::info!(upstream, endpoint, "endpoint is healthy"),

@@ -14,7 +14,7 @@ use crate::telemetry::metrics::ProxyMetrics;
 use crate::upstream::Upstreams;
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::discovery::dns;
-use crate::upstream::discovery::services::{watch_services, service_targets};
+use crate::upstream::discovery::services::{service_targets, watch_services};
 
 /// A handle to the upstream maintenance thread. Dropping it stops the thread.
 pub(crate) struct MaintenanceThread {

@@ -17,7 +17,7 @@ use crate::transport::tls::is_http2;
 use crate::upstream::client::http1::Http1Connection;
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::liveness::ReadMonitor;
-use crate::upstream::client::socket::{UpstreamStream, UpstreamSocket};
+use crate::upstream::client::socket::{UpstreamSocket, UpstreamStream};
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::UpstreamError;
@@ -35,7 +35,8 @@ impl ConnectPermit {
 
     async fn open(mut self) -> Result<Lease, UpstreamError> {
         let endpoint = &self.pool.endpoint;
-        let (stream, protocol) = dial(&self.pool.state, endpoint.target, endpoint.address, self.protocol).await?;
+        let (stream, protocol) =
+            dial(&self.pool.state, endpoint.target, endpoint.address, self.protocol).await?;
         let counter = self.take_counter();
         match protocol {
             HttpVersion::Http1 => Ok(self.lease_http1(Http1Connection::new(stream, counter))),

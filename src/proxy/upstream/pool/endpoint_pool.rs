@@ -20,7 +20,7 @@ use crate::upstream::client::http2::liveness::SilenceTimer;
 use crate::upstream::client::http2::multiplexed::{Http2Connection, is_past};
 use crate::upstream::client::pending_queue::PendingQueue;
 use crate::upstream::cluster::endpoint::Endpoint;
-use crate::upstream::cluster::state::{WorkerCounters, UpstreamState};
+use crate::upstream::cluster::state::{UpstreamState, WorkerCounters};
 use crate::upstream::cluster::target::{HttpVersion, TargetInfo};
 
 /// The time before the server's keep-alive timeout in which a connection is no longer reused, because a request may be in
@@ -139,7 +139,11 @@ impl Pool {
 
     /// Returns a connection that can take a request now, or a permit to open one; `None` if the pool is at capacity. With
     /// `needs_new`, idle HTTP/1 connections are not reused.
-    pub(crate) fn reserve(self: &Rc<Self>, needs_new: bool, protocol: Option<HttpVersion>) -> Option<Checkout> {
+    pub(crate) fn reserve(
+        self: &Rc<Self>,
+        needs_new: bool,
+        protocol: Option<HttpVersion>,
+    ) -> Option<Checkout> {
         let may_share = protocol != Some(HttpVersion::Http1);
         let shared = || may_share.then(|| self.checkout_shared()).flatten();
         let lease = if needs_new {
@@ -199,7 +203,8 @@ impl Pool {
     /// Closes connections that have been idle for `idle_ticks_max` or are dead.
     pub(crate) fn sweep(&self, idle_ticks_max: u32) {
         let now = self.ticks.now();
-        let keep = |idle: &IdleConnection| !idle.is_unusable() && now.wrapping_sub(idle.since_tick) < idle_ticks_max;
+        let keep =
+            |idle: &IdleConnection| !idle.is_unusable() && now.wrapping_sub(idle.since_tick) < idle_ticks_max;
         self.idle.borrow_mut().retain(keep);
         self.shared.borrow_mut().retain(|connection| {
             let is_idle = connection.active_streams.get() == 0;
@@ -257,7 +262,11 @@ impl ConnectPermit {
 
     /// Adds the newly opened HTTP/2 connection to the pool, and returns a lease of one stream and the connection. `silence`
     /// tracks how long the server has sent nothing.
-    pub(crate) fn lease_http2(self, sender: http2::Sender, silence: Rc<SilenceTimer>) -> (Lease, Rc<Http2Connection>) {
+    pub(crate) fn lease_http2(
+        self,
+        sender: http2::Sender,
+        silence: Rc<SilenceTimer>,
+    ) -> (Lease, Rc<Http2Connection>) {
         let pool = &self.pool;
         pool.protocol.set(Some(HttpVersion::Http2));
         let connection = Rc::new(Http2Connection {

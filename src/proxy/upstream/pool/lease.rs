@@ -12,7 +12,7 @@ use super::pinned::PinnedConnection;
 use crate::protocol::body::BodyProgress;
 use crate::telemetry::metrics::UpstreamFailure;
 use crate::upstream::client::body_timeout::BodyTimer;
-use crate::upstream::client::http1::{TunnelStream, Http1Connection};
+use crate::upstream::client::http1::{Http1Connection, TunnelStream};
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::multiplexed::Http2Connection;
 use crate::upstream::client::late_upload::LateUpload;

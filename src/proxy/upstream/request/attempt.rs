@@ -9,7 +9,7 @@ use http::{Response, Version};
 
 use crate::protocol::body::{BodyProgress, RequestBody};
 use crate::protocol::headers::hop_by_hop::keep_alive_timeout;
-use crate::upstream::client::message::{UpstreamBody, SendResult, SendError};
+use crate::upstream::client::message::{SendError, SendResult, UpstreamBody};
 use crate::upstream::error::{LossReason, UpstreamError};
 use crate::upstream::pool::lease::Lease;
 
@@ -110,7 +110,13 @@ impl AttemptResult {
         if loss == Some(LossReason::GoAway) {
             lease.mark_draining();
         }
-        let loss = loss.map(|loss| if is_undelivered { LossReason::Undelivered } else { loss });
+        let loss = loss.map(|loss| {
+            if is_undelivered {
+                LossReason::Undelivered
+            } else {
+                loss
+            }
+        });
         Self::Failed(error, loss)
     }
 }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use http::{Method, Request};
 
-use crate::protocol::body::{ClientBody, ReplayBuffer, BodyProgress, RequestBody};
+use crate::protocol::body::{BodyProgress, ClientBody, ReplayBuffer, RequestBody};
 
 /// A handle to the buffered copy of a request body, from which a retry can resend it.
 pub(crate) struct RetryBody(Option<(Rc<ReplayBuffer<ClientBody>>, Rc<BodyProgress>)>);
@@ -14,7 +14,9 @@ impl RetryBody {
     pub(crate) fn new(body: &RequestBody) -> Option<Self> {
         match body {
             RequestBody::Empty => Some(Self(None)),
-            RequestBody::Replayed(replay, progress) => Some(Self(Some((replay.buffer(), Rc::clone(progress))))),
+            RequestBody::Replayed(replay, progress) => {
+                Some(Self(Some((replay.buffer(), Rc::clone(progress)))))
+            }
             RequestBody::Streamed(..) => None,
         }
     }

@@ -23,11 +23,11 @@ use http::{HeaderValue, Request, StatusCode, header};
 use hyper::body::Body as _;
 use weir_config::{UpstreamConfig, UpstreamProtocol};
 
-use super::attempt::{UpstreamResponse, AttemptResult, ResponseTimer};
+use super::attempt::{AttemptResult, ResponseTimer, UpstreamResponse};
 use super::debug_events;
 use super::replay::{RetryBody, clone_head, is_idempotent};
 use crate::protocol::body::{BodyProgress, RequestBody};
-use crate::protocol::headers::hop_by_hop::{has_header, has_connection_close};
+use crate::protocol::headers::hop_by_hop::{has_connection_close, has_header};
 use crate::runtime::deferred::{Deferred, boxed, done, later};
 use crate::telemetry::metrics::Shard;
 use crate::upstream::client::message::{SendOptions, SendResult};
@@ -35,10 +35,10 @@ use crate::upstream::cluster::retry_budget::RetryPermit;
 use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::{LossReason, UpstreamError};
 use crate::upstream::load_balancer::tried::TriedEndpoints;
-use crate::upstream::load_balancer::worker::{Upstream, ConnectionRequest};
-use crate::upstream::pool::endpoint_pool::{Pool, Checkout, ConnectPermit};
+use crate::upstream::load_balancer::worker::{ConnectionRequest, Upstream};
+use crate::upstream::pool::endpoint_pool::{Checkout, ConnectPermit, Pool};
 use crate::upstream::pool::lease::{Connection, Lease};
-use crate::upstream::pool::pinned::{PinnedConnection, requests_connection_auth, has_connection_auth};
+use crate::upstream::pool::pinned::{PinnedConnection, has_connection_auth, requests_connection_auth};
 use crate::upstream::timeouts::Timeouts;
 
 /// The maximum delay before the first retry, which doubles with each retry. The actual delay is random between zero and the
@@ -241,7 +241,11 @@ impl<'r> Attempts<'r> {
         }
     }
 
-    async fn connect(&mut self, permit: ConnectPermit, now: &mut Instant) -> Result<Option<Lease>, UpstreamError> {
+    async fn connect(
+        &mut self,
+        permit: ConnectPermit,
+        now: &mut Instant,
+    ) -> Result<Option<Lease>, UpstreamError> {
         let pool = Rc::clone(&permit.pool);
         debug_events::selected(&self.params, self.upstream, &pool, false);
         match permit.connect().await {
@@ -297,7 +301,12 @@ impl<'r> Attempts<'r> {
                 let mut request = clone_head(&self.request);
                 *request.body_mut() = std::mem::take(self.request.body_mut());
                 target.prepare(&mut request, path, HttpVersion::Http2);
-                Either::Right(boxed(connection.send(request, options.hints.clone(), upload, now)))
+                Either::Right(boxed(connection.send(
+                    request,
+                    options.hints.clone(),
+                    upload,
+                    now,
+                )))
             }
         }
     }
@@ -313,8 +322,9 @@ impl<'r> Attempts<'r> {
         let is_reused = lease.is_reused;
         let mut result = AttemptResult::new(outcome, lease, progress);
         if let AttemptResult::Response(UpstreamResponse { response, lease }) = &mut result {
-            let is_challenge =
-                || response.status() == StatusCode::UNAUTHORIZED && requests_connection_auth(response.headers());
+            let is_challenge = || {
+                response.status() == StatusCode::UNAUTHORIZED && requests_connection_auth(response.headers())
+            };
             if self.authenticates || is_challenge() {
                 lease.pin = Some(Rc::clone(self.params.pinned));
             }
@@ -482,8 +492,12 @@ impl<'r> Attempts<'r> {
 
 /// Returns whether a response is a 408 with `Connection: close`, which servers send when they close an idle connection.
 fn is_idle_timeout(UpstreamResponse { response, lease }: &UpstreamResponse) -> bool {
-    let waits_for_client = lease.upload_progress().is_some_and(BodyProgress::waits_for_client);
-    response.status() == StatusCode::REQUEST_TIMEOUT && has_connection_close(response.headers()) && !waits_for_client
+    let waits_for_client = lease
+        .upload_progress()
+        .is_some_and(BodyProgress::waits_for_client);
+    response.status() == StatusCode::REQUEST_TIMEOUT
+        && has_connection_close(response.headers())
+        && !waits_for_client
 }
 
 fn retries_responses(config: &UpstreamConfig) -> bool {

@@ -192,7 +192,7 @@ fn list(directory: &Path, ignore_dotfiles: bool) -> io::Result<Vec<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::standalone::environment::{Environment, ConfigSource};
+    use crate::standalone::environment::{ConfigSource, Environment};
 
     /// Creates `files` below `RUNTIME_ROOT/app`, and returns those that are read, and the warnings.
     fn read(files: &str, watch_root: bool) -> Result<(String, usize), ConfigError> {

@@ -9,7 +9,7 @@ use weir_config::{ConfigError, DomainConfig, Origin};
 use weir_core::{CountBy, Limit, Rule, WindowLimit};
 use weir_telemetry::log::truncated;
 
-use crate::descriptors::tree::{ConfiguredLimit, Descriptor, DuplicateError, NodeId, LimitPolicy, Tree};
+use crate::descriptors::tree::{ConfiguredLimit, Descriptor, DuplicateError, LimitPolicy, NodeId, Tree};
 use crate::protocol::unit::Unit;
 use crate::validation::ENTRIES_MAX;
 
@@ -153,7 +153,10 @@ impl Loader {
                 self.tree.add_rule(rule)
             }
         };
-        Ok(LimitPolicy { limit: amount, ..policy })
+        Ok(LimitPolicy {
+            limit: amount,
+            ..policy
+        })
     }
 }
 

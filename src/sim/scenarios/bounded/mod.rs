@@ -261,7 +261,9 @@ fn exhaust_limit(
         .as_ref()
         .map_or(Duration::ZERO, |b| b.roster.skew);
     let begins = world.now() + window.start.since(world.true_wall()) + skew / 2;
-    let span = period.nominal().saturating_sub(skew + WINDOW_END_MARGIN + schedule.wait);
+    let span = period
+        .nominal()
+        .saturating_sub(skew + WINDOW_END_MARGIN + schedule.wait);
     let (hits, client) = (schedule.hits, 1_000_000);
     let count = (limit * OVERLOAD_FACTOR).div_ceil(u64::from(hits));
     let node = rng.random();
@@ -304,7 +306,8 @@ fn exhaust_limit(
     };
     // A node that lacks tokens in one window gives away those of the other, so two nodes may swap tokens.
     let may_swap = world.rule(0).windows.len() > 1 && schedule.spread == Spread::Burst;
-    let is_checked = !may_swap && !schedule.overflows && world.all_have_shares() && (has_long_wait || is_large);
+    let is_checked =
+        !may_swap && !schedule.overflows && world.all_have_shares() && (has_long_wait || is_large);
     if is_checked && admitted < needed {
         return Err(world.violation(format!(
             "{admitted} of {spendable} admitted of {row:?} when {count} requests of {hits} came {:?} to {nodes} nodes and waited {:?}; limits {:?}; {:?}",
@@ -369,7 +372,8 @@ impl World {
             };
             let status = bounded.escrow.status();
             for period in &status.periods {
-                if period.divisor.is_some() || matches!(period.blocked, Some(NoShareReason::Gathering { .. })) {
+                if period.divisor.is_some() || matches!(period.blocked, Some(NoShareReason::Gathering { .. }))
+                {
                     continue;
                 }
                 let modes: Vec<_> = self

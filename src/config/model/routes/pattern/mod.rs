@@ -240,7 +240,9 @@ impl Replacement {
         for part in &self.parts {
             expanded.push_str(match part {
                 // A group that did not participate in the match is empty.
-                ReplacementPart::Group(group) => captures.get(*group).map_or("", |found| group_text(found.range())),
+                ReplacementPart::Group(group) => {
+                    captures.get(*group).map_or("", |found| group_text(found.range()))
+                }
                 ReplacementPart::Literal(literal) => literal,
             });
         }
@@ -249,7 +251,10 @@ impl Replacement {
 }
 
 /// Parses the reference after a `$`, and returns it with the remaining text.
-fn parse_reference<'t>(after: &'t str, pattern: &Pattern) -> Result<(ReplacementPart, &'t str), PatternError> {
+fn parse_reference<'t>(
+    after: &'t str,
+    pattern: &Pattern,
+) -> Result<(ReplacementPart, &'t str), PatternError> {
     if let Some(tail) = after.strip_prefix('$') {
         return Ok((ReplacementPart::Literal("$".to_owned()), tail));
     }

@@ -11,13 +11,13 @@ use crate::model::routes::pattern::{Pattern, Replacement};
 use crate::model::routes::route::{
     FixedResponse, Forward, PathChange, PathMatch, Redirect, RouteAction, RouteMatch, UpstreamHost,
 };
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::routes::settings as keys;
 use crate::sections::routes::values::{
     body, exact_path, header_value, path_prefix, pattern, redirect_host, redirect_status, scheme, status,
     upstream_host,
 };
-use crate::text::scalars::{valid_name, fail};
+use crate::text::scalars::{fail, valid_name};
 
 /// The keys that are valid only on a route that forwards to an upstream.
 const FORWARDING_KEYS: [&str; 10] = [
@@ -248,7 +248,10 @@ impl RouteReader<'_> {
         let content_type = section.value_or("content_type", header_value, plain);
         // RFC 9110 §15.3.5, §15.3.6, §15.4.5: these have no content.
         let forbids_body = matches!(status.as_u16(), 204 | 205 | 304);
-        if let Some(body) = body.as_ref().filter(|body| forbids_body && !body.value.is_empty()) {
+        if let Some(body) = body
+            .as_ref()
+            .filter(|body| forbids_body && !body.value.is_empty())
+        {
             let problem = format!("a response with status {} cannot have a body", status.as_u16());
             self.report.error(&body.at, problem, "remove it");
         }

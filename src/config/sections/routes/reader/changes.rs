@@ -4,10 +4,10 @@ use std::collections::HashMap;
 
 use super::{FieldName, RouteReader, parse_off};
 use crate::model::routes::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::routes::policy_settings::MODIFY_ALWAYS;
 use crate::sections::routes::values::{
-    mutable_header, mutable_request_header, field_text, header_value, query_template, header_template,
+    field_text, header_template, header_value, mutable_header, mutable_request_header, query_template,
 };
 use crate::text::scalars::BadValue;
 

@@ -17,10 +17,10 @@ use weir_auth::AuthConfig;
 
 use super::settings as keys;
 use super::values::{
-    field_text, escaped_slashes, exact_path, host_match, matched_header, method, path_prefix, pattern,
+    escaped_slashes, exact_path, field_text, host_match, matched_header, method, path_prefix, pattern,
     scheme, value_pattern,
 };
-use crate::diagnostics::error::{Location, ErrorCollector};
+use crate::diagnostics::error::{ErrorCollector, Location};
 use crate::model::routes::changes::{HeaderChanges, QueryChanges, ResponseChanges};
 use crate::model::routes::llm::LlmConfig;
 use crate::model::routes::policies::RoutePolicies;
@@ -28,9 +28,9 @@ use crate::model::routes::route::{
     Forward, HeaderMatch, PathMatch, QueryMatch, RouteAction, RouteConfig, RouteMatch, RoutingConfig,
     UpstreamHost, ValueMatch,
 };
-use crate::schema::section_reader::{Spanned, Section};
+use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
-use crate::text::scalars::{BadValue, boolean, shown, on_off, fail};
+use crate::text::scalars::{BadValue, boolean, fail, on_off, shown};
 use crate::tree::{Node, Value};
 
 /// The maximum number of matches per route, and of header or query conditions per match. Both are the limits of Gateway API.
@@ -144,7 +144,10 @@ fn parse_off(text: &str) -> Result<(), BadValue> {
 impl RouteReader<'_> {
     /// Reads the list `matches`, or else a single match from the keys of the route itself.
     fn matches(self, section: &mut Section<'_>) -> Vec<RouteMatch> {
-        let has_own = PATH_KEYS.iter().chain(&CONDITION_KEYS).any(|key| section.has(key));
+        let has_own = PATH_KEYS
+            .iter()
+            .chain(&CONDITION_KEYS)
+            .any(|key| section.has(key));
         let own = self.route_match(section);
         let listed = section.sections("matches");
         if !section.has("matches") {

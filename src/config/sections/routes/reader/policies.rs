@@ -10,13 +10,13 @@ use crate::model::routes::policies::{
     CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RoutePolicies, SessionCookie,
 };
 use crate::model::routes::user_agents::{AgentPattern, UserAgents};
-use crate::schema::section_reader::{ListItem, Spanned, Section};
+use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::sections::routes::policy_settings as keys;
 use crate::sections::routes::values::{
-    mutable_header, error_status, header_name, method, one_line, origin, pattern,
+    error_status, header_name, method, mutable_header, one_line, origin, pattern,
 };
 use crate::sections::syntax::network;
-use crate::text::scalars::{BadValue, shown, fail};
+use crate::text::scalars::{BadValue, fail, shown};
 
 /// The methods that CORS allows by default: every method that Weir forwards.
 const DEFAULT_CORS_METHODS: [Method; 7] = [

@@ -1,8 +1,8 @@
 //! Reads weighted upstreams and mirrors.
 
 use super::{RouteReader, check_count};
-use crate::model::routes::route::{Forward, Mirror, SplitAction, RouteAction, WeightedAction};
-use crate::schema::section_reader::{ListItem, Spanned, Section};
+use crate::model::routes::route::{Forward, Mirror, RouteAction, SplitAction, WeightedAction};
+use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::sections::routes::settings as keys;
 use crate::sections::routes::values::error_status;
 use crate::text::scalars::valid_name;

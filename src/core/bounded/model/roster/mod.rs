@@ -135,7 +135,9 @@ impl Scenario {
         // A machine's clock does not go back across a restart, so generations increase.
         let done = |former: usize| {
             let former = &state.replicas[former];
-            former.has_booted && (self.has_zombies || former.roster.is_none()) && former.id.as_ref() < Some(&id)
+            former.has_booted
+                && (self.has_zombies || former.roster.is_none())
+                && former.id.as_ref() < Some(&id)
         };
         !state.replicas[replica].has_booted && self.predecessors(replica).all(done)
     }

@@ -37,7 +37,11 @@ impl State {
     }
 
     /// Applies `change` to a replica's roster, and publishes the resulting record.
-    pub(super) fn update<R>(&mut self, replica: usize, change: impl FnOnce(&mut Roster, UnixMillis) -> R) -> R {
+    pub(super) fn update<R>(
+        &mut self,
+        replica: usize,
+        change: impl FnOnce(&mut Roster, UnixMillis) -> R,
+    ) -> R {
         let clock = self.clock(replica);
         self.replicas[replica].change(|state| {
             let roster = state.roster.as_mut().expect("actions are of running processes");

@@ -156,7 +156,10 @@ fn denials_are_immediate_while_all_peers_are_empty() {
     assert_eq!(cluster.admitted(1), 6, "{:?}", cluster.tally);
     let (before, asks) = (cluster.tally, cluster.token_requests());
     send_load(&mut cluster, &[0, 1], (30, 1), 1);
-    assert_eq!((cluster.tally.waited, cluster.token_requests()), (before.waited, asks));
+    assert_eq!(
+        (cluster.tally.waited, cluster.token_requests()),
+        (before.waited, asks)
+    );
     assert_eq!(cluster.tally.denied, before.denied + 30);
     assert_eq!(cluster.nodes[0].core.transfer_stats().exhausted, 1);
     // It decides late, and those who asked hear of it.
@@ -254,7 +257,10 @@ fn hand_off(
     };
     let before = before.iter().map(|(index, _)| *index);
     let all: Vec<usize> = before.chain([leaver]).collect();
-    let memberships = all.iter().chain([&successor]).map(|index| cluster.membership(*index));
+    let memberships = all
+        .iter()
+        .chain([&successor])
+        .map(|index| cluster.membership(*index));
     let memberships: Vec<_> = memberships.collect();
     let ids: Vec<_> = all.iter().map(|index| cluster.nodes[*index].id.clone()).collect();
     let node = &mut cluster.nodes[successor];
@@ -349,7 +355,11 @@ fn where_a_peer_speaks_no_version_that_moves_rights_each_spends_its_share() {
     }
     send_load(&mut cluster, &[0], (30, 1), 1);
     assert_eq!(
-        (cluster.admitted(1), cluster.token_requests(), cluster.tally.timed_out),
+        (
+            cluster.admitted(1),
+            cluster.token_requests(),
+            cluster.tally.timed_out
+        ),
         (10, 0, 0)
     );
     for node in &mut cluster.nodes {
@@ -413,7 +423,10 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
         .collect();
     let now = cluster.now(0);
     cluster.nodes[0].core.handle_membership(&live, now);
-    let frames: Vec<_> = askers.iter().map(|id| request_frame(&cluster, id, 1, WINDOW)).collect();
+    let frames: Vec<_> = askers
+        .iter()
+        .map(|id| request_frame(&cluster, id, 1, WINDOW))
+        .collect();
     let core = &mut cluster.nodes[0].core;
     // Each twice: what is repeated moves nothing.
     for frame in frames.iter().chain(&frames) {

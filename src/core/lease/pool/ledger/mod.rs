@@ -150,8 +150,9 @@ impl PoolLedger {
         if wants_round && now.monotonic >= self.next_round_at {
             self.start_round(view.cluster, now.monotonic, messages);
         }
-        let may_keep =
-            !is_contended && self.round.is_none() && self.balance.has_headroom(self.shape, view.cluster.nodes);
+        let may_keep = !is_contended
+            && self.round.is_none()
+            && self.balance.has_headroom(self.shape, view.cluster.nodes);
         self.queued_cost = self
             .entries
             .iter()
@@ -184,7 +185,8 @@ impl PoolLedger {
             return;
         }
         for entry in &mut self.entries {
-            entry.is_quiet = now >= entry.reported_at + CONTENTION_PERIOD && cluster.is_responsive(entry.node);
+            entry.is_quiet =
+                now >= entry.reported_at + CONTENTION_PERIOD && cluster.is_responsive(entry.node);
         }
     }
 
@@ -282,7 +284,11 @@ impl PoolLedger {
                     self.queue.remove(skipped);
                     continue;
                 };
-                let wanted = if is_overdue { entry.overdue } else { entry.unmet_demand() };
+                let wanted = if is_overdue {
+                    entry.overdue
+                } else {
+                    entry.unmet_demand()
+                };
                 let amount = entry.grant_size(wanted, *free, is_final);
                 if amount > 0 {
                     *free -= amount;

@@ -56,7 +56,11 @@ impl PoolLedger {
 
     pub(super) fn start_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
         for entry in &mut self.entries {
-            entry.overdue = if entry.needs_decision() { entry.unmet_demand() } else { 0 };
+            entry.overdue = if entry.needs_decision() {
+                entry.unmet_demand()
+            } else {
+                0
+            };
             entry.overdue_serial = entry.report.serial;
         }
         let holds = |node: &OriginIndex| {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::{Pool, Sharing, ReportUrgency};
+use super::{Pool, ReportUrgency, Sharing};
 use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolGrant, PoolReport};
 use crate::lease::window::size;
 
@@ -60,7 +60,12 @@ impl Pool {
 
     /// Returns whether the pool must be reported to the arbiter now. Nonurgent reports count only if `is_tick`.
     pub(crate) fn needs_report(&self, is_tick: bool) -> bool {
-        self.report_urgency >= if is_tick { ReportUrgency::NextTick } else { ReportUrgency::Now }
+        self.report_urgency
+            >= if is_tick {
+                ReportUrgency::NextTick
+            } else {
+                ReportUrgency::Now
+            }
     }
 
     /// Returns whether a report is unacknowledged or requests wait, so that reports must be repeated.
@@ -99,7 +104,9 @@ impl Pool {
 
     /// Returns the delay before asking to return to the implicit lease, or `None` while the pool is in use.
     pub(crate) fn close_after(&self) -> Option<Duration> {
-        let half_full = self.balance.wait_time(self.shape, self.shape.capacity.div_ceil(2));
+        let half_full = self
+            .balance
+            .wait_time(self.shape, self.shape.capacity.div_ceil(2));
         (!self.is_in_use()).then(|| half_full.max(CLOSE_INTERVAL))
     }
 
@@ -187,7 +194,8 @@ impl Pool {
         account.granted += gained;
         if is_newest {
             (account.acknowledged, account.may_keep) = (grant.serial, grant.may_keep);
-            (self.charged, self.used_by_others, self.replied_at) = (grant.charged, grant.used_by_others, Some(now));
+            (self.charged, self.used_by_others, self.replied_at) =
+                (grant.charged, grant.used_by_others, Some(now));
         }
         // The ledger of a bucket expires by itself, and an implicit lease of zero needs no permission.
         let is_closed = (grant.is_closed || is_bucket && implicit == 0) && is_latest;
@@ -201,7 +209,9 @@ impl Pool {
             // The holds can include costs that the arbiter has not charged yet, and a partial grant that this node returns.
             let returned = self.waiters.cost() * u64::from(self.waiters.has_mixed_costs());
             let uncharged = self.spent().wrapping_sub(self.charged).max(0).cast_unsigned() + returned;
-            let others = grant.used_by_others.saturating_sub(self.shape.refill_nanos(uncharged));
+            let others = grant
+                .used_by_others
+                .saturating_sub(self.shape.refill_nanos(uncharged));
             self.balance
                 .replace(self.shape, [grant.nanos_to_full, others], now);
             self.balance
@@ -295,7 +305,8 @@ impl Pool {
             self.waiters.wake_first();
         } else if self.waiters.len() > 0
             || self.refunds.pending > 0
-            || self.account.is_none() && self.slots_used() > size::implicit(self.shape.capacity, sharing.nodes)
+            || self.account.is_none()
+                && self.slots_used() > size::implicit(self.shape.capacity, sharing.nodes)
         {
             self.report_demand(sharing);
         }

@@ -169,7 +169,11 @@ impl Pool {
         }
         if sharing.is_shared() {
             self.open_account(sharing).consume(if fits { cost } else { 0 });
-            self.report_by(if fits { ReportUrgency::Now } else { ReportUrgency::NextTick });
+            self.report_by(if fits {
+                ReportUrgency::Now
+            } else {
+                ReportUrgency::NextTick
+            });
         }
         fits
     }
@@ -217,7 +221,13 @@ impl Pool {
         true
     }
 
-    pub(crate) fn poll(&mut self, ticket: u64, waker: &Waker, sharing: Sharing, now: UnixMillis) -> RequestState {
+    pub(crate) fn poll(
+        &mut self,
+        ticket: u64,
+        waker: &Waker,
+        sharing: Sharing,
+        now: UnixMillis,
+    ) -> RequestState {
         self.serve(sharing, now);
         if !sharing.is_shared() {
             // The peers have gone while requests waited for the arbiter.
@@ -310,7 +320,11 @@ impl Pool {
         if self.shape.is_bucket() {
             return self.balance.tokens(self.shape);
         }
-        let others = if sharing.is_shared() { self.used_by_others } else { 0 };
+        let others = if sharing.is_shared() {
+            self.used_by_others
+        } else {
+            0
+        };
         self.shape
             .capacity
             .saturating_sub(self.slots_used().saturating_add(others))

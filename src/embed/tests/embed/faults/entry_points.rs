@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use cluster_tests::host::ports;
-use cluster_tests::{DEADLINE, Upstream, GossipProxy, admin, binary, wait_until};
+use cluster_tests::{DEADLINE, GossipProxy, Upstream, admin, binary, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tempfile::TempDir;

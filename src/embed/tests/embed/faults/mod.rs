@@ -66,7 +66,9 @@ impl Scenario {
     }
 
     /// Also waits until all nodes see each other.
-    async fn start_connected(specs: impl IntoIterator<Item = NodeSpec, IntoIter: DoubleEndedIterator>) -> Self {
+    async fn start_connected(
+        specs: impl IntoIterator<Item = NodeSpec, IntoIter: DoubleEndedIterator>,
+    ) -> Self {
         let scenario = Self::start(specs).await;
         for member in &scenario.members {
             member.wait_for_peers(scenario.members.len() - 1).await;
@@ -138,7 +140,8 @@ async fn stalled_arbiter(entry: EntryPoint) -> Scenario {
         lease_wait: Duration::from_millis(100),
         ..spec
     };
-    let scenario = Scenario::start_connected([entry.node("a"), entry.as_process().node("b")].map(impatient)).await;
+    let scenario =
+        Scenario::start_connected([entry.node("a"), entry.as_process().node("b")].map(impatient)).await;
     let (node, arbiter) = (&scenario.members[0], &scenario.members[1]);
     let mut clients = 0..;
     // A request asks for a lease only once the nodes have agreed on a frame version.
@@ -217,10 +220,17 @@ async fn a_peer_that_answers_slowly_learns_of_an_orderly_shutdown() {
 
 #[tokio::test]
 async fn the_decisions_of_every_entry_point_with_metrics_are_counted_by_rule() {
-    for entry in EntryPoint::ALL.into_iter().filter(|entry| *entry != EntryPoint::Embedded) {
+    for entry in EntryPoint::ALL
+        .into_iter()
+        .filter(|entry| *entry != EntryPoint::Embedded)
+    {
         let scenario = Scenario::start([entry.node("a")]).await;
         let node = &scenario.members[0];
-        assert_eq!(node.count_admitted(&vec!["alice".to_owned(); 20]).await, 5, "{entry:?}");
+        assert_eq!(
+            node.count_admitted(&vec!["alice".to_owned(); 20]).await,
+            5,
+            "{entry:?}"
+        );
         let counts = [
             node.metric("weir_decisions_total", r#"outcome="admitted""#).await,
             node.metric("weir_decisions_total", r#"outcome="denied""#).await,

@@ -66,7 +66,10 @@ fn each_limit_of_a_head_holds_on_both_sides() {
         );
     }
     // Without an end of the line or the head, too.
-    assert_eq!(request(&[&[b'x'; 66]]).1, StopReason::Refused(Violation::TargetTooLong));
+    assert_eq!(
+        request(&[&[b'x'; 66]]).1,
+        StopReason::Refused(Violation::TargetTooLong)
+    );
     let endless = format!("GET / HTTP/1.1\r\nA: {}", "x".repeat(256));
     assert_eq!(
         request(&[endless.as_bytes()]).1,
@@ -164,7 +167,12 @@ proptest! {
 fn a_response_ends_where_its_request_and_status_say() {
     let body = "Content-Length: 3\r\n\r\n";
     for (is_head, response, rest, stop) in [
-        (false, format!("HTTP/1.1 200 OK\r\n{body}abc"), "", StopReason::More),
+        (
+            false,
+            format!("HTTP/1.1 200 OK\r\n{body}abc"),
+            "",
+            StopReason::More,
+        ),
         (
             false,
             format!("HTTP/1.1 200 OK\r\n{body}abc"),

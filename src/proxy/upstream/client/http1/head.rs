@@ -8,7 +8,7 @@ use hyper::ext::ReasonPhrase;
 use crate::protocol::headers::writer::{ADDED_HEADER_BYTES, HeaderLines, is_inspected};
 use crate::protocol::http1::buffer::spare::take_lines;
 use crate::protocol::http1::{
-    BodyReader, HeadScanner, ParsedHead, Violation, FieldTarget, has_no_content, write_field,
+    BodyReader, FieldTarget, HeadScanner, ParsedHead, Violation, has_no_content, write_field,
 };
 use crate::upstream::client::message::RESPONSE_LIMITS;
 
@@ -84,7 +84,9 @@ fn split_headers(
         // The client connection frames the body again.
         b"content-length" | b"transfer-encoding" if !is_bodiless => Some(FieldTarget::Discard),
         // Any other value may name a hop-by-hop header, which must then be removed.
-        b"connection" => value.eq_ignore_ascii_case(b"keep-alive").then_some(FieldTarget::Discard),
+        b"connection" => value
+            .eq_ignore_ascii_case(b"keep-alive")
+            .then_some(FieldTarget::Discard),
         _ if is_inspected(name) => Some(FieldTarget::Map),
         _ => Some(FieldTarget::Line),
     })?;

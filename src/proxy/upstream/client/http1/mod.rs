@@ -28,7 +28,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 
 use super::connection_count::CountGuard;
 use super::late_upload::LateUpload;
-use super::message::{SendOptions, SendResult, SendError};
+use super::message::{SendError, SendOptions, SendResult};
 use super::socket::UpstreamStream;
 use crate::protocol::body::RequestBody;
 use crate::protocol::headers::writer::HeaderLines;
@@ -95,7 +95,12 @@ impl Http1Connection {
     }
 
     /// Starts a request with `head` and `body`. The returned future resolves to the response headers.
-    pub(crate) fn exchange<B>(&self, head: &Request<B>, body: RequestBody, options: &SendOptions) -> Exchange {
+    pub(crate) fn exchange<B>(
+        &self,
+        head: &Request<B>,
+        body: RequestBody,
+        options: &SendOptions,
+    ) -> Exchange {
         let mut shared = self.0.borrow_mut();
         shared.begin_request();
         Exchange {

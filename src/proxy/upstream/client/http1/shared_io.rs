@@ -58,7 +58,8 @@ impl SharedIo {
     /// Updates the connection's state from the response headers.
     pub(super) fn on_response(&mut self, response: &Response<()>, body: &BodyReader) {
         let is_http10 = response.version() < Version::HTTP_11;
-        self.is_closing |= is_http10 || matches!(body, BodyReader::UntilClose) || has_connection_close(response.headers());
+        self.is_closing |=
+            is_http10 || matches!(body, BodyReader::UntilClose) || has_connection_close(response.headers());
         if let BodyReader::Length(bytes) = *body {
             self.unread.expect_body(bytes);
         }

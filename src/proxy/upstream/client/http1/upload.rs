@@ -57,7 +57,11 @@ impl Upload {
     ///
     /// # Errors
     /// The body failed, or its length differs from the declared one.
-    pub(super) fn poll(&mut self, shared: &mut SharedIo, cx: &mut Context<'_>) -> Poll<Result<(), TransportError>> {
+    pub(super) fn poll(
+        &mut self,
+        shared: &mut SharedIo,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<(), TransportError>> {
         loop {
             let mut is_body_pending = false;
             while !self.encoder.is_done() && shared.unsent.has_capacity() {
@@ -66,7 +70,9 @@ impl Upload {
                     break;
                 };
                 let is_last = self.body.is_end_stream();
-                let put = self.encoder.encode(frame.transpose()?, is_last, &mut shared.unsent);
+                let put = self
+                    .encoder
+                    .encode(frame.transpose()?, is_last, &mut shared.unsent);
                 put.map_err(|_| TransportError::BodyTooShort)?;
             }
             ready!(shared.poll_flush(cx))?;

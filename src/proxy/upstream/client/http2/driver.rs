@@ -16,7 +16,9 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::Sender;
 use super::multiplexed::{Http2Connection, STREAMS_MAX};
-use crate::protocol::http2::{DATA_FRAME_BUDGET, RecvBodies, RESET_STREAMS_MAX, SEND_BUFFER_BYTES, BudgetedIo};
+use crate::protocol::http2::{
+    BudgetedIo, DATA_FRAME_BUDGET, RESET_STREAMS_MAX, RecvBodies, SEND_BUFFER_BYTES,
+};
 use crate::upstream::client::connection_count::CountGuard;
 use crate::upstream::client::message::RESPONSE_HEAD_BYTES_MAX;
 
@@ -163,7 +165,10 @@ mod tests {
         let Err(SendError::Failed(fault)) = sender.send(request, None, &UploadTask::default()).await else {
             panic!("the request did not fail");
         };
-        (LossReason::from_error(&UpstreamError::Broken(fault)), sent.elapsed().as_secs())
+        (
+            LossReason::from_error(&UpstreamError::Broken(fault)),
+            sent.elapsed().as_secs(),
+        )
     }
 
     #[tokio::test(start_paused = true)]

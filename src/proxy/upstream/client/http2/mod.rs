@@ -23,10 +23,10 @@ use http::{Request, Response};
 use hyper::body::Body as _;
 use tokio::task::JoinHandle;
 
-use super::message::{UpstreamBody, SendResult, SendError};
+use super::message::{SendError, SendResult, UpstreamBody};
 use crate::protocol::body::RequestBody;
 use crate::protocol::headers::hop_by_hop::content_length;
-use crate::protocol::http2::{RecvBodies, BodySender, Responder};
+use crate::protocol::http2::{BodySender, RecvBodies, Responder};
 
 pub(crate) use driver::handshake;
 

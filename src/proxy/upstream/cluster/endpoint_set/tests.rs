@@ -115,7 +115,10 @@ fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
     assert_eq!((at(slow).values, at(slow).valid_until), (vec![20, 20], None));
     // So does an address that joins later.
     endpoints.set_addresses(0, &ips(&["10.0.0.1", "10.0.0.2"]), back + slow);
-    assert_eq!(endpoints.snapshot().weights(slow, back + slow).values, [20, 1, 20]);
+    assert_eq!(
+        endpoints.snapshot().weights(slow, back + slow).values,
+        [20, 1, 20]
+    );
 }
 
 /// Returns the endpoints of one name, with these priorities.
