@@ -11,6 +11,7 @@ use super::limits::{LimitsArgs, UsageArgs};
 use super::ratelimit::RatelimitArgs;
 use super::run::RunArgs;
 use crate::args::admin_node::AdminNode;
+
 #[cfg(feature = "experiments")]
 use weir_experiments::args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
 #[cfg(feature = "experiments")]

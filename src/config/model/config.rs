@@ -16,10 +16,6 @@ use super::ratelimit::RatelimitConfig;
 use super::replication::{BoundedConfig, ClusterConfig, SyncConfig};
 use super::server::{AdminConfig, DnsConfig, ReloadConfig};
 use crate::PemSource;
-#[doc(hidden)]
-use crate::model::counter_names::CounterNames;
-#[doc(hidden)]
-use crate::model::extensions::Extensions;
 use crate::model::proxy::DownstreamConfig;
 use crate::model::routes::route::{RouteConfig, RoutingConfig};
 use crate::model::rules::definition::RuleDefinition;

@@ -196,6 +196,7 @@ impl fmt::Debug for DecisionCounts {
 mod tests {
     use weir_core::{Rule, SendThresholds, SyncMode};
 
+    use super::rules::RuleCounters;
     use super::*;
 
     #[test]

@@ -213,7 +213,10 @@ fn upstream_message(error: &UpstreamError) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use http::{HeaderMap, header};
+
     use super::*;
+    use crate::local_reply::render::{Format, accepted_format, render};
 
     #[test]
     fn the_first_format_that_the_client_accepts_is_used() {

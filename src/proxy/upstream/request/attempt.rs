@@ -125,7 +125,10 @@ impl AttemptResult {
 #[expect(clippy::disallowed_methods, reason = "the clock is the test's own")]
 mod tests {
     use std::pin::pin;
+    use std::task::Poll;
 
+    use bytes::Bytes;
+    use hyper::body::Frame;
     use tokio::time::{Instant, sleep};
 
     use super::*;
