@@ -11,7 +11,7 @@ use weir_cluster as current;
 use weir_core::UnixMillis;
 use weir_core::decide::Limiter;
 
-use crate::cluster::snapshot::{Reader, SnapshotError, SnapshotHeader, SnapshotStats};
+use crate::cluster::snapshot::{Head, Reader, SnapshotError, SnapshotReading};
 use crate::cluster::{ClusterError, ClusterHandle, DynamicSeeds, Signals};
 use crate::config::Config;
 use crate::replica::{NodeId, ReplicaId};
@@ -76,7 +76,7 @@ impl Place {
         self.0.check_directory()
     }
 
-    pub fn draft(&self, head: &SnapshotHeader) -> io::Result<current::snapshot::SnapshotDraft> {
+    pub fn draft(&self, head: &Head) -> io::Result<current::snapshot::SnapshotDraft> {
         self.0.draft(head)
     }
 
@@ -103,7 +103,7 @@ impl Keeper {
     }
 
     #[must_use]
-    pub fn reading(&self) -> SnapshotStats {
+    pub fn reading(&self) -> SnapshotReading {
         self.0.stats()
     }
 }

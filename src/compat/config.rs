@@ -11,8 +11,8 @@ use weir_core::{HeaderSettings, IpPrefixes, OverflowPolicy, Rule, Selector, Sync
 use super::Convert;
 use crate::config::{
     AccessLogConfig, AdminConfig, BoundedConfig, ClusterConfig, ConfigError, ConfigErrors, DnsConfig,
-    HostInfo, KubernetesConfig, Layer, ListenerConfig, LogConfig, ProxyConfig, RatelimitConfig, ReloadConfig,
-    RouteConfig, RoutingConfig, SnapshotConfig, SyncConfig, TracingConfig, UpstreamConfig,
+    KubernetesConfig, Layer, ListenerConfig, LogConfig, ProxyConfig, RatelimitConfig, ReloadConfig,
+    RouteConfig, RoutingConfig, SnapshotConfig, Surroundings, SyncConfig, TracingConfig, UpstreamConfig,
 };
 use crate::consumers::Consumer;
 
@@ -133,7 +133,7 @@ impl Config {
     /// # Errors
     /// Lists every unknown key, invalid value and contradiction. A setting that this struct has no field for is also an error.
     #[expect(clippy::needless_pass_by_value, reason = "the released signature")]
-    pub fn resolve(layer: Layer, surroundings: &HostInfo) -> Result<Self, ConfigErrors> {
+    pub fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Self, ConfigErrors> {
         Self::without_loss(&current::Config::resolve(&layer, surroundings)?, &layer)
     }
 
@@ -142,7 +142,7 @@ impl Config {
     /// # Errors
     /// Those of [`Config::resolve`] and [`Layer::from_yaml`].
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
-        Self::resolve(Layer::from_yaml(name, text)?, &HostInfo::default())
+        Self::resolve(Layer::from_yaml(name, text)?, &Surroundings::default())
     }
 
     /// Adds the listeners, routes, upstreams, rules and consumers of `others`.

@@ -7,7 +7,7 @@ use weir_gateway as current;
 
 use super::Convert as _;
 use crate::config::{Config, ConfigErrors, Settings};
-use crate::gateway::{Addresses, ControlSignals, ExplicitSettings, FileDigests, ShutdownOutcome};
+use crate::gateway::{Addresses, Ending, Hangups, Look, Placement};
 use crate::proxy::FileFinding;
 use crate::ratelimit::standalone::Standalone;
 
@@ -23,7 +23,7 @@ pub struct Source {
     /// Reads the configuration again.
     pub load: Load,
     /// The state of the configuration files before they were first read.
-    pub file: FileDigests,
+    pub file: Look,
 }
 
 impl Source {
@@ -69,9 +69,9 @@ impl Gateway {
     /// The first configuration is invalid, an address cannot be bound, or a thread of the node has failed.
     pub fn run_with(
         load: impl Fn() -> Result<Settings, ConfigErrors> + Send + Sync + 'static,
-        files: FileDigests,
-    ) -> anyhow::Result<ShutdownOutcome> {
-        let hangups = ControlSignals::heeded()?;
+        files: Look,
+    ) -> anyhow::Result<Ending> {
+        let hangups = Hangups::heeded()?;
         let source = current::ConfigSource {
             load: current_load(load),
             file: files,
@@ -83,7 +83,7 @@ impl Gateway {
     ///
     /// # Errors
     /// An address cannot be bound, or a thread of the node has failed.
-    pub fn run(config: Config, source: &Source) -> anyhow::Result<ShutdownOutcome> {
+    pub fn run(config: Config, source: &Source) -> anyhow::Result<Ending> {
         current::Gateway::run(config.convert(), &source.current())
     }
 
@@ -91,11 +91,7 @@ impl Gateway {
     ///
     /// # Errors
     /// Those of [`Gateway::run`].
-    pub fn run_heeding(
-        config: Config,
-        source: &Source,
-        hangups: ControlSignals,
-    ) -> anyhow::Result<ShutdownOutcome> {
+    pub fn run_heeding(config: Config, source: &Source, hangups: Hangups) -> anyhow::Result<Ending> {
         current::Gateway::run_with_signals(config.convert(), &source.current(), hangups)
     }
 
@@ -145,10 +141,6 @@ pub fn check_manifests(manifests: Manifests, config: &Config) -> ManifestReport 
 }
 
 #[doc(hidden)]
-pub fn run_ratelimit(
-    service: Standalone,
-    config: Config,
-    placement: &ExplicitSettings,
-) -> anyhow::Result<ShutdownOutcome> {
+pub fn run_ratelimit(service: Standalone, config: Config, placement: &Placement) -> anyhow::Result<Ending> {
     current::run_ratelimit(service, config.convert(), placement)
 }

@@ -12,7 +12,7 @@ use weir_proxy as current;
 
 use super::Convert as _;
 use crate::config::Config;
-use crate::proxy::{AccessLog, FileFinding, GossipWaker, ProxyMetrics, ReloadError, ServiceAddresses};
+use crate::proxy::{AccessLog, FileFinding, OnDue, ProxyMetrics, ReloadError, ServiceAddresses};
 
 #[cfg(feature = "otlp")]
 type TracerError = opentelemetry_otlp::ExporterBuildError;
@@ -24,12 +24,7 @@ pub struct ProxyShared(Arc<current::ProxyShared>);
 
 impl ProxyShared {
     #[must_use]
-    pub fn new(
-        config: Arc<Config>,
-        limiter: Arc<Limiter>,
-        hasher: IdentityHasher,
-        on_due: GossipWaker,
-    ) -> Self {
+    pub fn new(config: Arc<Config>, limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: OnDue) -> Self {
         let config = Arc::new(Arc::unwrap_or_clone(config).convert());
         Self(Arc::new(current::ProxyShared::new(
             config, limiter, hasher, on_due,

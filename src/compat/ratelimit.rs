@@ -8,9 +8,9 @@ use weir_core::decide::Limiter;
 use weir_core::{KeyHash, Rule, UnixMillis};
 use weir_ratelimit_service as current;
 
-use crate::admission::GossipWaker;
+use crate::admission::OnDue;
 use crate::config::Config;
-use crate::ratelimit::{ClientLookupError, RatelimitMetrics, ReadinessCheck};
+use crate::ratelimit::{IsReady, NoClient, RatelimitMetrics};
 
 /// The running rate limit service.
 pub struct RatelimitService(current::RatelimitService);
@@ -19,8 +19,8 @@ impl RatelimitService {
     pub fn start(
         config: &Config,
         limiter: Arc<Limiter>,
-        on_due: GossipWaker,
-        is_ready: ReadinessCheck,
+        on_due: OnDue,
+        is_ready: IsReady,
     ) -> io::Result<Option<Self>> {
         Ok(current::RatelimitService::start(&config.current(), limiter, on_due, is_ready)?.map(Self))
     }
@@ -69,7 +69,7 @@ pub struct Clients<'n> {
 }
 
 impl Clients<'_> {
-    pub fn key_of(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, ClientLookupError> {
+    pub fn key_of(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, NoClient> {
         self.with_current(|clients| clients.resolve_key(rule, name))
     }
 

@@ -4,7 +4,7 @@ use serde_json::Value;
 use weir_config as current;
 
 use super::Convert as _;
-use crate::config::{Config, ConfigError, ConfigErrors, HostInfo, Layer};
+use crate::config::{Config, ConfigError, ConfigErrors, Layer, Surroundings};
 
 /// A validated configuration with any setting of this release. Start a node from it with
 /// [`Gateway::start_with`](crate::gateway::Gateway::start_with).
@@ -27,7 +27,7 @@ impl Settings {
     ///
     /// # Errors
     /// Lists every unknown key, invalid value and contradiction.
-    pub fn resolve(layer: Layer, surroundings: &HostInfo) -> Result<Self, ConfigErrors> {
+    pub fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Self, ConfigErrors> {
         current::Config::resolve(layer, surroundings).map(Self)
     }
 

@@ -81,7 +81,7 @@ macro_rules! handshake_signatures {
         ) -> Result<HandshakeSignatureValid, Error> {
             let supported = provider().signature_verification_algorithms;
             verify_tls12_signature(message, leaf, signed, &supported).or_else(|error| {
-                let certificate = version_1(leaf).ok_or(error)?;
+                let certificate = parse_version_1(leaf).ok_or(error)?;
                 let mut schemes = supported.mapping.iter();
                 let found = schemes.find(|(scheme, _)| *scheme == signed.scheme);
                 let (_, algorithms) =
@@ -99,7 +99,7 @@ macro_rules! handshake_signatures {
         ) -> Result<HandshakeSignatureValid, Error> {
             let supported = provider().signature_verification_algorithms;
             verify_tls13_signature(message, leaf, signed, &supported).or_else(|error| {
-                let key = public_key(&version_1(leaf).ok_or(error)?)?;
+                let key = public_key(&parse_version_1(leaf).ok_or(error)?)?;
                 verify_tls13_signature_with_raw_key(message, &key, signed, &supported)
             })
         }

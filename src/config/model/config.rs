@@ -16,6 +16,8 @@ use super::ratelimit::RatelimitConfig;
 use super::replication::{BoundedConfig, ClusterConfig, SyncConfig};
 use super::server::{AdminConfig, DnsConfig, ReloadConfig};
 use crate::PemSource;
+use crate::model::counter_names::CounterNames;
+use crate::model::extensions::Extensions;
 use crate::model::proxy::DownstreamConfig;
 use crate::model::routes::route::{RouteConfig, RoutingConfig};
 use crate::model::rules::definition::RuleDefinition;

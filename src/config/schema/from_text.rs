@@ -20,11 +20,11 @@ impl FromText for bool {
 macro_rules! numbers_from_text {
     ($($number:ty),*) => {$(
         impl FromText for $number {
-            fn from_text(text: &str, values: &Values) -> Result<Self, Wrong> {
+            fn from_text(text: &str, values: &ValueType) -> Result<Self, BadValue> {
                 let number = match values {
-                    Values::Integer(low, high) => integer(*low..=*high)(text)?,
-                    Values::Bytes(low, high) => size(*low..=*high)(text)?,
-                    Values::Share(low, high) => share(*low..=*high)(text)?.into(),
+                    ValueType::Integer(low, high) => integer(*low..=*high)(text)?,
+                    ValueType::Bytes(low, high) => size(*low..=*high)(text)?,
+                    ValueType::Fraction(low, high) => fraction(*low..=*high)(text)?.into(),
                     _ => panic!("an entry has a number for a value, and does not say its bounds"),
                 };
                 Ok(Self::try_from(number).expect("an entry has no bounds that its type cannot hold"))

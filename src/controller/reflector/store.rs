@@ -102,7 +102,7 @@ impl Store {
         match change {
             SourceEvent::Forbidden if source.is_required() => drop(self.forbidden.insert(source.clone())),
             SourceEvent::Listed(_) | SourceEvent::NotInstalled | SourceEvent::Watching => {
-                drop(self.forbidden.remove(source))
+                self.forbidden.remove(source);
             }
             _ => {}
         }

@@ -168,7 +168,7 @@ pub struct HealthCheckRequest {
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct HealthCheckResponse {
     /// Whether the service accepts requests.
-    #[prost(enumeration = "Serving", tag = "1")]
+    #[prost(enumeration = "ServingStatus", tag = "1")]
     pub status: i32,
 }
 

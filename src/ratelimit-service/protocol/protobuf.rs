@@ -68,7 +68,7 @@ pub(crate) struct Struct {
 /// `google.protobuf.Value`.
 #[derive(Clone, PartialEq, Message)]
 struct Value {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "ValueKind", tags = "1, 2, 3, 4, 5, 6")]
     kind: Option<ValueKind>,
 }
 

@@ -22,9 +22,9 @@ pub(crate) struct RouteSpec<R> {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ParentRef {
-    #[serde(default = "gateway_api")]
+    #[serde(default = "default_group")]
     pub(crate) group: String,
-    #[serde(default = "gateway")]
+    #[serde(default = "default_kind")]
     pub(crate) kind: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) namespace: Option<String>,

@@ -46,7 +46,7 @@ pub(super) struct LogLine<'a> {
     pub(super) user_agent: Option<Cow<'a, str>>,
     pub(super) referer: Option<Cow<'a, str>>,
     /// The hits under each rule that counted the request.
-    #[serde(serialize_with = "by_name")]
+    #[serde(serialize_with = "serialize_costs")]
     pub(super) cost: &'a [(String, u64)],
     /// The LLM model. This and the following fields exist only for requests under `hits.usage`.
     #[serde(skip_serializing_if = "Option::is_none")]
