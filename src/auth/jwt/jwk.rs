@@ -49,11 +49,7 @@ pub(crate) fn parse(document: &[u8]) -> Vec<Jwk> {
 }
 
 pub(crate) fn from_jwk(jwk: &Value) -> Option<Jwk> {
-    let text = |name| {
-        jwk.get(name)
-            .and_then(Value::as_str)
-            .filter(|text| !text.is_empty())
-    };
+    let text = |name| jwk.get(name)?.as_str().filter(|text| !text.is_empty());
     if text("use").is_some_and(|usage| usage != "sig") {
         return None;
     }
@@ -94,10 +90,8 @@ fn key_from_params(jwk: &Value) -> Option<DecodingKey> {
 /// The key of the first certificate in `x5c` (RFC 7517 §4.7).
 fn key_from_x5c(jwk: &Value) -> Option<TokenKey> {
     let der = jwk.get("x5c")?.get(0)?.as_str()?;
-    TokenKey::of_pem(&format!(
-        "-----BEGIN CERTIFICATE-----\n{der}\n-----END CERTIFICATE-----"
-    ))
-    .ok()
+    let pem = format!("-----BEGIN CERTIFICATE-----\n{der}\n-----END CERTIFICATE-----");
+    TokenKey::of_pem(&pem).ok()
 }
 
 /// Decodes base64 in either alphabet, with or without padding.

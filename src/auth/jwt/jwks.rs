@@ -50,10 +50,8 @@ impl FromStr for JwksUrl {
         if (!tls && uri.scheme() != Some(&Scheme::HTTP)) || host.is_empty() || authority.contains('@') {
             return Err(InvalidJwksUrl);
         }
-        let port = match authority
-            .strip_prefix(host)
-            .and_then(|rest| rest.strip_prefix(':'))
-        {
+        let after_host = authority.strip_prefix(host);
+        let port = match after_host.and_then(|rest| rest.strip_prefix(':')) {
             Some(port) => port
                 .parse()
                 .ok()
@@ -287,11 +285,8 @@ impl JwksCache {
                 let id = CredentialHash::of_key(id.as_bytes());
                 let mut misses = self.misses();
                 // A fetch that ended since `cached` was loaded may have found the key.
-                let is_current = self
-                    .keys
-                    .load()
-                    .as_deref()
-                    .is_some_and(|now| std::ptr::eq(now, keys));
+                let is_cached = |now: &Vec<Jwk>| std::ptr::eq(now, keys);
+                let is_current = self.keys.load().as_deref().is_some_and(is_cached);
                 if misses.record(id) && is_current {
                     TokenRejection::UnknownKey
                 } else {

@@ -134,11 +134,7 @@ impl<'t> Token<'t> {
 
     /// Returns whether `aud` contains one of `audiences` (RFC 7519 §4.1.3). An empty list accepts every token.
     pub(crate) fn has_audience(&self, audiences: &[String]) -> bool {
-        let is_accepted = |value: &Value| {
-            value
-                .as_str()
-                .is_some_and(|value| audiences.iter().any(|one| one == value))
-        };
+        let is_accepted = |value: &Value| audiences.iter().any(|one| value.as_str() == Some(one.as_str()));
         audiences.is_empty()
             || match self.claims.get("aud") {
                 Some(Value::Array(several)) => several.iter().any(is_accepted),
@@ -153,10 +149,8 @@ impl<'t> Token<'t> {
         #[expect(clippy::cast_precision_loss, reason = "exact for the next 285 million years")]
         let now = (now.0 / 1000) as f64;
         let time = |name| {
-            self.claims
-                .get(name)
-                .and_then(Value::as_f64)
-                .ok_or(TokenRejection::InvalidTime)
+            let seconds = self.claims.get(name).and_then(Value::as_f64);
+            seconds.ok_or(TokenRejection::InvalidTime)
         };
         let (checks_exp, checks_nbf) = match policy.times {
             TimeChecks::Present => (self.claims.contains_key("exp"), self.claims.contains_key("nbf")),
