@@ -171,20 +171,14 @@ impl ErrorCollector {
     pub(crate) fn add_causes(&self, causes: Vec<ConfigError>, warnings: Vec<ConfigError>) {
         let mut errors = self.errors.borrow_mut();
         let with_key = |error: &&ConfigError| !error.key.is_empty();
-        let explained: BTreeSet<_> = causes
-            .iter()
-            .filter(with_key)
-            .map(|cause| &cause.origin)
-            .collect();
+        let keyed = causes.iter().filter(with_key);
+        let explained: BTreeSet<_> = keyed.map(|cause| &cause.origin).collect();
         errors.retain(|(error, _)| !explained.contains(&error.origin));
         let invalid: BTreeSet<_> = errors.iter().map(|(error, _)| error.origin.clone()).collect();
         let hints = warnings.into_iter().filter(|warning| !warning.key.is_empty());
         let unlocated = |error| (error, KeyPath::default());
-        errors.extend(
-            hints
-                .filter(|warning| invalid.contains(&warning.origin))
-                .map(unlocated),
-        );
+        let hints = hints.filter(|warning| invalid.contains(&warning.origin));
+        errors.extend(hints.map(unlocated));
         errors.splice(..0, causes.into_iter().map(unlocated));
     }
 

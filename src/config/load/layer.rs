@@ -178,11 +178,8 @@ impl Layer {
             && under.node.elements().iter().any(|one| one.get("tls").is_some())
         {
             let problem = format!("replaces the TLS listeners of {}", under.key_origin);
-            self.warn(
-                upper.node.origin.clone(),
-                &problem,
-                "set all listeners in the file",
-            );
+            let remedy = "set all listeners in the file";
+            self.warn(upper.node.origin.clone(), &problem, remedy);
         }
         self.errors.append(&mut lower.errors);
         self.warnings.append(&mut lower.warnings);
@@ -224,10 +221,7 @@ pub(crate) fn detect_foreign_format(root: &Node) -> Option<ConfigError> {
         ),
     ];
     formats.into_iter().find_map(|(key, problem, remedy)| {
-        Some(ConfigError::new(
-            root.get(key)?.key_origin.clone(),
-            problem,
-            remedy,
-        ))
+        let origin = root.get(key)?.key_origin.clone();
+        Some(ConfigError::new(origin, problem, remedy))
     })
 }

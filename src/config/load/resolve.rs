@@ -31,13 +31,8 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
     let sync = sync::read(&mut root);
     let bounded = bounded::read(&mut root, &cluster, &sync, &report);
     let (mut limits, global_selectors, table_size_origin) = limits::read(&mut root, &report);
-    let used_addresses = [
-        (
-            "the proxy",
-            listen.iter().map(|found| found.value.address).collect(),
-        ),
-        ("the admin API", vec![admin.listen]),
-    ];
+    let addresses = listen.iter().map(|found| found.value.address).collect();
+    let used_addresses = [("the proxy", addresses), ("the admin API", vec![admin.listen])];
     let ratelimit = ratelimit::read(&mut root, &used_addresses, (sync.mode, &bounded), &report);
     let (kubernetes, tenancy) = kubernetes::read(&mut root, &report);
     // A node needs no routes if it only serves the rate limit service, or takes its routes from Kubernetes objects.

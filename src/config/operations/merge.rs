@@ -67,11 +67,9 @@ impl Config {
             key: key.into(),
         };
         let names = |config: &Self| {
+            let listeners = config.listen.iter().filter_map(|one| one.name.as_deref());
             [
-                keyed_names(
-                    "listen",
-                    config.listen.iter().filter_map(|one| one.name.as_deref()),
-                ),
+                keyed_names("listen", listeners),
                 keyed_names("upstreams", config.upstreams.iter().map(|one| &*one.name)),
                 keyed_names("routes", config.routes.iter().map(|one| &*one.name)),
                 keyed_names("rules", config.limits.rules.iter().map(|one| &*one.name)),
@@ -86,11 +84,8 @@ impl Config {
             report.error(&location(key), problem, "choose a different name");
         }
         for other in &others.listen {
-            if self
-                .listen
-                .iter()
-                .any(|one| addresses_conflict(one.address, other.address))
-            {
+            let conflicts = |one: &ListenerConfig| addresses_conflict(one.address, other.address);
+            if self.listen.iter().any(conflicts) {
                 let problem = format!("{} is already used by a Gateway listener", other.address);
                 report.error(&location("listen"), problem, "choose a port below 10000");
             }
@@ -127,12 +122,8 @@ enum CredentialId<'c> {
 fn credential_ids(consumer: &Consumer) -> impl Iterator<Item = CredentialId<'_>> {
     let credentials = consumer.credentials.iter();
     let credentials = credentials.map(|credential| CredentialId::Credential(credential.hash));
-    credentials.chain(
-        consumer
-            .issuers
-            .iter()
-            .map(|issuer| CredentialId::Issuer(&issuer.name)),
-    )
+    let issuers = consumer.issuers.iter();
+    credentials.chain(issuers.map(|issuer| CredentialId::Issuer(&issuer.name)))
 }
 
 fn keyed_names<'c>(key: &'static str, names: impl Iterator<Item = &'c str>) -> Vec<(&'static str, String)> {

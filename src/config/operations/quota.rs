@@ -97,11 +97,8 @@ impl Config {
         }
         let mut rules = Vec::new();
         // Tiers precede their rule.
-        for family in self
-            .limits
-            .rules
-            .chunk_by(|one, next| family_name(one) == family_name(next))
-        {
+        let definitions = &self.limits.rules;
+        for family in definitions.chunk_by(|one, next| family_name(one) == family_name(next)) {
             let Some(rule) = family.last().filter(|rule| is_keyed_by_caller(rule)) else {
                 continue;
             };
@@ -129,17 +126,13 @@ impl Config {
             let mut forwards = route.action.forwards();
             let first = forwards.next();
             for (upstream, forward) in std::iter::once(first).chain(forwards.map(Some)).enumerate() {
-                let copied = route
-                    .terms
-                    .external_auth
-                    .iter()
-                    .flat_map(|auth| &auth.copy_headers);
+                let external_auth = route.terms.external_auth.iter();
+                let copied = external_auth.flat_map(|auth| &auth.copy_headers);
+                let claims = forward.into_iter().flat_map(Forward::claim_headers);
                 all.push(Destination {
                     indexes: (index, upstream),
                     route,
-                    verified_headers: copied
-                        .chain(forward.into_iter().flat_map(Forward::claim_headers))
-                        .collect(),
+                    verified_headers: copied.chain(claims).collect(),
                 });
             }
         }

@@ -85,12 +85,8 @@ impl Config {
         // The cluster can be switched to local mode with rules that a file in that mode cannot have, so that mode adds no
         // restrictions.
         let mode = mode.max(SyncMode::Gossip);
-        rule::read(
-            section,
-            &mut NameRegistry::default(),
-            (mode, &self.bounded),
-            &report,
-        );
+        let mut names = NameRegistry::default();
+        rule::read(section, &mut names, (mode, &self.bounded), &report);
         if let Some(errors) = report.into_errors() {
             let described = errors.as_slice().iter().map(|error| {
                 let remedy = if error.remedy.is_empty() { "" } else { "; " };

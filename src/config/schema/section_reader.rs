@@ -132,8 +132,12 @@ impl<'a> Section<'a> {
 
     /// Returns the values of the list `setting`, or an empty list if it is absent.
     pub(crate) fn list<T>(&mut self, setting: &Setting<T>) -> Vec<T> {
-        let found = self.values(setting.key.name, |text| setting.parse(text));
-        found.map_or_else(Vec::new, Spanned::into_values)
+        self.list_of(setting.key.name, |text| setting.parse(text))
+    }
+
+    /// Returns the values of the list at `key` without their locations, or none if the key is absent.
+    pub(crate) fn list_of<T>(&mut self, key: &'a str, read: impl Fn(&str) -> Result<T, BadValue>) -> Vec<T> {
+        self.values(key, read).map_or_else(Vec::new, Spanned::into_values)
     }
 
     /// Parses the value of `key` with `read`. Returns `None` if it is absent or invalid. An invalid value is reported.
@@ -387,11 +391,8 @@ impl<'a> Section<'a> {
                     origin: entry.key_origin.clone(),
                     key: self.path(&entry.key),
                 };
-                self.report.error(
-                    &at,
-                    format!("duplicate key, first set at {first}"),
-                    "remove one of them",
-                );
+                let problem = format!("duplicate key, first set at {first}");
+                self.report.error(&at, problem, "remove one of them");
             }
         }
     }
@@ -419,11 +420,8 @@ fn read_scalar<T>(
             report.error(&at, "expected a single value, found a mapping", remedy);
         }
         Value::List(_) | Value::Map(_) => {
-            report.error(
-                &at,
-                format!("expected a single value, found {}", node.kind()),
-                "put the value directly after the colon",
-            );
+            let problem = format!("expected a single value, found {}", node.kind());
+            report.error(&at, problem, "put the value directly after the colon");
         }
     }
     None

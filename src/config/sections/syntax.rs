@@ -23,10 +23,8 @@ const RULE_TEXT_BYTES_MAX: usize = 256;
 pub(crate) fn window_limit(text: &str) -> Result<WindowLimit, BadValue> {
     let limit: WindowLimit = parse_rule(text)?;
     if !limit.is_window() {
-        return fail(
-            format!("`{}` is not allowed here", shown(text)),
-            "use HITS/PERIOD, such as `5/minute`",
-        );
+        let problem = format!("`{}` is not allowed here", shown(text));
+        return fail(problem, "use HITS/PERIOD, such as `5/minute`");
     }
     Ok(limit)
 }
@@ -39,10 +37,8 @@ pub(crate) fn count_by(text: &str) -> Result<CountBy, BadValue> {
 /// Parses a part of a rule. Errors have no separate remedy, because the rule parsers already suggest the nearest valid word.
 pub(crate) fn parse_rule<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, BadValue> {
     if text.len() > RULE_TEXT_BYTES_MAX || text.chars().any(char::is_control) {
-        return fail(
-            format!("`{}` is too long or contains control characters", shown(text)),
-            "",
-        );
+        let problem = format!("`{}` is too long or contains control characters", shown(text));
+        return fail(problem, "");
     }
     text.parse().or_else(|RuleError(problem)| fail(problem, ""))
 }
@@ -70,10 +66,8 @@ pub(crate) fn target(text: &str) -> Result<Target, BadValue> {
     let tls = uri.scheme() == Some(&Scheme::HTTPS);
     let authority = uri.authority().map_or("", |authority| authority.as_str());
     if authority.contains('@') {
-        return fail(
-            problem(),
-            "remove the credentials from the URL and send them with the route's `request_headers`",
-        );
+        let remedy = "remove the credentials from the URL and send them with the route's `request_headers`";
+        return fail(problem(), remedy);
     }
     if (!tls && uri.scheme() != Some(&Scheme::HTTP)) || uri.query().is_some() {
         return fail(problem(), FORM);
@@ -132,11 +126,9 @@ fn unix_target(text: &str) -> Result<Target, BadValue> {
     if path.starts_with('/') && path.len() <= SOCKET_PATH_BYTES_MAX && !path.contains(char::is_control) {
         return Ok(target);
     }
-    invalid(
-        "Unix socket",
-        text,
-        format!("use an absolute path of up to {SOCKET_PATH_BYTES_MAX} bytes, such as `unix:/run/app.sock`"),
-    )
+    let remedy =
+        format!("use an absolute path of up to {SOCKET_PATH_BYTES_MAX} bytes, such as `unix:/run/app.sock`");
+    invalid("Unix socket", text, remedy)
 }
 
 fn service_target(text: &str, reference: &str) -> Result<Target, BadValue> {
@@ -167,12 +159,7 @@ fn service_target(text: &str, reference: &str) -> Result<Target, BadValue> {
 fn without_secrets(url: &str) -> String {
     let hidden = |shown: &str| format!("{shown}…");
     match (url.contains('@'), url.split_once('?')) {
-        (true, _) => hidden(
-            url.split_inclusive("://")
-                .next()
-                .filter(|scheme| scheme.ends_with("://"))
-                .unwrap_or(""),
-        ),
+        (true, _) => hidden(url.find("://").map_or("", |at| &url[..at + "://".len()])),
         (false, Some((path, _))) => hidden(path),
         (false, None) => url.to_owned(),
     }
@@ -185,10 +172,8 @@ pub(crate) fn request_path(text: &str) -> Result<String, BadValue> {
     if plain && text.len() <= PATH_BYTES_MAX {
         Ok(text.to_owned())
     } else {
-        fail(
-            format!("invalid path `{}`", shown(&without_secrets(text))),
-            "use an absolute path, such as `/healthz`",
-        )
+        let problem = format!("invalid path `{}`", shown(&without_secrets(text)));
+        fail(problem, "use an absolute path, such as `/healthz`")
     }
 }
 
@@ -204,10 +189,8 @@ pub(crate) fn server_name(text: &str) -> Result<String, BadValue> {
 /// Reads a sync mode.
 pub(crate) fn sync_mode(text: &str) -> Result<SyncMode, BadValue> {
     text.parse::<SyncMode>().or_else(|error| {
-        fail(
-            error.to_string(),
-            did_you_mean(text, ["local", "gossip", "bounded"]),
-        )
+        let problem = error.to_string();
+        fail(problem, did_you_mean(text, ["local", "gossip", "bounded"]))
     })
 }
 
@@ -222,10 +205,8 @@ pub(crate) fn cluster_id(text: &str) -> Result<String, BadValue> {
     if (1..=64).contains(&text.len()) && !text.chars().any(char::is_control) {
         Ok(text.to_owned())
     } else {
-        fail(
-            "the cluster ID must be 1 to 64 bytes without control characters",
-            "",
-        )
+        let problem = "the cluster ID must be 1 to 64 bytes without control characters";
+        fail(problem, "")
     }
 }
 
@@ -233,10 +214,8 @@ pub(crate) fn cluster_id(text: &str) -> Result<String, BadValue> {
 pub(crate) fn peer_addr(text: &str) -> Result<SocketAddr, BadValue> {
     let address = socket_addr(text)?;
     if address.ip().is_unspecified() || address.port() == 0 {
-        return fail(
-            format!("`{address}` is not reachable by peers"),
-            "use a specific IP address and a non-zero port",
-        );
+        let problem = format!("`{address}` is not reachable by peers");
+        return fail(problem, "use a specific IP address and a non-zero port");
     }
     Ok(address)
 }
@@ -293,10 +272,8 @@ pub(crate) fn network(text: &str) -> Result<ipnet::IpNet, BadValue> {
 
 /// Converts an IPv4-mapped IPv6 network to IPv4 (RFC 4291 section 2.5.5.2).
 fn canonical(network: ipnet::IpNet) -> ipnet::IpNet {
-    match (
-        network.addr().to_canonical(),
-        network.prefix_len().checked_sub(96),
-    ) {
+    let v4_bits = network.prefix_len().checked_sub(96);
+    match (network.addr().to_canonical(), v4_bits) {
         (IpAddr::V4(v4), Some(bits)) if network.addr().is_ipv6() => {
             ipnet::Ipv4Net::new(v4, bits).map_or(network, Into::into)
         }
@@ -336,11 +313,8 @@ pub(crate) fn log_filter(text: &str) -> Result<String, BadValue> {
         .split(',')
         .all(|part| part.is_empty() || is_log_directive(part))
     {
-        return invalid(
-            "log filter",
-            text,
-            "use a level or per-target levels, such as `info` or `info,weir=debug`",
-        );
+        let remedy = "use a level or per-target levels, such as `info` or `info,weir=debug`";
+        return invalid("log filter", text, remedy);
     }
     Ok(text.to_owned())
 }
@@ -390,19 +364,15 @@ pub(crate) fn pem(text: &str) -> Result<PathBuf, BadValue> {
             return fail("inline PEM exceeds 1 MiB", "remove unneeded certificates");
         }
         if !text.trim().contains('\n') {
-            return fail(
-                "inline PEM has no line breaks",
-                "use a YAML block scalar (`|`) to preserve them",
-            );
+            let problem = "inline PEM has no line breaks";
+            return fail(problem, "use a YAML block scalar (`|`) to preserve them");
         }
         return Ok(text.into());
     }
     // This is malformed PEM rather than a path. It may be a private key, so the error must not quote it.
     if text.contains(['\n', '\r']) || text.contains("--BEGIN") || text.contains("KEY--") {
-        return fail(
-            "expected a file path or inline PEM",
-            format!("inline PEM must start with `{PEM_PREFIX}`"),
-        );
+        let problem = "expected a file path or inline PEM";
+        return fail(problem, format!("inline PEM must start with `{PEM_PREFIX}`"));
     }
     path(text)
 }

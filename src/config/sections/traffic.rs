@@ -81,10 +81,8 @@ pub(crate) fn read(
         });
         names.routes.insert("default".to_owned(), at.clone());
     } else if route_count == 0 && !(upstream_count == 0 && allows_no_routes) {
-        root.require_elements(
-            "upstreams",
-            "add an upstream to the file, or pass --upstream http://HOST:PORT",
-        );
+        let remedy = "add an upstream to the file, or pass --upstream http://HOST:PORT";
+        root.require_elements("upstreams", remedy);
         if upstream_count > 1 {
             let problem = format!("{upstream_count} upstreams are defined, but no route selects one");
             report.error(&at, problem, "add at least one route");
@@ -186,16 +184,11 @@ pub(super) fn route(
     }
     routes::passthrough::check_passthrough(&route, &passthrough, report);
     if llm.is_some() && route.terms.tls_passthrough {
-        report.error(
-            &passthrough,
-            "passthrough connections would bypass `llm`",
-            "remove one of them",
-        );
+        let problem = "passthrough connections would bypass `llm`";
+        report.error(&passthrough, problem, "remove one of them");
     }
-    names
-        .extensions
-        .llm_routes
-        .extend(llm.map(|llm| (route.name.clone(), llm)));
+    let llm_route = llm.map(|llm| (route.name.clone(), llm));
+    names.extensions.llm_routes.extend(llm_route);
     Some(route)
 }
 

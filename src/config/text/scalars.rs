@@ -50,11 +50,8 @@ pub fn shown(text: &str) -> String {
 pub(crate) fn duration(range: RangeInclusive<Duration>) -> impl Fn(&str) -> Result<Duration, BadValue> {
     move |text| {
         let Ok(value) = humantime::parse_duration(text) else {
-            return invalid(
-                "duration",
-                text,
-                "use a number and a unit, such as `100ms`, `2s` or `1m`",
-            );
+            let remedy = "use a number and a unit, such as `100ms`, `2s` or `1m`";
+            return invalid("duration", text, remedy);
         };
         let show = |duration: &Duration| humantime::format_duration(*duration).to_string();
         if range.contains(&value) {
@@ -137,10 +134,8 @@ pub(crate) fn fraction(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result
             return out_of_range(text, low / 1000.0, high / 1000.0);
         }
         if (scaled - value * 1000.0).abs() > 1e-6 {
-            return fail(
-                format!("`{text}` has more than three decimal places"),
-                "round it to a multiple of 0.001",
-            );
+            let problem = format!("`{text}` has more than three decimal places");
+            return fail(problem, "round it to a multiple of 0.001");
         }
         #[expect(
             clippy::cast_possible_truncation,
@@ -194,11 +189,8 @@ pub(crate) fn valid_name(text: &str) -> Result<String, BadValue> {
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(allowed) {
         Ok(text.to_owned())
     } else {
-        invalid(
-            "name",
-            text,
-            format!("use 1 to {NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`"),
-        )
+        let remedy = format!("use 1 to {NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`");
+        invalid("name", text, remedy)
     }
 }
 
@@ -208,18 +200,14 @@ pub(crate) fn secret(text: &str) -> Result<String, BadValue> {
     if !text.is_empty() && text.len() <= 4096 && text.bytes().all(|b| b.is_ascii_graphic()) {
         Ok(text.to_owned())
     } else {
-        fail(
-            "the secret is empty, too long or contains characters other than visible ASCII",
-            "",
-        )
+        let problem = "the secret is empty, too long or contains characters other than visible ASCII";
+        fail(problem, "")
     }
 }
 
 fn out_of_range<T>(text: &str, low: impl Display, high: impl Display) -> Result<T, BadValue> {
-    fail(
-        format!("`{}` is out of range", shown(text)),
-        format!("use {low} to {high}"),
-    )
+    let problem = format!("`{}` is out of range", shown(text));
+    fail(problem, format!("use {low} to {high}"))
 }
 
 /// Matches a value that is only a variable placeholder, in the syntax of shells, decK, Helm, Kubernetes, Caddy or Kong.

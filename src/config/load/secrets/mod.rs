@@ -347,10 +347,8 @@ impl Expander<'_> {
         let lines: Vec<_> = lines.map(|line| Node::scalar(origin.clone(), line)).collect();
         self.reserve(lines.len() * size_of::<Node>())?;
         if lines.is_empty() {
-            return fail(
-                format!("`{}` has only comments", shown(reference)),
-                "add an entry",
-            );
+            let problem = format!("`{}` has only comments", shown(reference));
+            return fail(problem, "add an entry");
         }
         Ok(Value::List(lines))
     }
@@ -417,10 +415,8 @@ impl Expander<'_> {
     fn reserve(&mut self, bytes: usize) -> Result<(), BadValue> {
         self.expanded_bytes = self.expanded_bytes.saturating_add(bytes);
         if self.expanded_bytes > EXPANDED_BYTES_MAX {
-            return fail(
-                "the expanded secrets exceed 64 MiB",
-                "set shared values once, in `all_routes`",
-            );
+            let problem = "the expanded secrets exceed 64 MiB";
+            return fail(problem, "set shared values once, in `all_routes`");
         }
         Ok(())
     }

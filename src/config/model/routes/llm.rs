@@ -25,11 +25,8 @@ impl LlmConfig {
 /// Validates the name of a model, which can end in `*`.
 pub(crate) fn check_model_pattern(text: &str) -> Result<(), BadValue> {
     if text.is_empty() || text.trim() != text || text.strip_suffix('*').unwrap_or(text).contains('*') {
-        return invalid(
-            "model",
-            text,
-            "write its name, or the start of its name followed by `*`",
-        );
+        let remedy = "write its name, or the start of its name followed by `*`";
+        return invalid("model", text, remedy);
     }
     Ok(())
 }

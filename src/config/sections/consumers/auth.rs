@@ -31,10 +31,8 @@ pub(crate) fn auth(
     }
     let mut section = section.section("auth");
     let from = section.values("from", parse_source);
-    section.reject_empty_list(
-        "from",
-        "add at least one credential location, such as `header:x-api-key`",
-    );
+    let remedy = "add at least one credential location, such as `header:x-api-key`";
+    section.reject_empty_list("from", remedy);
     let each_kind = section.read(&EACH_KIND);
     let hide_credentials = section.read(&HIDE_CREDENTIALS);
     let anonymous = section.value("anonymous", consumer_name);
@@ -50,11 +48,8 @@ pub(crate) fn auth(
     let from = from.map(|list| {
         for (at, found) in list.value.iter().enumerate() {
             if list.value.iter().take(at).any(|other| other.value == found.value) {
-                report.error(
-                    &found.at,
-                    format!("duplicate credential location `{}`", found.value),
-                    "remove one of them",
-                );
+                let problem = format!("duplicate credential location `{}`", found.value);
+                report.error(&found.at, problem, "remove one of them");
             }
         }
         list.value.into_iter().map(|found| found.value).collect()
@@ -74,10 +69,8 @@ pub(crate) fn auth(
 
 /// Reads a list of consumers and groups. An empty list is an error, because it could mean either nobody or everybody.
 fn read_callers(section: &mut Section<'_>, key: &'static str) -> Vec<Spanned<Selector>> {
-    section.reject_empty_list(
-        key,
-        "add a consumer or group, such as `group:paid`, or remove the key",
-    );
+    let remedy = "add a consumer or group, such as `group:paid`, or remove the key";
+    section.reject_empty_list(key, remedy);
     section.items(key, parse_caller)
 }
 
@@ -114,20 +107,15 @@ fn read_time_claims(section: &mut Section<'_>, report: &ErrorCollector) -> TimeC
             "use `exp`, `nbf` or `none`",
         ),
     };
-    section.reject_empty(
-        "verify",
-        "add `exp` or `nbf`, or use `none` to accept expired tokens",
-    );
+    let remedy = "add `exp` or `nbf`, or use `none` to accept expired tokens";
+    section.reject_empty("verify", remedy);
     let Some(list) = section.values("verify", time) else {
         return TimeChecks::Present;
     };
     let has = |name: &str| list.value.iter().any(|found| found.value == name);
     if has("none") && list.value.len() > 1 {
-        report.error(
-            &list.at,
-            "`none` cannot be combined with other claims",
-            "remove `none` or the other claims",
-        );
+        let problem = "`none` cannot be combined with other claims";
+        report.error(&list.at, problem, "remove `none` or the other claims");
     }
     TimeChecks::Required {
         exp: has("exp"),
@@ -163,10 +151,8 @@ fn parse_source(text: &str) -> Result<CredentialSource, BadValue> {
             text,
             ["header:x-api-key", "query:api_key", "bearer", "basic", "jwt"],
         );
-        fail(
-            format!("invalid credential location `{}`: {error}", shown(text)),
-            remedy,
-        )
+        let problem = format!("invalid credential location `{}`: {error}", shown(text));
+        fail(problem, remedy)
     })
 }
 

@@ -11,10 +11,8 @@ const VALUE_BYTES_MAX: usize = 512;
 
 /// Reads the accepted values by claim name.
 pub(crate) fn read(parent: &mut Section<'_>) -> Vec<RequiredClaim> {
-    parent.reject_empty(
-        "claims",
-        "add a claim, or remove the key to accept all valid tokens",
-    );
+    let remedy = "add a claim, or remove the key to accept all valid tokens";
+    parent.reject_empty("claims", remedy);
     let mut section = parent.section("claims");
     let mut claims = Vec::new();
     for name in section.keys() {
@@ -38,10 +36,8 @@ pub(crate) fn claim_value(text: &str) -> Result<String, BadValue> {
     {
         return Ok(text.to_owned());
     }
-    fail(
-        "invalid claim value",
-        format!("use 1 to {VALUE_BYTES_MAX} bytes without control characters or surrounding spaces"),
-    )
+    let remedy = format!("use 1 to {VALUE_BYTES_MAX} bytes without control characters or surrounding spaces");
+    fail("invalid claim value", remedy)
 }
 
 pub(crate) fn to_json(claims: &[RequiredClaim]) -> Value {

@@ -89,11 +89,8 @@ fn read_consumer(
     for (kind, hash) in all {
         if let Some(first) = used.credentials.insert(hash.value, describe_location(&hash.at)) {
             let problem = format!("duplicate credential, first used by {first}");
-            report.error(
-                &hash.at,
-                problem,
-                "create a separate credential for each consumer with `weir keygen api-key`",
-            );
+            let remedy = "create a separate credential for each consumer with `weir keygen api-key`";
+            report.error(&hash.at, problem, remedy);
         }
         credentials.push(Credential {
             kind,

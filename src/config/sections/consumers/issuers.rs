@@ -97,17 +97,13 @@ fn key_source(
     let invalid = |problem, remedy| report.error(&section.at, problem, remedy);
     let url = match (jwks, discovery) {
         (Some(jwks), Some(_)) => {
-            invalid(
-                "`jwks` and `discovery` are mutually exclusive",
-                "remove one of them",
-            );
+            let remedy = "remove one of them";
+            invalid("`jwks` and `discovery` are mutually exclusive", remedy);
             Some(jwks)
         }
         (None, Some(discovery)) if discovery.value.is_none() => {
-            invalid(
-                "the discovery URL cannot be derived from `issuer`",
-                "set `discovery` to the URL of the document",
-            );
+            let remedy = "set `discovery` to the URL of the document";
+            invalid("the discovery URL cannot be derived from `issuer`", remedy);
             None
         }
         (jwks, discovery) => jwks.or(discovery.and_then(|found| found.value)),
@@ -115,10 +111,8 @@ fn key_source(
     if (fetch.ca().is_some() || fetch.bearer_token_file().is_some())
         && !url.as_ref().is_some_and(|url| url.tls)
     {
-        invalid(
-            "`ca` and `bearer_token_file` require HTTPS",
-            "use an `https` URL in `jwks` or `discovery`",
-        );
+        let remedy = "use an `https` URL in `jwks` or `discovery`";
+        invalid("`ca` and `bearer_token_file` require HTTPS", remedy);
     }
     (url, fetch)
 }
@@ -142,10 +136,8 @@ fn public_key(text: &str) -> Result<TokenKey, BadValue> {
 
 fn parse_jwks_url(text: &str) -> Result<JwksUrl, BadValue> {
     text.parse().or_else(|error: InvalidJwksUrl| {
-        fail(
-            error.to_string(),
-            "use a URL such as `https://id.example.com/.well-known/jwks.json`",
-        )
+        let remedy = "use a URL such as `https://id.example.com/.well-known/jwks.json`";
+        fail(error.to_string(), remedy)
     })
 }
 

@@ -38,10 +38,9 @@ pub(crate) fn consumer_name(text: &str) -> Result<String, BadValue> {
         Ok(text.to_owned())
     } else {
         let problem = format!("`{}` is empty, too long or not a valid header value", shown(text));
-        fail(
-            problem,
-            format!("use 1 to {NAME_BYTES_MAX} bytes without control characters or surrounding spaces"),
-        )
+        let remedy =
+            format!("use 1 to {NAME_BYTES_MAX} bytes without control characters or surrounding spaces");
+        fail(problem, remedy)
     }
 }
 

@@ -317,13 +317,12 @@ fn plain_text(text: &str) -> Result<String, BadValue> {
     if (1..=TEXT_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control) {
         Ok(text.to_owned())
     } else {
-        fail(
-            format!(
-                "`{}` is empty, too long or contains control characters",
-                shown(text)
-            ),
-            format!("use 1 to {TEXT_BYTES_MAX} bytes without control characters"),
-        )
+        let problem = format!(
+            "`{}` is empty, too long or contains control characters",
+            shown(text)
+        );
+        let remedy = format!("use 1 to {TEXT_BYTES_MAX} bytes without control characters");
+        fail(problem, remedy)
     }
 }
 

@@ -62,11 +62,8 @@ pub(crate) fn check(at: &Location, limits: &LimitsConfig, sync: &SyncConfig, rep
              `sync.audit` enabled",
             rule.name
         );
-        report.error(
-            at,
-            problem,
-            "disable snapshots or `sync.audit`, or set `mode: gossip` on the rule",
-        );
+        let remedy = "disable snapshots or `sync.audit`, or set `mode: gossip` on the rule";
+        report.error(at, problem, remedy);
     }
 }
 

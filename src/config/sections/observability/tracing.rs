@@ -42,10 +42,8 @@ pub(crate) fn read(root: &mut Section<'_>) -> TracingConfig {
 fn parse_collector_url(text: &str) -> Result<String, BadValue> {
     if target(text)?.tls {
         let problem = format!("cannot export spans to `{}`: TLS is not supported", shown(text));
-        return fail(
-            problem,
-            "export to a local OpenTelemetry collector over `http://`",
-        );
+        let remedy = "export to a local OpenTelemetry collector over `http://`";
+        return fail(problem, remedy);
     }
     Ok(text.trim_end_matches('/').to_owned())
 }

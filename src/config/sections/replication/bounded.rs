@@ -175,13 +175,11 @@ pub(crate) fn without_share(text: &str) -> Result<NoSharePolicy, BadValue> {
     let known = known.into_iter().find(|known| known.to_string() == text);
     known.map_or_else(
         || {
-            fail(
-                format!(
-                    "invalid value `{}`: expected `deny`, `gossip` or `local`",
-                    shown(text)
-                ),
-                did_you_mean(text, WITHOUT_SHARE_VALUES.iter().copied()),
-            )
+            let problem = format!(
+                "invalid value `{}`: expected `deny`, `gossip` or `local`",
+                shown(text)
+            );
+            fail(problem, did_you_mean(text, WITHOUT_SHARE_VALUES.iter().copied()))
         },
         Ok,
     )

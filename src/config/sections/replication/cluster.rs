@@ -195,20 +195,15 @@ pub(crate) fn read(root: &mut Section<'_>, host: &HostInfo, report: &ErrorCollec
         && seeds.is_empty()
         && dns.is_empty()
     {
-        report.error(
-            &gossip.at,
-            format!("peers cannot reach this node at `{address}`"),
-            "set `cluster.advertise` (--advertise) or POD_IP to an address that they can reach",
-        );
+        let problem = format!("peers cannot reach this node at `{address}`");
+        let remedy = "set `cluster.advertise` (--advertise) or POD_IP to an address that they can reach";
+        report.error(&gossip.at, problem, remedy);
     }
     let takes_ipv6 = advertise.is_none_or(|peers| peers.is_ipv4() || address.is_ipv6());
     if let Some(gossip) = gossip.as_ref().filter(|_| !takes_ipv6) {
         let problem = format!("`{address}` does not accept IPv6, but this node advertises an IPv6 address");
-        report.error(
-            &gossip.at,
-            problem,
-            format!("listen on `[::]:{}`, which accepts IPv4 and IPv6", address.port()),
-        );
+        let remedy = format!("listen on `[::]:{}`, which accepts IPv4 and IPv6", address.port());
+        report.error(&gossip.at, problem, remedy);
     }
     section.finish();
     ClusterConfig {
@@ -228,11 +223,8 @@ pub(crate) fn read(root: &mut Section<'_>, host: &HostInfo, report: &ErrorCollec
 
 fn check_key(key: &Spanned<String>, key_file: Option<&Spanned<PathBuf>>, report: &ErrorCollector) {
     if matches!(key.at.origin, Origin::File { .. }) {
-        report.error(
-            &key.at,
-            "gossip keys are not allowed in the configuration file",
-            "use `cluster.key_file` or WEIR_GOSSIP_KEY",
-        );
+        let problem = "gossip keys are not allowed in the configuration file";
+        report.error(&key.at, problem, "use `cluster.key_file` or WEIR_GOSSIP_KEY");
     }
     if let Some(file) = key_file {
         let problem = format!("gossip keys are set both here and in {}", file.at.origin);

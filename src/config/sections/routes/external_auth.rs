@@ -59,8 +59,6 @@ pub(crate) fn sign_in(text: &str) -> Result<String, BadValue> {
     if is_url && is_url_text(text) && !rest.contains(['{', '}', '$']) {
         return Ok(text.to_owned());
     }
-    fail(
-        "invalid sign-in URL",
-        "use a URL or path; the placeholders are `{method}`, `{scheme}`, `{host}` and `{uri}`",
-    )
+    let remedy = "use a URL or path; the placeholders are `{method}`, `{scheme}`, `{host}` and `{uri}`";
+    fail("invalid sign-in URL", remedy)
 }

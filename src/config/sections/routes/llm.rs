@@ -31,11 +31,8 @@ impl LlmConfig {
         let patterns = listed.keys();
         super::reader::check_count(report, &listed.at, patterns.len(), MODELS_MAX, "models");
         if !patterns.is_empty() && (route.has("redirect") || route.has("respond")) {
-            report.error(
-                &listed.at,
-                "only valid on routes that forward to an upstream",
-                "remove it",
-            );
+            let problem = "only valid on routes that forward to an upstream";
+            report.error(&listed.at, problem, "remove it");
         }
         let mut models = BTreeMap::new();
         for pattern in patterns {

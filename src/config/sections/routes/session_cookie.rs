@@ -7,10 +7,8 @@ use crate::text::scalars::{BadValue, invalid};
 
 impl SessionCookie {
     pub(crate) fn read(section: &mut Section<'_>) -> Option<Self> {
-        section.require(
-            "name",
-            "use the name in the upstream's `balance: hash:cookie:NAME`",
-        );
+        let remedy = "use the name in the upstream's `balance: hash:cookie:NAME`";
+        section.require("name", remedy);
         let attributes = |text: &str| header_value(text).map(|_| text.to_owned());
         Some(Self {
             attributes: section.value_or("attributes", attributes, "Path=/; HttpOnly".to_owned()),

@@ -69,11 +69,8 @@ pub(crate) fn host_match(text: &str) -> Result<HostMatch, BadValue> {
     if is_host_name(&host) || bare.is_some_and(|bare| bare.parse::<Ipv6Addr>().is_ok()) {
         return Ok(HostMatch::Exact(host.trim_end_matches('.').to_owned()));
     }
-    invalid(
-        "host",
-        text,
-        "use a name without scheme or port, such as `example.com` or `*.example.com`",
-    )
+    let remedy = "use a name without scheme or port, such as `example.com` or `*.example.com`";
+    invalid("host", text, remedy)
 }
 
 /// Returns a parser that normalizes a path in the same way as request paths.
@@ -114,10 +111,8 @@ fn normal_path(path: &str, slashes: EscapedSlashes) -> Result<String, BadValue> 
 /// Reads a regular expression.
 pub(crate) fn pattern(text: &str) -> Result<Pattern, BadValue> {
     Pattern::try_new(text).or_else(|error| {
-        fail(
-            format!("invalid regular expression `{}`: {error}", shown(text)),
-            "",
-        )
+        let problem = format!("invalid regular expression `{}`: {error}", shown(text));
+        fail(problem, "")
     })
 }
 
@@ -158,10 +153,8 @@ pub(crate) fn mutable_header(text: &str) -> Result<HeaderName, BadValue> {
         return fail(problem, "remove it, or choose a different name");
     }
     if name == http::header::HOST {
-        return fail(
-            "the `Host` header cannot be modified here",
-            "use `rewrite.host` or `preserve_host`",
-        );
+        let problem = "the `Host` header cannot be modified here";
+        return fail(problem, "use `rewrite.host` or `preserve_host`");
     }
     Ok(name)
 }
@@ -219,10 +212,8 @@ pub(crate) fn header_template(text: &str) -> Result<HeaderValue, BadValue> {
 /// Parses the value of a query parameter, which may be a template without JWT claims.
 pub(crate) fn query_template(text: &str) -> Result<String, BadValue> {
     if check_template(text)?.is_some_and(|template| template.has_claims) {
-        return fail(
-            "JWT claims can only be used in headers",
-            "move it to `request_headers`",
-        );
+        let problem = "JWT claims can only be used in headers";
+        return fail(problem, "move it to `request_headers`");
     }
     field_text(text)
 }
@@ -268,10 +259,8 @@ pub(crate) fn error_status(text: &str) -> Result<StatusCode, BadValue> {
 /// Parses a single-line message for clients.
 pub(crate) fn one_line(text: &str) -> Result<String, BadValue> {
     if text.is_empty() || text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
-        return fail(
-            "the message is empty, too long or contains control characters",
-            "use a single line of text",
-        );
+        let problem = "the message is empty, too long or contains control characters";
+        return fail(problem, "use a single line of text");
     }
     Ok(text.to_owned())
 }
@@ -310,10 +299,8 @@ pub(crate) fn scheme(text: &str) -> Result<UrlScheme, BadValue> {
         "https" => Ok(UrlScheme::Https),
         _ => {
             let remedy = did_you_mean(text, ["http", "https"]);
-            fail(
-                format!("invalid scheme `{}`: expected `http` or `https`", shown(text)),
-                remedy,
-            )
+            let problem = format!("invalid scheme `{}`: expected `http` or `https`", shown(text));
+            fail(problem, remedy)
         }
     }
 }
@@ -364,13 +351,11 @@ pub(crate) fn escaped_slashes(text: &str) -> Result<EscapedSlashes, BadValue> {
         "pass" => Ok(EscapedSlashes::Pass),
         _ => {
             let remedy = did_you_mean(text, ["check", "refuse", "pass"]);
-            fail(
-                format!(
-                    "invalid value `{}`: expected `check`, `refuse` or `pass`",
-                    shown(text)
-                ),
-                remedy,
-            )
+            let problem = format!(
+                "invalid value `{}`: expected `check`, `refuse` or `pass`",
+                shown(text)
+            );
+            fail(problem, remedy)
         }
     }
 }

@@ -38,10 +38,8 @@ fn message(text: &str) -> Result<String, BadValue> {
     if is_plain && text.len() <= MESSAGE_BYTES_MAX {
         Ok(text.to_owned())
     } else {
-        fail(
-            "the message is too long or contains control characters",
-            format!("use at most {MESSAGE_BYTES_MAX} bytes of text"),
-        )
+        let problem = "the message is too long or contains control characters";
+        fail(problem, format!("use at most {MESSAGE_BYTES_MAX} bytes of text"))
     }
 }
 
@@ -65,11 +63,8 @@ fn headers(mut section: Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
         let value = section.value(key, header_value);
         match mutable_header(key) {
             Ok(name) if name == CONTENT_TYPE => {
-                section.reject(
-                    key,
-                    "`Content-Type` cannot be set in `headers`",
-                    "use `content_type`",
-                );
+                let problem = "`Content-Type` cannot be set in `headers`";
+                section.reject(key, problem, "use `content_type`");
             }
             Ok(name) if headers.iter().any(|(known, _)| *known == name) => {
                 section.reject(key, "duplicate key", "remove one of them");

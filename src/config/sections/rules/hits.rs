@@ -38,10 +38,8 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
     let all = section.value("all", hits);
     let by_method = by_method(section.section("by_method"), hits);
     let by_route = by_route(section.section("by_route"), hits);
-    section.reject_empty_list(
-        "statuses",
-        "add at least one status, or remove the key to count all responses",
-    );
+    let remedy = "add at least one status, or remove the key to count all responses";
+    section.reject_empty_list("statuses", remedy);
     let statuses = section.values("statuses", parse_rule);
     let mut sources = RequestHits {
         by_method: by_method
@@ -54,29 +52,21 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
         statuses: statuses.map_or_else(Vec::new, Spanned::into_values),
     };
     if sources.hides_response_header && sources.response_header.is_none() {
-        section.reject(
-            "hide_response_header",
-            "requires `response_header`",
-            "set `response_header`, or remove this key",
-        );
+        let remedy = "set `response_header`, or remove this key";
+        section.reject("hide_response_header", "requires `response_header`", remedy);
     }
     let usage = token_costs::read(&mut section, report);
     if usage.is_some() {
         sources.statuses = vec![StatusRange::ALL];
     }
-    let no_hold_at = section
-        .find(&keys::HOLD)
-        .filter(|found| !found.value)
-        .map(|found| found.at);
+    let hold = section.find(&keys::HOLD);
+    let no_hold_at = hold.filter(|found| !found.value).map(|found| found.at);
     if let Some(at) = no_hold_at
         .as_ref()
         .filter(|_| usage.is_some() || !sources.is_known_later())
     {
-        report.error(
-            at,
-            "applies only to `statuses` and `response_header`",
-            "remove this key",
-        );
+        let problem = "applies only to `statuses` and `response_header`";
+        report.error(at, problem, "remove this key");
     }
     section.finish();
     let mut config = HitsConfig::new(all, sources);
@@ -112,11 +102,8 @@ impl HitsConfig {
         for (route, found) in &self.by_route {
             if matches!(scope, RuleScope::Routes(routes) if !routes.contains(route)) {
                 let problem = format!("the rule does not apply to route `{route}`");
-                report.error(
-                    &found.at,
-                    problem,
-                    "add it to the rule's `route`, or remove this key",
-                );
+                let remedy = "add it to the rule's `route`, or remove this key";
+                report.error(&found.at, problem, remedy);
             } else {
                 names.route_refs.push(Spanned {
                     value: route.clone(),
@@ -124,10 +111,8 @@ impl HitsConfig {
                 });
             }
         }
-        self.by_route
-            .iter()
-            .map(|(route, found)| (route.clone(), found.value))
-            .collect()
+        let costs = self.by_route.iter();
+        costs.map(|(route, found)| (route.clone(), found.value)).collect()
     }
 
     /// Reports costs that exceed a limit in `windows`, and `hold: false` with a token bucket or concurrency limit.
@@ -139,20 +124,14 @@ impl HitsConfig {
             )
         };
         if let Some(at) = self.no_hold_at.as_ref().filter(|_| windows.iter().any(is_pool)) {
-            report.error(
-                at,
-                "cannot be combined with `rate` or `concurrent`",
-                "use `windows`, or remove this key",
-            );
+            let problem = "cannot be combined with `rate` or `concurrent`";
+            report.error(at, problem, "use `windows`, or remove this key");
         }
         let Some(limit) = windows.iter().filter_map(|found| found.value.cost_max()).min() else {
             return;
         };
-        for hits in self
-            .costs
-            .iter()
-            .filter(|hits| u64::from(hits.value.get()) > limit)
-        {
+        let exceeds_limit = |hits: &&Spanned<Hits>| u64::from(hits.value.get()) > limit;
+        for hits in self.costs.iter().filter(exceeds_limit) {
             let [cost, limit] = [hits.value.get().into(), limit].map(|hits| match self.usage.as_deref() {
                 Some(TokenCost::Priced(_)) => Money(hits).to_string(),
                 _ => hits.to_string(),

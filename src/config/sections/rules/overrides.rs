@@ -33,11 +33,8 @@ impl TierConfig {
         };
         if self.shares_counters && !self.windows.iter().any(is_common) {
             let problem = "the tier has no window of the same period as its rule";
-            report.error(
-                &self.locations.locate("counters"),
-                problem,
-                "use the rule's periods, or remove this key",
-            );
+            let at = self.locations.locate("counters");
+            report.error(&at, problem, "use the rule's periods, or remove this key");
         }
         let mut limits = self.windows.into_iter().map(|found| found.value).collect();
         limit_kinds::inherit(&mut limits, &rule.windows);
@@ -77,19 +74,12 @@ pub(crate) fn read(
         let (only, selectors) = selectors::read_list(&mut section, "for", report);
         let shares_counters = section.value_or("counters", parse_counters, false);
         if shares_counters && modes.0 == SyncMode::Bounded {
-            section.reject(
-                "counters",
-                SHARED_COUNTERS_ERROR,
-                "set `mode: gossip` on the rule",
-            );
+            let remedy = "set `mode: gossip` on the rule";
+            section.reject("counters", SHARED_COUNTERS_ERROR, remedy);
         }
         names.add_refs(only.iter());
-        let windows = windows::read(
-            &mut section,
-            modes,
-            hits.usage.as_deref().is_some_and(TokenCost::is_money),
-            report,
-        );
+        let counts_money = hits.usage.as_deref().is_some_and(TokenCost::is_money);
+        let windows = windows::read(&mut section, modes, counts_money, report);
         hits.check(windows.as_deref().unwrap_or_default(), report);
         let locations = RuleLocations::new(&section);
         section.finish();

@@ -40,12 +40,8 @@ pub(crate) fn check_reachable(
         has_check_api,
     };
     for found in global.exempt.iter().chain(&global.deny) {
-        reach.check_has_auth(
-            &found.at,
-            [&found.value].into_iter(),
-            &RuleScope::Everything,
-            report,
-        );
+        let selectors = [&found.value].into_iter();
+        reach.check_has_auth(&found.at, selectors, &RuleScope::Everything, report);
     }
     for one in parsed {
         reach.check_rule(one, report);
@@ -58,12 +54,8 @@ impl ReachContext<'_> {
         let rule = &parsed.rule;
         for (key, list) in rule.declared_lists() {
             let at = parsed.locations.locate(key);
-            self.check_has_auth(
-                &at,
-                list.iter().filter_map(RuleSelector::as_basic),
-                &rule.scope,
-                report,
-            );
+            let selectors = list.iter().filter_map(RuleSelector::as_basic);
+            self.check_has_auth(&at, selectors, &rule.scope, report);
             if list.iter().any(|it| matches!(it, RuleSelector::Claim { .. }))
                 && !self.accepts_jwt(&rule.scope)
             {
@@ -84,12 +76,8 @@ impl ReachContext<'_> {
             report.error(&parsed.locations.locate("by"), NO_AUTH_PROBLEM, NO_AUTH_REMEDY);
         }
         // A claim, a certificate or a model can belong to any client.
-        if rule
-            .only
-            .iter()
-            .chain(&rule.within)
-            .any(RuleSelector::is_extended)
-        {
+        let mut selectors = rule.only.iter().chain(&rule.within);
+        if selectors.any(RuleSelector::is_extended) {
             return;
         }
         let rule = &rule.rule;
@@ -175,11 +163,8 @@ fn check_precedence(parsed: &[ParsedRule], report: &ErrorCollector) {
                 "can never apply: the earlier rule `{}` matches all of its requests",
                 first.rule.name
             );
-            report.error(
-                &one.locations.rule,
-                problem,
-                "move this rule up, or restrict the other with `for`",
-            );
+            let remedy = "move this rule up, or restrict the other with `for`";
+            report.error(&one.locations.rule, problem, remedy);
         }
         let Some(one_of) = rule.one_of.as_ref().filter(|_| rule.overrides.is_none()) else {
             continue;
@@ -190,11 +175,8 @@ fn check_precedence(parsed: &[ParsedRule], report: &ErrorCollector) {
             if remedy.is_empty() {
                 remedy = "remove the key, or set it on another rule too".to_owned();
             }
-            report.error(
-                &one.locations.locate("one_of"),
-                format!("no other rule has `one_of: {one_of}`"),
-                remedy,
-            );
+            let at = one.locations.locate("one_of");
+            report.error(&at, format!("no other rule has `one_of: {one_of}`"), remedy);
         }
     }
 }

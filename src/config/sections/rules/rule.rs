@@ -31,13 +31,10 @@ pub(crate) fn read(
     let windows = windows::read(&mut section, modes, counts_money, report);
     let hits = hits::read(&mut section, counts_money, report);
     let (reports, report_period) = section.value_or("report", parse_report, (false, None));
-    hits.check(windows.as_deref().unwrap_or_default(), report);
+    let limits = windows.as_deref().unwrap_or_default();
+    hits.check(limits, report);
     let options = options::read(&mut section, modes.0, hits.sources.clone());
-    options::check_limits(
-        &section,
-        (&options, hits.default_cost),
-        windows.as_deref().unwrap_or_default(),
-    );
+    options::check_limits(&section, (&options, hits.default_cost), limits);
 
     let overrides = overrides::read(&mut section, names, (modes, &hits), report);
     let locations = RuleLocations::new(&section);
@@ -78,26 +75,15 @@ pub(crate) fn read(
         .into_iter()
         .map(|one| one.into_rule(&rule, report))
         .collect();
-    if reports
-        && report_period.is_none()
-        && all
-            .iter()
-            .map(|one| &one.rule)
-            .chain([&rule])
-            .all(|it| it.counted_windows().next().is_none())
-    {
-        report.error(
-            &locations.locate("report"),
-            "applies only to `windows`",
-            "add `windows`, or name a period in the file, such as `report: month`",
-        );
+    let has_windows = |it: &RuleDefinition| it.counted_windows().next().is_some();
+    let is_windowed = has_windows(&rule) || all.iter().any(|one| has_windows(&one.rule));
+    if reports && report_period.is_none() && !is_windowed {
+        let remedy = "add `windows`, or name a period in the file, such as `report: month`";
+        report.error(&locations.locate("report"), "applies only to `windows`", remedy);
     }
     if reports && modes.0 == SyncMode::Local {
-        report.error(
-            &locations.locate("report"),
-            "requires shared counts",
-            "set `mode: gossip` on the rule",
-        );
+        let at = locations.locate("report");
+        report.error(&at, "requires shared counts", "set `mode: gossip` on the rule");
     }
     all.push(ParsedRule { rule, locations });
     all

@@ -137,13 +137,11 @@ pub(crate) fn basic_selectors(list: &[RuleSelector]) -> Vec<Selector> {
 fn parse_selector(text: &str) -> Result<RuleSelector, BadValue> {
     if text.len() > SELECTOR_BYTES_MAX || text.chars().any(char::is_control) {
         let beginning: String = text.chars().take(8).collect();
-        return fail(
-            format!(
-                "`{}…` is too long or contains control characters",
-                shown(&beginning)
-            ),
-            "",
+        let problem = format!(
+            "`{}…` is too long or contains control characters",
+            shown(&beginning)
         );
+        return fail(problem, "");
     }
     match text.parse() {
         // Normalize it like a request path. The routing settings decide how encoded slashes are handled.

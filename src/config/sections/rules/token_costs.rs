@@ -40,26 +40,18 @@ pub(crate) fn read(hits: &mut Section<'_>, report: &ErrorCollector) -> Option<Ar
         hits.require("prices", remedy);
         hits.reject_empty("prices", remedy);
     } else if hits.has("prices") {
-        report.error(
-            &hits.locate("prices"),
-            "requires `usage: cost`",
-            "set `usage: cost`, or remove this key",
-        );
+        let remedy = "set `usage: cost`, or remove this key";
+        report.error(&hits.locate("prices"), "requires `usage: cost`", remedy);
     }
     let is_priced = is_priced?.value;
-    hits.require(
-        "all",
-        "set the hits to hold until the response ends, such as the cost of a typical request",
-    );
+    let remedy = "set the hits to hold until the response ends, such as the cost of a typical request";
+    hits.require("all", remedy);
     for key in ["response_header", "statuses"]
         .into_iter()
         .filter(|key| hits.has(key))
     {
-        report.error(
-            &hits.locate(key),
-            "cannot be combined with `usage`",
-            "remove one of them",
-        );
+        let at = hits.locate(key);
+        report.error(&at, "cannot be combined with `usage`", "remove one of them");
     }
     Some(Arc::new(if is_priced {
         TokenCost::Priced(prices)
@@ -99,10 +91,8 @@ fn prices(mut section: Section<'_>, report: &ErrorCollector) -> BTreeMap<String,
             report.error(&prices.at, "invalid model prefix", remedy);
         }
         prices.require("input", "set the price of a million input tokens");
-        prices.require(
-            "output",
-            "set the price of a million output tokens, or 0 for an embedding model",
-        );
+        let remedy = "set the price of a million output tokens, or 0 for an embedding model";
+        prices.require("output", remedy);
         let input = prices.value_or("input", price, 0);
         let price = Price {
             input,

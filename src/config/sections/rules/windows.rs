@@ -58,11 +58,8 @@ fn check_kinds(limits: &[Spanned<WindowLimit>], mode: SyncMode, report: &ErrorCo
             .find(|earlier| earlier.value.replaces(found.value))
         {
             let problem = format!("same kind of limit as {}", earlier.at.key);
-            report.error(
-                &found.at,
-                problem,
-                "remove one of them, or use a separate rule for each",
-            );
+            let remedy = "remove one of them, or use a separate rule for each";
+            report.error(&found.at, problem, remedy);
         }
         if let Some((_, conflict)) = found.value.objection_to(mode) {
             report.error(&found.at, conflict, "set `mode: gossip` on the rule");
@@ -90,11 +87,8 @@ pub(crate) fn check_windows(windows: &Spanned<Vec<Spanned<WindowLimit>>>, report
                 "`{}` and `{}` differ only in time zone or start day",
                 short.period, long.period
             );
-            report.error(
-                &longer.at,
-                problem,
-                "use the same period, or a separate rule for each",
-            );
+            let remedy = "use the same period, or a separate rule for each";
+            report.error(&longer.at, problem, remedy);
         } else if long.limit < short.limit && short.period.nominal() < long.period.nominal() {
             let problem = format!(
                 "the limit of {} in this longer window makes the limit of {} in {} unreachable",

@@ -47,14 +47,12 @@ pub(crate) fn read(
         && !address.value.ip().is_loopback()
         && !section.has("token")
     {
-        report.error(
-            &address.at,
-            format!(
-                "the admin API listens on non-loopback address `{}` without a token",
-                address.value
-            ),
-            "set `admin.token` (WEIR_ADMIN_TOKEN), or listen on 127.0.0.1",
+        let problem = format!(
+            "the admin API listens on non-loopback address `{}` without a token",
+            address.value
         );
+        let remedy = "set `admin.token` (WEIR_ADMIN_TOKEN), or listen on 127.0.0.1";
+        report.error(&address.at, problem, remedy);
     }
     let value = address
         .as_ref()
@@ -64,11 +62,8 @@ pub(crate) fn read(
         .find(|found| addresses_conflict(found.value.address, value))
     {
         let at = address.as_ref().map_or(&client.at, |found| &found.at);
-        report.error(
-            at,
-            format!("the proxy and the admin API both listen on port {}", value.port()),
-            "use different ports",
-        );
+        let problem = format!("the proxy and the admin API both listen on port {}", value.port());
+        report.error(at, problem, "use different ports");
     }
     section.finish();
     AdminConfig {

@@ -221,10 +221,8 @@ pub(crate) fn read(root: &mut Section<'_>, report: &ErrorCollector) -> (Kubernet
     if config.enabled {
         // The Helm chart writes `namespaces: []` for all namespaces.
         section.reject_null(&["namespaces"]);
-        service.reject_empty(
-            "gateway_keys",
-            "add a key; without this setting, Gateways may set any key",
-        );
+        let remedy = "add a key; without this setting, Gateways may set any key";
+        service.reject_empty("gateway_keys", remedy);
         service.reject_null(&["source_ranges"]);
     }
     service.finish();
@@ -350,8 +348,6 @@ fn annotation(text: &str) -> Result<String, BadValue> {
     if text.len() <= ANNOTATION_BYTES_MAX {
         return Ok(text.to_owned());
     }
-    fail(
-        "the annotation is too long",
-        format!("use at most {ANNOTATION_BYTES_MAX} bytes"),
-    )
+    let problem = "the annotation is too long";
+    fail(problem, format!("use at most {ANNOTATION_BYTES_MAX} bytes"))
 }

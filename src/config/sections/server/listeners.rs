@@ -140,11 +140,8 @@ pub(crate) fn read(
             .iter()
             .any(|other| addresses_conflict(other.value.address, address))
         {
-            report.error(
-                &found.at,
-                format!("duplicate listener address `{address}`"),
-                "remove one of them",
-            );
+            let problem = format!("duplicate listener address `{address}`");
+            report.error(&found.at, problem, "remove one of them");
         }
         listeners.push(found);
     }
@@ -171,11 +168,9 @@ pub(crate) fn check_trust(
             }
         };
         if proxy.trusted_proxies.is_empty() {
-            report.error(
-                &found.at,
-                format!("{feature} requires trusted proxies, but none are configured"),
-                "set `proxy.trusted_proxies` to the addresses of the load balancers in front of this listener",
-            );
+            let problem = format!("{feature} requires trusted proxies, but none are configured");
+            let remedy = "set `proxy.trusted_proxies` to the addresses of the load balancers in front of this listener";
+            report.error(&found.at, problem, remedy);
         }
     }
 }
@@ -186,11 +181,8 @@ pub(crate) fn listener_name(text: &str) -> Result<String, BadValue> {
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(allowed) {
         Ok(text.to_owned())
     } else {
-        invalid(
-            "listener name",
-            text,
-            format!("use 1 to {NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`"),
-        )
+        let remedy = format!("use 1 to {NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`");
+        invalid("listener name", text, remedy)
     }
 }
 
@@ -227,10 +219,8 @@ fn listener(
 }
 
 pub(crate) fn tls(mut section: Section<'_>, report: &ErrorCollector) -> Option<TlsConfig> {
-    section.require_elements(
-        "certificates",
-        "add at least one certificate, with `cert` and `key`",
-    );
+    let remedy = "add at least one certificate, with `cert` and `key`";
+    section.require_elements("certificates", remedy);
     let certificates = section.sections_up_to("certificates", crate::maxima::CERTIFICATES);
     let count = certificates.len();
     let certificates: Vec<_> = certificates.filter_map(certificate).collect();
@@ -282,11 +272,8 @@ fn certificate_host(text: &str) -> Result<String, BadValue> {
     if is_host_name(name) && !name.ends_with('.') {
         Ok(host)
     } else {
-        invalid(
-            "host",
-            text,
-            "use a name such as `example.com` or `*.example.com`",
-        )
+        let remedy = "use a name such as `example.com` or `*.example.com`";
+        invalid("host", text, remedy)
     }
 }
 

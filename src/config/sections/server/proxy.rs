@@ -22,15 +22,11 @@ use crate::text::scalars::{BadValue, fail, shown};
 
 pub(crate) fn header_case(text: &str) -> Result<HeaderCase, BadValue> {
     let all = [HeaderCase::Lower, HeaderCase::Title];
-    all.into_iter().find(|case| case.name() == text).map_or_else(
-        || {
-            fail(
-                format!("invalid value `{}`: expected `lower` or `title`", shown(text)),
-                did_you_mean(text, all.map(HeaderCase::name)),
-            )
-        },
-        Ok,
-    )
+    if let Some(case) = all.into_iter().find(|case| case.name() == text) {
+        return Ok(case);
+    }
+    let problem = format!("invalid value `{}`: expected `lower` or `title`", shown(text));
+    fail(problem, did_you_mean(text, all.map(HeaderCase::name)))
 }
 
 static WORKERS: Setting<usize> = key("workers", Integer(1, 256))

@@ -26,10 +26,8 @@ pub(crate) fn upstream(
     surroundings: &HostInfo,
     report: &ErrorCollector,
 ) -> Option<UpstreamConfig> {
-    section.require_elements(
-        "targets",
-        "add at least one target, such as `http://127.0.0.1:9000`",
-    );
+    let remedy = "add at least one target, such as `http://127.0.0.1:9000`";
+    section.require_elements("targets", remedy);
     let target = target_or_service(surroundings.services);
     let targets = section.values_or_sections("targets", &target).unwrap_or_default();
     let targets = targets
@@ -168,11 +166,8 @@ fn tls(section: &mut Section<'_>, targets: &[Target], report: &ErrorCollector) -
         (&key, (&certificate, "certificate")),
     ] {
         if let (Some(one), (None, missing)) = (one, other) {
-            report.error(
-                &one.at,
-                format!("requires `{missing}`"),
-                "set both `certificate` and `key`",
-            );
+            let problem = format!("requires `{missing}`");
+            report.error(&one.at, problem, "set both `certificate` and `key`");
         }
     }
     let tls = UpstreamTls {
@@ -183,11 +178,8 @@ fn tls(section: &mut Section<'_>, targets: &[Target], report: &ErrorCollector) -
         insecure_accept_any_certificate: section.read(&keys::ACCEPT_ANY_CERTIFICATE),
     };
     if has_tls && !targets.is_empty() && targets.iter().all(|target| !target.tls) {
-        report.error(
-            &section.at,
-            "`tls` is set, but no target uses TLS",
-            "use `https://` targets, or remove `tls`",
-        );
+        let problem = "`tls` is set, but no target uses TLS";
+        report.error(&section.at, problem, "use `https://` targets, or remove `tls`");
     }
     section.finish();
     tls

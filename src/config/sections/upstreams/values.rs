@@ -68,10 +68,8 @@ pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, BadValue> {
                 "invalid protocol `{}`: expected `http1`, `h2` or `auto`",
                 shown(text)
             );
-            fail(
-                problem,
-                did_you_mean(text, PROTOCOLS.iter().map(|(name, _)| *name)),
-            )
+            let remedy = did_you_mean(text, PROTOCOLS.iter().map(|(name, _)| *name));
+            fail(problem, remedy)
         },
         |(_, protocol)| Ok(*protocol),
     )

@@ -83,13 +83,8 @@ impl RouteReader<'_> {
             return action;
         };
         let action = llm.add_upstreams(action, &forward)?;
-        check_count(
-            self.report,
-            &section.locate("llm"),
-            action.forwards().count(),
-            SPLIT_MAX,
-            "upstreams",
-        );
+        let (at, count) = (section.locate("llm"), action.forwards().count());
+        check_count(self.report, &at, count, SPLIT_MAX, "upstreams");
         Some(action)
     }
 
@@ -103,11 +98,8 @@ impl RouteReader<'_> {
         let mut path = self.path_change(&mut rewrite, matches);
         let host = rewrite.value("host", upstream_host);
         if section.is_section("rewrite") && rewrite.keys().is_empty() {
-            self.report.error(
-                &rewrite.at,
-                "empty rewrite",
-                "set `prefix`, `path`, `regex` or `host`",
-            );
+            let remedy = "set `prefix`, `path`, `regex` or `host`";
+            self.report.error(&rewrite.at, "empty rewrite", remedy);
         }
         rewrite.finish();
         if let Some(strip) = strip {
@@ -121,11 +113,8 @@ impl RouteReader<'_> {
         let forwarded_prefix = section.read(&keys::FORWARDED_PREFIX);
         if forwarded_prefix && !path.as_ref().is_some_and(PathChange::removes_prefix) {
             let remedy = "set `strip_prefix`, `rewrite.prefix`, or `rewrite.regex` with a group named `rest`";
-            self.report.error(
-                &section.at,
-                "`forwarded_prefix` is set, but the route removes no prefix",
-                remedy,
-            );
+            let problem = "`forwarded_prefix` is set, but the route removes no prefix";
+            self.report.error(&section.at, problem, remedy);
         }
         if let (Some(preserve), Some(_)) = (&preserve, &host) {
             let problem = "`preserve_host` and `rewrite.host` are mutually exclusive";
@@ -177,10 +166,8 @@ impl RouteReader<'_> {
             let read = |text: &str| {
                 // A leading capture group gets a slash if it has none.
                 if !text.starts_with(['/', '$']) || text.contains(['?', '#']) {
-                    return fail(
-                        "the replacement must start with `/` and must not contain `?` or `#`",
-                        "use a path such as `/v2/$1`",
-                    );
+                    let problem = "the replacement must start with `/` and must not contain `?` or `#`";
+                    return fail(problem, "use a path such as `/v2/$1`");
                 }
                 Replacement::try_new(text, &regex.value).or_else(|error| fail(error.to_string(), ""))
             };
@@ -196,16 +183,11 @@ impl RouteReader<'_> {
 
     /// Reports an error unless all `matches` are prefix matches, because only those have a prefix to replace.
     fn require_prefix(self, at: &Location, matches: &[RouteMatch]) {
-        if matches
-            .iter()
-            .any(|one| !matches!(one.path, PathMatch::Prefix(_) | PathMatch::Start(_)))
-        {
+        let has_prefix = |one: &RouteMatch| matches!(one.path, PathMatch::Prefix(_) | PathMatch::Start(_));
+        if !matches.iter().all(has_prefix) {
             let problem = "routes that match by `path` or `path_regex` have no prefix to change";
-            self.report.error(
-                at,
-                problem,
-                "match by `path_prefix`, or rewrite with `path` or `regex`",
-            );
+            let remedy = "match by `path_prefix`, or rewrite with `path` or `regex`";
+            self.report.error(at, problem, remedy);
         }
     }
 
@@ -224,11 +206,8 @@ impl RouteReader<'_> {
         };
         if !section.keys().iter().any(|key| *key != "status") {
             let problem = "the redirect points to the original URL";
-            self.report.error(
-                &section.at,
-                problem,
-                "set `scheme`, `host`, `port`, `path`, `prefix` or `regex`",
-            );
+            let remedy = "set `scheme`, `host`, `port`, `path`, `prefix` or `regex`";
+            self.report.error(&section.at, problem, remedy);
         }
         section.finish();
         Some(redirect)

@@ -104,8 +104,7 @@ pub(crate) fn read(
         ..reader.policies(&mut section, &all.policies, upstreams)
     };
     section.finish();
-    let hosts = hosts.map_or(Vec::new(), |list| list.value);
-    let hosts = hosts.into_iter().map(|found| found.value).collect();
+    let hosts = hosts.map_or_else(Vec::new, Spanned::into_values);
     name.zip(action).map(|(name, action)| RouteConfig {
         name,
         hosts,
@@ -185,14 +184,13 @@ impl RouteReader<'_> {
         let regex = section.value("path_regex", pattern);
         self.check_exclusive(section, &PATH_KEYS, "a match");
         let methods = section.values("methods", method);
-        let methods = methods.map_or(Vec::new(), |list| list.value);
         let exact = exact.map(|found| PathMatch::Exact(found.value));
         let prefix = prefix.map(|found| PathMatch::Prefix(found.value));
         let start = start.map(|found| PathMatch::Start(found.value));
         let regex = regex.map(|found| PathMatch::Regex(found.value));
         RouteMatch {
             path: exact.or(prefix).or(start).or(regex).unwrap_or_default(),
-            methods: methods.into_iter().map(|found| found.value).collect(),
+            methods: methods.map_or_else(Vec::new, Spanned::into_values),
             headers: self
                 .conditions(section, "headers", matched_header)
                 .into_iter()
@@ -221,13 +219,8 @@ impl RouteReader<'_> {
             let value = self.value_match(&mut fields, key);
             conditions.extend(value.map(|value| (name, value)));
         }
-        check_count(
-            self.report,
-            &fields.at,
-            conditions.len(),
-            CONDITIONS_MAX,
-            "conditions",
-        );
+        let count = conditions.len();
+        check_count(self.report, &fields.at, count, CONDITIONS_MAX, "conditions");
         fields.finish();
         conditions.sort_by(|(a, _), (b, _)| a.as_ref().cmp(b.as_ref()));
         conditions
@@ -244,9 +237,7 @@ impl RouteReader<'_> {
         for key in fields.keys() {
             match read(key) {
                 Ok(name) if seen.insert(name.as_ref().to_owned()) => names.push((name, key)),
-                Ok(_) => self
-                    .report
-                    .error(&fields.locate(key), "duplicate key", "remove one of them"),
+                Ok(_) => fields.reject(key, "duplicate key", "remove one of them"),
                 Err(BadValue { problem, remedy }) => self.report.error(&fields.locate(key), problem, remedy),
             }
             fields.allow_key(key);
@@ -271,11 +262,8 @@ impl RouteReader<'_> {
         let kinds = ["exact", "regex", "present"];
         self.check_exclusive(&section, &kinds, "a condition");
         if !kinds.iter().any(|kind| section.has(kind)) {
-            self.report.error(
-                &section.at,
-                "empty match condition",
-                "set a value, `present: true` or `regex: …`",
-            );
+            let remedy = "set a value, `present: true` or `regex: …`";
+            self.report.error(&section.at, "empty match condition", remedy);
         }
         section.finish();
         let exact = exact.map(|found| ValueMatch::Exact(found.value));
@@ -295,11 +283,8 @@ impl RouteReader<'_> {
 /// Reports an error if `count` exceeds `max`. `noun` names the counted items in the message.
 pub(crate) fn check_count(report: &ErrorCollector, at: &Location, count: usize, max: usize, noun: &str) {
     if count > max {
-        report.error(
-            at,
-            format!("too many {noun} ({count})"),
-            format!("the maximum is {max}"),
-        );
+        let problem = format!("too many {noun} ({count})");
+        report.error(at, problem, format!("the maximum is {max}"));
     }
 }
 

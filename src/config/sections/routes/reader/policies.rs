@@ -84,9 +84,7 @@ impl RouteReader<'_> {
         let origins = self.origins(section);
         let methods = section.values("methods", method).map(Spanned::into_values);
         let headers = section.values("headers", header_name).map(Spanned::into_values);
-        let exposed = section
-            .values("exposed_headers", header_name)
-            .map(Spanned::into_values);
+        let exposed = section.list_of("exposed_headers", header_name);
         let credentials = section.find(&keys::CORS_CREDENTIALS);
         if let Some(credentials) = credentials.as_ref().filter(|found| found.value)
             && origins == Origins::Any
@@ -99,7 +97,7 @@ impl RouteReader<'_> {
             origins,
             methods: methods.unwrap_or_else(|| DEFAULT_CORS_METHODS.to_vec()),
             headers,
-            exposed_headers: exposed.unwrap_or_default(),
+            exposed_headers: exposed,
             credentials: credentials.is_some_and(|found| found.value),
             max_age: section.optional(&keys::CORS_MAX_AGE),
             private_network: section.read(&keys::PRIVATE_NETWORK),
@@ -145,25 +143,16 @@ impl RouteReader<'_> {
             && section.has("status")
             && section.has("message");
         if !is_printed_denylist {
-            section.reject_empty(
-                "allow",
-                "add a CIDR range, or remove the key to admit all addresses; `deny: [0.0.0.0/0, \"::/0\"]` admits none",
-            );
+            let remedy = "add a CIDR range, or remove the key to admit all addresses; `deny: [0.0.0.0/0, \"::/0\"]` admits none";
+            section.reject_empty("allow", remedy);
         }
         if inherited.is_some() && !section.has("allow") {
-            section.reject_empty(
-                "deny",
-                "add a CIDR range, or set `ip_restriction: off` to lift the restriction of `all_routes`",
-            );
+            let remedy =
+                "add a CIDR range, or set `ip_restriction: off` to lift the restriction of `all_routes`";
+            section.reject_empty("deny", remedy);
         }
-        let allow = section
-            .values("allow", network)
-            .map(Spanned::into_values)
-            .unwrap_or_default();
-        let deny = section
-            .values("deny", network)
-            .map(Spanned::into_values)
-            .unwrap_or_default();
+        let allow = section.list_of("allow", network);
+        let deny = section.list_of("deny", network);
         if !section.has("allow") && !section.has("deny") {
             let remedy = "add CIDR ranges to `allow` or `deny`";
             self.report
@@ -183,14 +172,8 @@ impl RouteReader<'_> {
             "" => fail("an empty pattern would allow every user agent", "remove it"),
             text => agent_pattern(text),
         };
-        let allow = section
-            .values("allow", allowed)
-            .map(Spanned::into_values)
-            .unwrap_or_default();
-        let deny = section
-            .values("deny", agent_pattern)
-            .map(Spanned::into_values)
-            .unwrap_or_default();
+        let allow = section.list_of("allow", allowed);
+        let deny = section.list_of("deny", agent_pattern);
         let deny_robots = section.read(&keys::DENY_ROBOTS);
         if deny.is_empty() && !deny_robots {
             let remedy = "add patterns to `deny`, or set `deny_robots: true`";
@@ -216,27 +199,15 @@ impl RouteReader<'_> {
 
 fn agent_pattern(text: &str) -> Result<AgentPattern, BadValue> {
     AgentPattern::try_new(text).or_else(|error| {
-        fail(
-            format!("invalid regular expression `{}`: {error}", shown(text)),
-            "",
-        )
+        let problem = format!("invalid regular expression `{}`: {error}", shown(text));
+        fail(problem, "")
     })
 }
 
 fn generator(text: &str) -> Result<IdGenerator, BadValue> {
     let known = [IdGenerator::Uuid, IdGenerator::Counter];
     let found = known.into_iter().find(|generator| generator.name() == text);
-    found.map_or_else(
-        || {
-            let remedy = did_you_mean(text, ["uuid", "counter"]);
-            fail(
-                format!(
-                    "invalid generator `{}`: expected `uuid` or `counter`",
-                    shown(text)
-                ),
-                remedy,
-            )
-        },
-        Ok,
-    )
+    let name = shown(text);
+    let problem = format!("invalid generator `{name}`: expected `uuid` or `counter`");
+    found.map_or_else(|| fail(problem, did_you_mean(text, ["uuid", "counter"])), Ok)
 }

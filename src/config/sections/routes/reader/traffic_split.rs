@@ -68,11 +68,8 @@ impl RouteReader<'_> {
             section.require("name", "set it to the name of an upstream, or set `status`");
         } else if section.has("request_headers") {
             let at = section.locate("request_headers");
-            self.report.error(
-                &at,
-                "cannot be combined with `status`, which forwards nothing",
-                "remove it",
-            );
+            let problem = "cannot be combined with `status`, which forwards nothing";
+            self.report.error(&at, problem, "remove it");
         }
         section.finish();
         upstreams.extend(name.clone());
