@@ -72,11 +72,8 @@ impl ClockMonitor {
         let mut update = ClockUpdate::default();
         let last = self.last.replace(now).unwrap_or(now);
         self.detect_step(last, grace, now, &mut update);
-        if self
-            .forward_step
-            .take_if(|step| step.until <= now.monotonic)
-            .is_some()
-        {
+        let ended = self.forward_step.take_if(|step| step.until <= now.monotonic);
+        if ended.is_some() {
             update.retained_range = Some(None);
         }
         if let Some(step) = &mut self.forward_step {

@@ -153,10 +153,8 @@ impl StateView<'_> {
         let peers = self.rows.get(row).into_iter().flat_map(|state| state.peers());
         let peers =
             peers.filter_map(|peer| Some((self.origins.get(peer.origin())?.id().clone(), peer.count())));
-        own.into_iter()
-            .chain(peers)
-            .filter(|(_, count)| *count > 0)
-            .collect()
+        let counts = own.into_iter().chain(peers);
+        counts.filter(|(_, count)| *count > 0).collect()
     }
 
     /// Returns the tokens of `row` that each replica is known to have granted.

@@ -23,9 +23,8 @@ impl Leases {
         // Peers ignore a node that they consider dead, so that node would serve alone, like one side of a partition.
         status.is_caught_up &= !self.stall.is_running() && self.peers.all_confirmed();
         let was_lagging = self.stall.condition(now.monotonic) == NodeCondition::Lagging;
-        let reaction = self
-            .stall
-            .handle_iteration(status, || self.peers.settling_time(), now);
+        let settling = || self.peers.settling_time();
+        let reaction = self.stall.handle_iteration(status, settling, now);
         if self.support == LeaseSupport::None {
             return reaction;
         }

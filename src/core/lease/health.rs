@@ -33,18 +33,15 @@ pub enum LeaseIncident {
 /// Returns the incidents that `weir status` shows at `now`.
 #[must_use]
 pub fn lease_incidents(health: &LeaseHealth, counters: &Counters, now: UnixMillis) -> Vec<LeaseIncident> {
+    let last_timeout = counters.last_lease_timeout();
     let incidents = [
-        counters
-            .last_lease_timeout()
-            .map(|at| (at, LeaseIncident::Timeout)),
+        last_timeout.map(|at| (at, LeaseIncident::Timeout)),
         health.last_stall.map(|at| (at, LeaseIncident::Stall)),
         health.last_lag.map(|at| (at, LeaseIncident::Lag)),
         health.last_takeover.clone(),
     ];
-    let recent = incidents
-        .into_iter()
-        .flatten()
-        .filter(|(at, _)| now.since(*at) < INCIDENT_TTL);
+    let incidents = incidents.into_iter().flatten();
+    let recent = incidents.filter(|(at, _)| now.since(*at) < INCIDENT_TTL);
     recent.map(|(_, incident)| incident).collect()
 }
 
@@ -99,11 +96,8 @@ impl Leases {
     /// Records an incident for a newly suspected `peer`. A peer that announced a lag is skipped: it reports that itself, or is
     /// leaving.
     pub(crate) fn record_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
-        let is_explained = self.peers.is_lagging()
-            || self
-                .peers
-                .link(peer)
-                .is_some_and(|link| link.condition() == NodeCondition::Lagging);
+        let condition = self.peers.link(peer).map(Link::condition);
+        let is_explained = self.peers.is_lagging() || condition == Some(NodeCondition::Lagging);
         if let Some(origin) = origins.get(peer).filter(|_| !is_explained) {
             self.health.last_takeover = Some((now.wall, LeaseIncident::Takeover(origin.id().node.clone())));
         }

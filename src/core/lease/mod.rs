@@ -104,37 +104,28 @@ impl Leases {
         let members: BTreeSet<_> = members.map(|(peer, _)| peer).collect();
         self.has_legacy_peers = members.len() < known.origins.peer_addrs().len();
         for gone in self.peers.set_members(&members, known.origins) {
-            self.windows
-                .ledgers
-                .values_mut()
-                .for_each(|ledger| ledger.forget(gone));
+            let ledgers = self.windows.ledgers.values_mut();
+            ledgers.for_each(|ledger| ledger.forget(gone));
             self.pools.forget(gone);
         }
         let nodes = self.peers.nodes();
-        self.set_cluster_sizes(
-            known,
-            (
-                self.peers.size_range.0.min(nodes),
-                self.peers.size_range.1.max(nodes),
-            ),
-        );
+        let (smallest, largest) = self.peers.size_range;
+        self.set_cluster_sizes(known, (smallest.min(nodes), largest.max(nodes)));
         self.needs_review = true;
     }
 
     fn set_cluster_sizes(&mut self, known: KnownState<'_>, (smallest, largest): (u64, u64)) {
         self.peers.size_range = (smallest.max(2), largest);
-        let older = known
-            .origins
-            .live()
+        let live = known.origins.live();
+        let older = live
             .filter(|(peer, origin)| self.peers.link(*peer).is_some() && origin.id() < known.origins.me());
         let small = |count| u16::try_from(count).unwrap_or(u16::MAX);
-        known
-            .counters
-            .set_lead(if self.wait_max.is_zero() || self.peers.nodes() < 2 {
-                LeaseScope::FREE
-            } else {
-                LeaseScope::new(small(older.count() as u64), small(largest))
-            });
+        let scope = if self.wait_max.is_zero() || self.peers.nodes() < 2 {
+            LeaseScope::FREE
+        } else {
+            LeaseScope::new(small(older.count() as u64), small(largest))
+        };
+        known.counters.set_lead(scope);
     }
 
     /// Handles a frame from the live peer `sender`. The caller first creates the rows that it recalls, if the table has space.
@@ -153,10 +144,8 @@ impl Leases {
         }
         let is_behind = self.stall.is_draining(now.monotonic)
             || self.stall.condition(now.monotonic) == NodeCondition::Lagging;
-        if self
-            .peers
-            .handle_header(sender, frame, is_behind, known.origins, now.monotonic)
-        {
+        let peers = &mut self.peers;
+        if peers.handle_header(sender, frame, is_behind, known.origins, now.monotonic) {
             // Grants in this frame are void if its sender has ceased to arbitrate.
             self.review_all(known.counters, now);
         }

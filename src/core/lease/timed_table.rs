@@ -114,11 +114,8 @@ impl<K: Copy + Ord + Hash, V> TimedTable<K, V> {
 
     /// Returns the keys whose timers expire by `until`.
     pub(crate) fn expired(&self, until: Duration) -> Vec<K> {
-        self.timers
-            .iter()
-            .take_while(|(at, _)| *at <= until)
-            .map(|(_, key)| *key)
-            .collect()
+        let expired = self.timers.iter().take_while(|(at, _)| *at <= until);
+        expired.map(|(_, key)| *key).collect()
     }
 
     /// Removes and returns an entry that has no timer and was last used before `cutoff`.

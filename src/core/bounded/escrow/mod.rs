@@ -214,10 +214,8 @@ impl Escrow {
     /// requests wait for its share, and sooner while a share or a handoff is pending.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<UnixMillis> {
-        let interval = match (
-            self.handoff_pending,
-            self.blocked.is_empty() && !self.is_leaving(),
-        ) {
+        let is_idle = self.blocked.is_empty() && !self.is_leaving();
+        let interval = match (self.handoff_pending, is_idle) {
             (true, _) => HANDOFF_RETRY,
             (false, false) => BLOCKED_RETRY,
             (false, true) => IDLE_INTERVAL,
@@ -287,10 +285,8 @@ impl Escrow {
         if !self.is_active {
             return Err(ForgetError::NotBounded);
         }
-        let replicas = self
-            .roster
-            .members()
-            .filter(|member| member.replica.node == *node);
+        let members = self.roster.members();
+        let replicas = members.filter(|member| member.replica.node == *node);
         let replicas: Vec<_> = replicas
             .filter(|member| member.departed_until.is_none() && member.replica != self.me)
             .collect();
@@ -411,16 +407,9 @@ impl Escrow {
     }
 
     fn take_shares(&mut self, outcome: &mut EscrowChanges) {
-        let starts: BTreeSet<UnixMillis> = self
-            .periods
-            .iter()
-            .map(|period| period.window_at(self.clock).start)
-            .collect();
-        let decided: BTreeSet<UnixMillis> = self
-            .roster
-            .decided()
-            .map(|membership| membership.start())
-            .collect();
+        let periods = self.periods.iter();
+        let starts = BTreeSet::from_iter(periods.map(|period| period.window_at(self.clock).start));
+        let decided = BTreeSet::from_iter(self.roster.decided().map(|membership| membership.start()));
         self.blocked.clear();
         for start in starts.difference(&decided) {
             match self.take_share(*start) {
@@ -454,11 +443,8 @@ impl Escrow {
             return Ok(());
         }
         let ids = self.roster.members_at(start);
-        let other = ids
-            .into_iter()
-            .map(|member| (member, announced(member)))
-            .find(|(_, mode)| *mode != Some(SyncMode::Bounded));
-        match other {
+        let mut modes = ids.into_iter().map(|member| (member, announced(member)));
+        match modes.find(|(_, mode)| *mode != Some(SyncMode::Bounded)) {
             None => Ok(()),
             Some((member, former)) if *member == self.me => Err(NoShareReason::Switched { former }),
             Some((member, mode)) => Err(NoShareReason::OtherMode {

@@ -30,14 +30,8 @@ impl ModeHistory {
 
     /// Records an announcement of `mode`. A node's announcements arrive in order, but some may be missed.
     pub(super) fn record(&mut self, mode: AnnouncedMode) {
-        let AnnouncedMode {
-            version,
-            mode: current_mode,
-            from,
-        } = self.current;
-        if (mode.version, mode.mode) == (version, current_mode) {
-            // A repeated announcement keeps the earlier start, to which the node has already committed.
-            self.current.from = from.min(mode.from);
+        if (mode.version, mode.mode) == (self.current.version, self.current.mode) {
+            self.current.from = self.current.from.min(mode.from);
         } else {
             // If a version was skipped, another mode may have applied in between.
             self.previous = (mode.version == self.current.version + 1).then_some(self.current);

@@ -74,14 +74,11 @@ impl Escrow {
                 wills: Vec::new(),
             };
         }
+        let periods = self.periods.iter().map(|period| self.period_status(*period));
         EscrowStatus {
             involved: true,
             members: self.roster.members().collect(),
-            periods: self
-                .periods
-                .iter()
-                .map(|period| self.period_status(*period))
-                .collect(),
+            periods: periods.collect(),
             inherited: self.handoff.inherited().cloned().collect(),
             wills: self.handoffs().collect(),
         }
@@ -99,11 +96,8 @@ impl Escrow {
             inherited: self.handoff.inherited().count() as u64,
             ..EscrowStats::default()
         };
-        for member in self
-            .roster
-            .members()
-            .filter(|member| member.departed_until.is_none())
-        {
+        let members = self.roster.members();
+        for member in members.filter(|member| member.departed_until.is_none()) {
             stats.members += 1;
             stats.members_missing += u64::from(member.dead_since.is_some() || !member.lists_me);
         }

@@ -109,14 +109,11 @@ pub fn decode_confirmations(bytes: &[u8]) -> Result<ConfirmationFrame, FrameErro
             heard: wire.acknowledged,
         })
     };
+    let confirmations = frame.confirmations.iter().map(from_wire);
     Ok(ConfirmationFrame {
         sender: wire::replica_from_wire(&frame.sender)?,
         sent_at: UnixMillis(frame.sent_at),
-        confirmations: frame
-            .confirmations
-            .iter()
-            .map(from_wire)
-            .collect::<Result<_, _>>()?,
+        confirmations: confirmations.collect::<Result<_, _>>()?,
     })
 }
 

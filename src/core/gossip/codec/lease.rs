@@ -95,13 +95,10 @@ impl LeaseMessage {
     }
 
     pub(crate) fn is_recall(&self) -> bool {
-        matches!(
-            self,
-            Self::Grant(LeaseGrant {
-                status: GrantStatus::Recall { .. },
-                ..
-            }) | Self::PoolRecall(_)
-        )
+        match self {
+            Self::Grant(grant) => matches!(grant.status, GrantStatus::Recall { .. }),
+            _ => matches!(self, Self::PoolRecall(_)),
+        }
     }
 }
 
@@ -200,13 +197,8 @@ impl WireMessage {
             LeaseMessage::LeaseReport(report) => {
                 let is_ordered =
                     report.count <= report.covered && report.covered <= report.lease.min(report.wanted);
-                is_ordered
-                    && report
-                        .room
-                        .max(report.lease)
-                        .max(report.wanted)
-                        .max(report.next_cost)
-                        <= COUNT_MAX
+                let amounts = [report.room, report.lease, report.wanted, report.next_cost];
+                is_ordered && amounts.iter().all(|amount| *amount <= COUNT_MAX)
             }
             LeaseMessage::Grant(grant) => {
                 let amount = match grant.status {
@@ -283,12 +275,9 @@ pub fn describe_leases(bytes: &[u8]) -> String {
 /// Returns the bytes that a message adds to a frame.
 pub(crate) fn lease_message_bytes(row: &RowKey, message: LeaseMessage) -> usize {
     let mut size = bincode::enc::write::SizeWriter::default();
-    bincode::encode_into_writer(
-        WireMessage::new(row, message),
-        &mut size,
-        bincode::config::standard(),
-    )
-    .expect("counting bytes does not fail");
+    let wire = WireMessage::new(row, message);
+    bincode::encode_into_writer(wire, &mut size, bincode::config::standard())
+        .expect("counting bytes does not fail");
     size.bytes_written + message.refunds().map_or(0, |_| REFUNDS_BYTES_MAX)
 }
 
@@ -314,17 +303,13 @@ fn encode_padding(frame: &LeaseFrame) -> Vec<u8> {
 
 /// Adds the refunds in the `padding` of a frame to its reports.
 fn decode_refunds(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameError> {
-    let Some(list) = padding
-        .get(2..)
-        .filter(|list| frame.condition.is_some() && !list.is_empty())
-    else {
+    let list = padding.get(2..);
+    let Some(list) = list.filter(|list| frame.condition.is_some() && !list.is_empty()) else {
         return Ok(());
     };
     for (index, pending, refunded) in wire::read_prefix::<Vec<WireRefunds>>(list)? {
-        match usize::try_from(index)
-            .ok()
-            .and_then(|at| frame.messages.get_mut(at))
-        {
+        let at = usize::try_from(index).ok();
+        match at.and_then(|at| frame.messages.get_mut(at)) {
             Some((_, LeaseMessage::PoolReport(report))) => {
                 report.refunds = Refunds {
                     pending: pending.min(POOL_AMOUNT_MAX),
@@ -360,16 +345,13 @@ pub(crate) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, FrameError> {
         return Err(FrameError::Version(version));
     }
     let frame: WireLeaseFrame = wire::read(rest)?;
+    let messages = frame.messages.iter().map(WireMessage::validate);
     let mut decoded = LeaseFrame {
         sender: wire::replica_from_wire(&frame.sender)?,
         sent_at: UnixMillis(frame.sent_at),
         probe: frame.probe,
         echo: frame.echo,
-        messages: frame
-            .messages
-            .iter()
-            .map(WireMessage::validate)
-            .collect::<Result<_, _>>()?,
+        messages: messages.collect::<Result<_, _>>()?,
         condition: match frame.padding.first() {
             Some(1) => Some(NodeCondition::Ready),
             Some(2) => Some(NodeCondition::Recovering),

@@ -274,17 +274,15 @@ fn delta_to_wire<G: From<WireGroupV3>>(delta: &Delta, sender: &ReplicaId) -> Wir
             count: row.count,
         };
         let header = (row.subject.as_ref(), row.key.rule, row.key.window);
-        let at = groups
-            .iter()
-            .position(|group| group.header == header)
-            .unwrap_or_else(|| {
-                groups.push(GroupBuilder {
-                    header,
-                    rows: Vec::new(),
-                    grants: Vec::new(),
-                });
-                groups.len() - 1
+        let known = groups.iter().position(|group| group.header == header);
+        let at = known.unwrap_or_else(|| {
+            groups.push(GroupBuilder {
+                header,
+                rows: Vec::new(),
+                grants: Vec::new(),
             });
+            groups.len() - 1
+        });
         let GroupBuilder { rows, grants, .. } = &mut groups[at];
         let index = u32::try_from(rows.len()).expect("a frame holds fewer rows");
         rows.push(wire);
@@ -294,25 +292,23 @@ fn delta_to_wire<G: From<WireGroupV3>>(delta: &Delta, sender: &ReplicaId) -> Wir
             hits: grant.hits,
         }));
     }
+    let groups = groups.into_iter().map(|GroupBuilder { header, rows, grants }| {
+        let (subject, rule, window) = header;
+        let group = WireGroup {
+            subject: subject.map(replica_to_wire),
+            rule: rule.0.to_le_bytes(),
+            window_start: window.start.0,
+            window_millis: window.end.0.saturating_sub(window.start.0),
+            rows,
+        };
+        WireGroupV3 { group, grants }.into()
+    });
     WireDelta {
         log: (delta.log != *sender).then(|| replica_to_wire(&delta.log)),
         interval: delta.interval,
         complete_at: delta.complete_at,
         paused: delta.paused,
-        groups: groups
-            .into_iter()
-            .map(|GroupBuilder { header, rows, grants }| {
-                let (subject, rule, window) = header;
-                let group = WireGroup {
-                    subject: subject.map(replica_to_wire),
-                    rule: rule.0.to_le_bytes(),
-                    window_start: window.start.0,
-                    window_millis: window.end.0.saturating_sub(window.start.0),
-                    rows,
-                };
-                WireGroupV3 { group, grants }.into()
-            })
-            .collect(),
+        groups: groups.collect(),
     }
 }
 
@@ -404,13 +400,9 @@ fn delta_from_wire<G: Into<WireGroupV3>>(
         let tie = || a.subject.cmp(&b.subject).then_with(rest);
         a.version.cmp(&b.version).then_with(tie)
     });
+    let log = wire.log.as_ref().map(replica_from_wire).transpose()?;
     Ok(Delta {
-        log: wire
-            .log
-            .as_ref()
-            .map(replica_from_wire)
-            .transpose()?
-            .unwrap_or_else(|| sender.clone()),
+        log: log.unwrap_or_else(|| sender.clone()),
         interval,
         complete_at: check_version(wire.complete_at)?,
         paused: wire.paused,
@@ -455,22 +447,16 @@ fn transfer_from_wire(wire: &WireTransfer) -> Result<Transfer, FrameError> {
 }
 
 fn digest_from_wire(wire: WireDigest) -> Result<Digest, FrameError> {
-    let entries = wire
-        .entries
-        .into_iter()
-        .map(|entry| {
-            let received = entry
-                .received
-                .into_iter()
-                .map(check_received)
-                .collect::<Result<Vec<_>, _>>()?;
-            Ok(DigestEntry {
-                log: replica_from_wire(&entry.log)?,
-                confirmed: check_version(entry.confirmed)?,
-                received,
-            })
+    let entries = wire.entries.into_iter().map(|entry| {
+        let received = entry.received.into_iter().map(check_received);
+        let received = received.collect::<Result<Vec<_>, _>>()?;
+        Ok(DigestEntry {
+            log: replica_from_wire(&entry.log)?,
+            confirmed: check_version(entry.confirmed)?,
+            received,
         })
-        .collect::<Result<Vec<_>, FrameError>>()?;
+    });
+    let entries = entries.collect::<Result<Vec<_>, FrameError>>()?;
     if !entries.is_sorted_by(|a, b| a.log < b.log) {
         return Err(FrameError::Bounds("digest not sorted"));
     }

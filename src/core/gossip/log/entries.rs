@@ -189,31 +189,19 @@ impl LogEntries {
 
     /// Returns the position of the first entry that is not below `version`.
     fn lower_bound(&self, version: Version) -> Position {
-        let chunk = self
-            .chunks
-            .partition_point(|chunk| chunk.last_version() < version);
-        let at = self
-            .chunks
-            .get(chunk)
-            .map_or(0, |chunk| chunk.lower_bound(version));
-        Position { chunk, index: at }
+        let chunks = &self.chunks;
+        let chunk = chunks.partition_point(|chunk| chunk.last_version() < version);
+        let index = chunks.get(chunk).map_or(0, |chunk| chunk.lower_bound(version));
+        Position { chunk, index }
     }
 
     /// Iterates over the entries from `first` on, with their positions.
     fn iter_from(&self, first: Position) -> impl Iterator<Item = (Position, LogEntry)> {
         let chunks = self.chunks.iter().enumerate().skip(first.chunk);
-        chunks.flat_map(move |(index, chunk)| {
-            let skip = if index == first.chunk { first.index } else { 0 };
+        chunks.flat_map(move |(at, chunk)| {
+            let skip = if at == first.chunk { first.index } else { 0 };
             let entries = chunk.entries.iter().enumerate().skip(skip);
-            entries.map(move |(at, packed)| {
-                (
-                    Position {
-                        chunk: index,
-                        index: at,
-                    },
-                    chunk.unpack(*packed),
-                )
-            })
+            entries.map(move |(index, packed)| (Position { chunk: at, index }, chunk.unpack(*packed)))
         })
     }
 
@@ -226,10 +214,8 @@ impl LogEntries {
     }
 
     fn packed_mut(&mut self, position: Position) -> Option<&mut PackedEntry> {
-        self.chunks
-            .get_mut(position.chunk)?
-            .entries
-            .get_mut(position.index)
+        let chunk = self.chunks.get_mut(position.chunk)?;
+        chunk.entries.get_mut(position.index)
     }
 }
 

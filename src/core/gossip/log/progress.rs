@@ -64,22 +64,15 @@ impl<T> LogProgress<T> {
 
     /// Returns whether versions are missing before a received range.
     pub(crate) fn has_gap(&self) -> bool {
-        self.segments
-            .first()
-            .is_some_and(|first| first.interval.after > self.confirmed)
-            || self
-                .segments
-                .windows(2)
-                .any(|pair| pair[0].interval.to < pair[1].interval.after)
+        let (first, mut pairs) = (self.segments.first(), self.segments.windows(2));
+        first.is_some_and(|first| first.interval.after > self.confirmed)
+            || pairs.any(|pair| pair[0].interval.to < pair[1].interval.after)
     }
 
     /// Returns whether `range`, with rows at `versions`, can be recorded within the limit of `pending_max` pending rows. A
     /// range that is confirmed immediately always fits.
     pub(crate) fn has_room(&self, range: ReceivedInterval, versions: &[Version], pending_max: usize) -> bool {
-        let ReceivedInterval {
-            interval,
-            complete_at,
-        } = range;
+        let (interval, complete_at) = (range.interval, range.complete_at);
         let continues = interval.after <= self.confirmed && complete_at <= interval.to;
         if continues || interval.to <= self.confirmed {
             return true;

@@ -460,10 +460,8 @@ impl ReplicaLogs {
         for owner in &old {
             self.get_mut(*owner).gap_deadline = None;
         }
-        self.next_gap = live
-            .iter()
-            .filter_map(|owner| self.get(*owner).gap_deadline)
-            .min();
+        let deadlines = live.iter().filter_map(|owner| self.get(*owner).gap_deadline);
+        self.next_gap = deadlines.min();
         old
     }
 

@@ -82,11 +82,8 @@ pub(crate) const COMPACT_MIN: usize = 1024;
 impl VersionLog {
     /// Inserts `entry` in version order. It normally goes at the end, but the repair of a hole may repeat older entries.
     pub(crate) fn insert(&mut self, entry: LogEntry) {
-        if self
-            .entries
-            .last_version()
-            .is_none_or(|last| last < entry.version())
-        {
+        let last = self.entries.last_version();
+        if last.is_none_or(|last| last < entry.version()) {
             self.entries.push(entry);
         } else {
             self.entries.insert(entry);

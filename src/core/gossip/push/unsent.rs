@@ -61,12 +61,7 @@ impl PushQueue {
 
     /// Returns how soon the unsent hits of `row` must be pushed.
     pub(crate) fn urgency(&self, row: &RowView, context: PushContext, wall: UnixMillis) -> PushUrgency {
-        let PushContext {
-            total,
-            replicas,
-            has_peers,
-            has_granted,
-        } = context;
+        let has_peers = context.has_peers;
         let Some(limit) = row.limit else {
             // Peers keep using the old counts until they receive a reset.
             let is_urgent = row.key.rule == RuleId::RESETS && has_peers;
@@ -80,9 +75,9 @@ impl PushQueue {
         let change = RowChange {
             unsent: row.own - row.published,
             local_count: Some(row.own),
-            used: total,
+            used: context.total,
             limit,
-            replicas,
+            replicas: context.replicas,
         };
         let urgency = change.urgency(self.significance);
         if self.is_leaving {
@@ -90,7 +85,7 @@ impl PushQueue {
         } else if row.mode == Some(SyncMode::Local) {
             // Sent only for the audit: no peer's decision depends on it.
             PushUrgency::NextTick
-        } else if row.bounded && has_granted {
+        } else if row.bounded && context.has_granted {
             PushUrgency::NextTick
         } else if urgency == PushUrgency::HeldBack || !is_over && !row.bounded && has_peers {
             // A held row is discarded when its window ends (docs/internals/adr/0005). No peer decides by a bounded row.

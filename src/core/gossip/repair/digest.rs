@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::gossip::codec::{self, Digest, DigestEntry, Interval, ReceivedInterval, Version};
+use crate::gossip::codec::{self, Digest, DigestEntry, Interval, Version};
 use crate::gossip::config::ReplicationConfig;
 use crate::gossip::log::replica_logs::ReplicaLogs;
 use crate::gossip::log::version_log::OriginIndex;
@@ -75,11 +75,8 @@ impl DigestWriter {
                 received: Vec::new(),
             })
         });
-        self.paginate(entries, usize::MAX)
-            .0
-            .into_iter()
-            .map(list_page)
-            .collect()
+        let (pages, _) = self.paginate(entries, usize::MAX);
+        pages.into_iter().map(list_page).collect()
     }
 
     /// Returns one range page that begins with `log`.
@@ -172,12 +169,8 @@ impl DigestWriter {
         let (mut above, count) = (above.cloned(), pages.len());
         let page = |(number, entries): (usize, Vec<DigestEntry>)| {
             let last = entries.last().map(|entry| &entry.log);
-            let up_to = if number < count || is_truncated {
-                last
-            } else {
-                up_to
-            }
-            .cloned();
+            let has_next = number < count || is_truncated;
+            let up_to = if has_next { last } else { up_to }.cloned();
             Digest {
                 wants_reply: false,
                 above: std::mem::replace(&mut above, up_to.clone()),
@@ -237,19 +230,13 @@ pub(crate) fn missing_ranges<'a>(
     logs: &'a ReplicaLogs,
 ) -> impl Iterator<Item = (OriginIndex, Interval)> + 'a {
     let (listed, ranged) = if is_list(page) {
-        let known = page
-            .entries
-            .iter()
-            .filter_map(|entry| origins.index_of(&entry.log));
-        (
-            Some(known.filter_map(|index| Some((index, origins.get(index)?)))),
-            None,
-        )
+        let entries = page.entries.iter();
+        let known = entries.filter_map(|entry| origins.index_of(&entry.log));
+        let listed = known.filter_map(|index| Some((index, origins.get(index)?)));
+        (Some(listed), None)
     } else {
-        (
-            None,
-            Some(in_range(origins, page.above.as_ref(), page.up_to.as_ref())),
-        )
+        let ranged = in_range(origins, page.above.as_ref(), page.up_to.as_ref());
+        (None, Some(ranged))
     };
     let covered = listed.into_iter().flatten().chain(ranged.into_iter().flatten());
     covered
@@ -291,11 +278,8 @@ pub(crate) fn has_entry(digest: &Digest, owner: &ReplicaId) -> bool {
 
 fn entry_of<'a>(digest: &'a Digest, owner: &ReplicaId) -> Option<&'a DigestEntry> {
     // The codec rejects digests that are not sorted.
-    let at = digest
-        .entries
-        .binary_search_by(|entry| entry.log.cmp(owner))
-        .ok()?;
-    digest.entries.get(at)
+    let at = digest.entries.binary_search_by(|entry| entry.log.cmp(owner));
+    digest.entries.get(at.ok()?)
 }
 
 /// Returns the ranges up to `relayable` that a peer lacks according to its digest `entry`. A range that the peer has received
@@ -303,12 +287,9 @@ fn entry_of<'a>(digest: &'a Digest, owner: &ReplicaId) -> Option<&'a DigestEntry
 fn find_gaps(relayable: Version, entry: Option<&DigestEntry>) -> Vec<Interval> {
     let mut after = entry.map_or(0, |entry| entry.confirmed);
     let mut missing = Vec::new();
-    for ReceivedInterval {
-        interval,
-        complete_at,
-    } in entry.into_iter().flat_map(|entry| &entry.received)
-    {
-        if *complete_at > relayable || interval.to - interval.after < SKIPPED_MIN {
+    for received in entry.into_iter().flat_map(|entry| &entry.received) {
+        let interval = received.interval;
+        if received.complete_at > relayable || interval.to - interval.after < SKIPPED_MIN {
             continue;
         }
         if after < interval.after {

@@ -53,10 +53,8 @@ impl Replication {
             rows.extend(is_holds.then_some((row, view.key)));
         });
         for (row, key) in rows {
-            let peers = self
-                .rows
-                .get(row)
-                .map_or_else(Vec::new, |state| state.peers().to_vec());
+            let state = self.rows.get(row);
+            let peers = state.map_or_else(Vec::new, |state| state.peers().to_vec());
             for peer in peers {
                 if self.is_dead(peer.origin())
                     && let Some(refunds) = self.find_or_insert(&key.companion(CompanionKind::Refunds), now)

@@ -90,12 +90,8 @@ impl Replication {
         if !view.replicated || view.own <= view.published {
             return;
         }
-        if let Some(kind) = view
-            .key
-            .rule
-            .companion_kind()
-            .filter(|kind| *kind != CompanionKind::Holds)
-        {
+        let kind = view.key.rule.companion_kind();
+        if let Some(kind) = kind.filter(|kind| *kind != CompanionKind::Holds) {
             let urgency = self.companion_urgency(kind, view, now);
             return self.unsent.enqueue(row, urgency, &mut self.rows);
         }

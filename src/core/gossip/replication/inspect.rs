@@ -68,11 +68,8 @@ impl Replication {
     pub fn is_acknowledged(&self) -> bool {
         let newest = self.logs.get(LOCAL).confirmed();
         let is_sent = self.unsent.is_empty() && !self.has_untold();
-        is_sent
-            && self
-                .origins
-                .live()
-                .all(|(_, origin)| origin.acknowledged() >= newest)
+        let mut live = self.origins.live();
+        is_sent && live.all(|(_, origin)| origin.acknowledged() >= newest)
     }
 
     /// Returns the final version of the local log for the handoff record, once the log contains all hits counted before

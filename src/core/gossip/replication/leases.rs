@@ -31,13 +31,9 @@ impl Replication {
         let Some(sender) = self.record_live_sender(&frame.sender, frame.sent_at, now)? else {
             return Ok(());
         };
-        let requests = frame
-            .confirmations
-            .iter()
-            .filter(|request| request.heard.is_none());
-        let answers: Vec<_> = requests
-            .filter_map(|request| self.confirm(sender, request, now))
-            .collect();
+        let confirmations = frame.confirmations.iter();
+        let requests = confirmations.filter(|request| request.heard.is_none());
+        let answers = Vec::from_iter(requests.filter_map(|request| self.confirm(sender, request, now)));
         if let Some(address) = self.origins.get(sender).and_then(Origin::address) {
             self.outbox.send_confirmations(&answers, address, now);
         }

@@ -297,10 +297,8 @@ impl Replication {
             self.transfers.poll_timeout(),
             self.leases.poll_timeout(),
         ];
-        deadlines
-            .into_iter()
-            .flatten()
-            .fold(self.next_tick, Duration::min)
+        let deadlines = deadlines.into_iter().flatten();
+        deadlines.fold(self.next_tick, Duration::min)
     }
 
     // Settings.

@@ -107,12 +107,8 @@ impl Replication {
         // Requests write the rows in the opposite order, so no refund is read without its cost.
         let rows = [refunds, costs, holds].map(|key| {
             let row = self.counters.find(&key)?;
-            Some((
-                row,
-                self.counters
-                    .view(row)
-                    .filter(|view| view.replicated && view.own > 0)?,
-            ))
+            let view = self.counters.view(row)?;
+            (view.replicated && view.own > 0).then_some((row, view))
         });
         for (row, view) in rows.into_iter().rev().flatten() {
             self.track_row(row, view.until);

@@ -37,10 +37,8 @@ impl Replication {
         let mut entries = digest.entries.iter();
         let lacks =
             entries.any(|entry| digest::lacks(&entry.log, entry.confirmed, &self.origins, &self.logs));
-        let was_sent = self
-            .origins
-            .get(peer)
-            .is_some_and(|origin| origin.has_recent_digest(now.monotonic));
+        let origin = self.origins.get(peer);
+        let was_sent = origin.is_some_and(|origin| origin.has_recent_digest(now.monotonic));
         // A node that is catching up sends requests at its own pace.
         if digest.wants_reply || lacks && !was_sent && self.is_caught_up() {
             let pages = self.digests.reply_to(digest, &self.origins, &self.logs);
@@ -74,11 +72,8 @@ impl Replication {
         for (log, gap) in digest::missing_ranges(peer, digest, &self.origins, &self.logs) {
             let composed = self.compose(log, gap, REPLY_FRAMES_MAX - frames.len());
             // An empty prefix of a dead replica's log is of use only to a peer that holds something beyond it.
-            let is_awaited = log == LOCAL
-                || self
-                    .origins
-                    .get(log)
-                    .is_some_and(|origin| origin.is_live() || digest::has_entry(digest, origin.id()));
+            let is_known = |origin: &Origin| origin.is_live() || digest::has_entry(digest, origin.id());
+            let is_awaited = log == LOCAL || self.origins.get(log).is_some_and(is_known);
             let is_useful = |delta: &Delta| is_awaited || delta.interval.after > 0 || !delta.rows.is_empty();
             for composed in composed.into_iter().filter(|one| is_useful(&one.delta)) {
                 frames.push(composed);
@@ -151,10 +146,8 @@ impl Replication {
         } else {
             others.len()
         };
-        let ahead = self
-            .catch_up
-            .peers_ahead()
-            .filter_map(|peer| self.origins.index_of(peer));
+        let ahead = self.catch_up.peers_ahead();
+        let ahead = ahead.filter_map(|peer| self.origins.index_of(peer));
         let ahead = ahead.filter(|peer| self.origins.get(*peer).is_some_and(Origin::is_live));
         let mut peers = ahead.choose_multiple(&mut self.rng, max);
         for other in others {

@@ -37,10 +37,8 @@ impl Replication {
             let log = self.logs.get(owner);
             (!log.has_live_rows()).then(|| log.last_delta_at())
         };
-        for forgotten in self
-            .origins
-            .remove_expired(&maintained, now.monotonic, last_delta_at)
-        {
+        let origins = &mut self.origins;
+        for forgotten in origins.remove_expired(&maintained, now.monotonic, last_delta_at) {
             self.logs.forget(forgotten);
         }
         let losses = self.counters.losses();
@@ -78,10 +76,8 @@ impl Replication {
     /// only copy.
     pub(super) fn adopt_restored(&mut self, now: Now) {
         let is_caught_up = self.is_caught_up();
-        for (row, subject) in self
-            .restored
-            .take_unreported(is_caught_up, self.is_leaving, now.monotonic)
-        {
+        let restored = &mut self.restored;
+        for (row, subject) in restored.take_unreported(is_caught_up, self.is_leaving, now.monotonic) {
             let is_live = self.origins.get(subject).is_none_or(Origin::is_live);
             if !is_live {
                 self.adopt_row(row, subject);

@@ -263,10 +263,8 @@ impl Origins {
             }
         }
         for (id, address) in living {
-            let Some(index) = self
-                .index_or_insert(id, ORIGINS_MAX)
-                .filter(|index| *index != LOCAL)
-            else {
+            let index = self.index_or_insert(id, ORIGINS_MAX);
+            let Some(index) = index.filter(|index| *index != LOCAL) else {
                 continue;
             };
             let Some(origin) = self.get_mut(index) else {
@@ -290,14 +288,12 @@ impl Origins {
     /// nodes form a random graph.
     fn choose_push_addrs(&self) -> Arc<[SocketAddr]> {
         let me = &self.me().node;
-        let mut ranked: Vec<_> = self
-            .live()
-            .filter_map(|(_, origin)| {
-                let mut hasher = SipHasher24::new();
-                (me.as_str(), origin.id.node.as_str()).hash(&mut hasher);
-                Some((hasher.finish(), origin.address?))
-            })
-            .collect();
+        let ranked = self.live().filter_map(|(_, origin)| {
+            let mut hasher = SipHasher24::new();
+            (me.as_str(), origin.id.node.as_str()).hash(&mut hasher);
+            Some((hasher.finish(), origin.address?))
+        });
+        let mut ranked: Vec<_> = ranked.collect();
         ranked.sort_unstable();
         let targets = ranked.into_iter().take(self.push_fanout);
         targets.map(|(_, address)| address).collect()
@@ -334,10 +330,8 @@ impl Origins {
             |origin: &Origin, time| origin.is_live() || origin.live_until.is_some_and(|at| at + time > now);
         let mut active = std::mem::take(&mut self.active);
         active.retain(|index| {
-            *index == LOCAL
-                || self
-                    .get(*index)
-                    .is_some_and(|origin| lived_within(origin, RECENTLY_ACTIVE))
+            let origin = self.get(*index);
+            *index == LOCAL || origin.is_some_and(|origin| lived_within(origin, RECENTLY_ACTIVE))
         });
         self.active = active;
         let others = self

@@ -155,11 +155,8 @@ impl RowStore {
     pub(crate) fn take_ended(&mut self, now: UnixMillis, max: usize) -> Vec<RowRef> {
         let mut ended = Vec::new();
         for (end, rows) in self.windows.range_mut(..=now) {
-            let take = rows
-                .slots
-                .len()
-                .saturating_sub(rows.visited)
-                .min(max - ended.len());
+            let unvisited = rows.slots.len().saturating_sub(rows.visited);
+            let take = unvisited.min(max - ended.len());
             let slots = rows.slots.iter().skip(rows.visited).take(take);
             ended.extend(slots.map(|slot| (*slot, *end)));
             rows.visited += take;
@@ -214,10 +211,9 @@ impl RowStore {
         expired: UnixMillis,
         is_retained: impl Fn(UnixMillis) -> bool,
     ) -> bool {
+        let mut windows = self.windows.range(..=ended);
         self.rescan_below > 0
-            || self
-                .windows
-                .range(..=ended)
+            || windows
                 .any(|(end, rows)| *end <= expired && !is_retained(*end) || rows.visited < rows.slots.len())
     }
 

@@ -214,11 +214,8 @@ impl FramePacker {
 
     pub(crate) fn push(&mut self, composed: SizedDelta) {
         let SizedDelta { delta, bytes } = composed;
-        match self
-            .frames
-            .last_mut()
-            .filter(|_| self.can_pack && bytes <= self.bytes_left)
-        {
+        let fits = self.can_pack && bytes <= self.bytes_left;
+        match self.frames.last_mut().filter(|_| fits) {
             Some(frame) => frame.push(delta),
             None => {
                 self.frames.push(vec![delta]);

@@ -38,10 +38,8 @@ impl PoolLedger {
     pub(crate) fn take_urgent_level(&mut self, timeout: Duration, now: UnixMillis) -> bool {
         let (level, shape) = (self.balance.without_holds(), self.shape);
         let is_empty = level.wait_time(shape, 1) > SAVE_THRESHOLD;
-        let (full_at, step) = (
-            level.full_at(shape),
-            shape.refill_time(shape.report_threshold() * u64::from(!is_empty)),
-        );
+        let full_at = level.full_at(shape);
+        let step = shape.refill_time(shape.report_threshold() * u64::from(!is_empty));
         let is_urgent = full_at > now.plus(timeout) && full_at > self.pushed_full_at.max(now).plus(step);
         if is_urgent || full_at < self.pushed_full_at {
             self.pushed_full_at = full_at;

@@ -51,10 +51,8 @@ impl BucketShapes {
 
     /// Returns a new snapshot at `now`, or `None` if this one is still current.
     pub(crate) fn refreshed(&self, counters: &Counters, now: UnixMillis) -> Option<Self> {
-        let (store, new_buckets) = (
-            counters.client_store(),
-            counters.pools().buckets_if_changed(&self.buckets),
-        );
+        let store = counters.client_store();
+        let new_buckets = counters.pools().buckets_if_changed(&self.buckets);
         let version = store.limits_version();
         let clients_changed = version != self.version || self.expires_at.is_some_and(|at| at <= now);
         let is_recent = (self.updated_at..self.updated_at.plus(CLIENT_UPDATE_INTERVAL)).contains(&now);
@@ -106,17 +104,10 @@ impl BucketShapes {
     ) {
         let mut keys = BTreeSet::from_iter(self.clients.keys().chain(old.clients.keys()).copied());
         for (&rule, bucket) in self.buckets.iter() {
-            if old
-                .buckets
-                .get(&rule)
-                .is_some_and(|previous| previous.shape != bucket.shape)
-            {
-                keys.extend(
-                    bucket
-                        .saved_keys(counters)
-                        .into_iter()
-                        .map(|key| PoolKey { rule, key }),
-                );
+            let previous = old.buckets.get(&rule);
+            if previous.is_some_and(|previous| previous.shape != bucket.shape) {
+                let saved = bucket.saved_keys(counters);
+                keys.extend(saved.into_iter().map(|key| PoolKey { rule, key }));
             }
         }
         for key in keys {
@@ -125,10 +116,8 @@ impl BucketShapes {
                 continue;
             };
             let registers = Registers::for_pool(counters, key, bucket.mode);
-            let has_same_rule = old
-                .buckets
-                .get(&key.rule)
-                .is_some_and(|previous| previous.shape == bucket.shape);
+            let previous = old.buckets.get(&key.rule);
+            let has_same_rule = previous.is_some_and(|previous| previous.shape == bucket.shape);
             if bucket.is_shared(counters) {
                 if arbitrates(key.key) {
                     convert_level((registers, from), (registers, to), true, now);
@@ -218,10 +207,8 @@ pub(crate) fn client_shape(
     key: KeyHash,
     now: UnixMillis,
 ) -> PoolShape {
-    let (store, client) = (
-        counters.client_store(),
-        family.map(|family| ClientId::new(family, key)),
-    );
+    let store = counters.client_store();
+    let client = family.map(|family| ClientId::new(family, key));
     let custom = client.and_then(|client| store.find_limit(client, now, |limit| override_shape(base, limit)));
     custom.unwrap_or(base)
 }

@@ -85,15 +85,10 @@ impl Peers {
     /// Chooses the oldest ready nodes as arbiters, so that a joining node displaces none and every arbiter has caught up.
     fn choose_arbiters(&mut self, origins: &Origins) {
         let answering = self.links.iter().filter(|(_, link)| !link.is_suspected());
-        self.reachable = std::iter::once(LOCAL)
-            .chain(answering.map(|(peer, _)| *peer))
-            .collect();
+        self.reachable = Vec::from_iter(std::iter::once(LOCAL).chain(answering.map(|(peer, _)| *peer)));
         self.has_legacy = self.links.values().any(Link::is_legacy);
-        let mut by_age: Vec<(OriginIndex, &Origin)> = self
-            .reachable
-            .iter()
-            .filter_map(|node| Some((*node, origins.get(*node)?)))
-            .collect();
+        let nodes = self.reachable.iter();
+        let mut by_age = Vec::from_iter(nodes.filter_map(|node| Some((*node, origins.get(*node)?))));
         by_age.sort_unstable_by_key(|(_, origin)| (origin.id().generation, origin.id()));
         let candidate = |(node, origin): (OriginIndex, &Origin)| Candidate {
             node,
@@ -109,10 +104,7 @@ impl Peers {
         candidates.retain(|candidate| candidate.node != LOCAL);
         self.standbys = Arbiters::choose(&candidates, layout);
         let lags = |node: &OriginIndex| {
-            !self.is_lagging()
-                && self
-                    .link(*node)
-                    .is_some_and(|link| link.condition() == NodeCondition::Lagging)
+            !self.is_lagging() && self.link(*node).map(Link::condition) == Some(NodeCondition::Lagging)
         };
         self.lagging = self.reachable.iter().copied().filter(lags).collect();
         self.update_round_trip();
@@ -276,12 +268,8 @@ impl Peers {
             return false;
         };
         let status = |link: &Link| {
-            (
-                link.condition(),
-                link.layout(),
-                link.is_legacy(),
-                link.is_suspected(),
-            )
+            let announced = (link.condition(), link.layout(), link.is_legacy());
+            (announced, link.is_suspected())
         };
         let (was_suspected, before) = (link.is_suspected(), status(link));
         link.handle_condition(frame.condition, frame.layout, frame.sent_at);
@@ -346,28 +334,19 @@ impl Peers {
         if now < due_at {
             return;
         }
-        let next = self
-            .links
-            .keys()
-            .find(|peer| **peer > last)
-            .or(self.links.keys().next())
-            .copied();
+        let following = self.links.keys().find(|peer| **peer > last);
+        let next = following.or(self.links.keys().next()).copied();
         self.next_probe = (now + PROBE_INTERVAL, next.unwrap_or(LOCAL));
-        let lossy = self
-            .links
-            .iter()
-            .filter(|(_, link)| link.may_drop_large())
-            .map(|(peer, _)| *peer);
+        let lossy = self.links.iter().filter(|(_, link)| link.may_drop_large());
+        let lossy = lossy.map(|(peer, _)| *peer);
         for peer in lossy.take(PROBES_PER_TICK).chain(next).collect::<Vec<_>>() {
             self.probe(peer, true);
         }
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
-        let probes = self
-            .probed
-            .iter()
-            .filter_map(|peer| self.links.get(peer)?.poll_timeout());
+        let probed = self.probed.iter();
+        let probes = probed.filter_map(|peer| self.links.get(peer)?.poll_timeout());
         let batch = (!self.outgoing.is_empty())
             .then(|| self.batch_pacer.map_or(Duration::ZERO, |pacer| pacer.ready_at()));
         probes.chain(batch).min()
@@ -378,9 +357,8 @@ impl Peers {
         if std::mem::take(&mut self.is_layout_new) {
             self.announce_change(now);
         }
-        let batches = self
-            .batch_pacer
-            .get_or_insert(Pacer::new(BATCH_INTERVAL, BATCH_BURST));
+        let pacer = Pacer::new(BATCH_INTERVAL, BATCH_BURST);
+        let batches = self.batch_pacer.get_or_insert(pacer);
         if self.outgoing.is_empty() || !self.is_urgent && !batches.try_acquire(now.monotonic) {
             return;
         }

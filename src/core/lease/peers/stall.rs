@@ -90,11 +90,8 @@ impl StallDetector {
         settling: impl Fn() -> Duration,
         time: Now,
     ) -> StallActions {
-        let (mut reaction, now, last) = (
-            StallActions::default(),
-            time.monotonic,
-            self.last_iteration.replace(time),
-        );
+        let mut reaction = StallActions::default();
+        let (now, last) = (time.monotonic, self.last_iteration.replace(time));
         // The monotonic clock stops while the machine is suspended.
         let gap = last.map_or(Duration::ZERO, |last| {
             now.saturating_sub(last.monotonic).max(time.wall.since(last.wall))
@@ -181,10 +178,8 @@ impl StallDetector {
 
     /// Returns whether a stall has just ended, and its consequences are not known yet.
     pub(crate) fn is_draining(&self, now: Duration) -> bool {
-        matches!(self.phase, StallPhase::Draining { .. })
-            || self
-                .last_iteration
-                .is_some_and(|last| now > last.monotonic + STALL_THRESHOLD)
+        let is_overdue = |last: Now| now > last.monotonic + STALL_THRESHOLD;
+        matches!(self.phase, StallPhase::Draining { .. }) || self.last_iteration.is_some_and(is_overdue)
     }
 
     /// Returns whether requests could use leases as of the last iteration.
@@ -194,10 +189,8 @@ impl StallDetector {
 
     /// Returns whether echoes may be waiting in the socket, so that the silence of a peer proves nothing.
     pub(crate) fn is_behind(&self, now: Duration) -> bool {
-        self.is_draining(now)
-            || self
-                .last_iteration
-                .is_some_and(|last| self.drained_at < last.monotonic)
+        let left_backlog = |last: Now| self.drained_at < last.monotonic;
+        self.is_draining(now) || self.last_iteration.is_some_and(left_backlog)
     }
 
     pub(crate) fn condition(&self, now: Duration) -> NodeCondition {

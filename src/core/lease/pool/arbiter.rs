@@ -146,16 +146,14 @@ impl PoolLeases {
 
     /// Reports the remaining pools, and drops idle ledgers.
     pub(crate) fn handle_tick(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now.monotonic;
         cx.counters
             .pools()
-            .set_sharing(self.nodes, cx.now.monotonic >= self.implicit_from);
+            .set_sharing(self.nodes, now >= self.implicit_from);
         for key in cx.counters.pools().take_unreported(true) {
             self.review(cx, key, ReviewTrigger::Tick);
         }
-        let cutoff = cx
-            .now
-            .monotonic
-            .saturating_sub(SAVE_THRESHOLD + cx.peers.timeout());
+        let cutoff = now.saturating_sub(SAVE_THRESHOLD + cx.peers.timeout());
         while self.ledgers.pop_idle(cutoff).is_some() {}
     }
 
@@ -189,15 +187,13 @@ impl PoolLeases {
             TAKEOVER_PERIOD
         };
         // The holders of a bucket that this node lacks have just copied its level from another ID.
-        let is_successor = self
-            .taken_over_at
-            .is_some_and(|at| cx.now.monotonic < at + period)
+        let now = cx.now.monotonic;
+        let is_successor = self.taken_over_at.is_some_and(|at| now < at + period)
             || cx.peers.arbiter(key.key) != LOCAL
             || report.shape.is_bucket() && local_shape.is_none();
         let (shape, registers) = (local_shape.unwrap_or(report.shape), registers(cx.counters, key));
-        let ledger = self
-            .ledgers
-            .touch(key, cx.now.monotonic, || PoolLedger::new(shape, is_successor));
+        let create = || PoolLedger::new(shape, is_successor);
+        let ledger = self.ledgers.touch(key, now, create);
         ledger.load(registers, cx.now.wall);
         ledger.resize(shape, registers, cx.now.wall);
         ledger.handle_report(from, report, cx.now);
@@ -228,11 +224,8 @@ impl PoolLeases {
         ledger.load(registers, cx.now.wall);
         let timer = ledger.allocate(view, cx.now, &mut messages);
         let is_urgent = ledger.take_urgent_level(cx.peers.timeout(), cx.now.wall);
-        ledger.save(
-            registers,
-            SAVE_THRESHOLD * u32::from(!is_urgent && !self.is_leaving),
-            cx.now.wall,
-        );
+        let horizon = SAVE_THRESHOLD * u32::from(!is_urgent && !self.is_leaving);
+        ledger.save(registers, horizon, cx.now.wall);
         self.has_urgent_level |= is_urgent;
         self.ledgers.set_timer(key, timer);
         for (node, message) in messages {

@@ -79,11 +79,8 @@ impl PoolLeases {
             .and_then(|slots| Some((peers.standby(key.key)?, slots)));
         let last = std::mem::replace(&mut holding.standby, next);
         let withdrawn = last.filter(|(node, _)| next.is_none_or(|next| next.0 != *node));
-        for (node, slots) in withdrawn
-            .map(|(node, _)| (node, 0))
-            .into_iter()
-            .chain(next.filter(|_| next != last))
-        {
+        let withdrawal = withdrawn.map(|(node, _)| (node, 0));
+        for (node, slots) in withdrawal.into_iter().chain(next.filter(|_| next != last)) {
             let report = PoolReport {
                 shape: PoolShape::slots(shape.capacity),
                 serial: counters.pools().next_serial(),

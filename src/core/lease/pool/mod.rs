@@ -200,9 +200,8 @@ impl Pools {
         self.update_all(|key, entry| {
             if key.rule == bucket.id {
                 entry.pool.resize(bucket.shape_of(counters, key.key, now));
-                entry
-                    .pool
-                    .export_level(Registers::for_pool(counters, key, bucket.mode), now);
+                let registers = Registers::for_pool(counters, key, bucket.mode);
+                entry.pool.export_level(registers, now);
             }
         });
     }
@@ -334,11 +333,8 @@ impl Shard {
     /// Removes and returns the next pool in order if no request refers to it and it `is_evictable`.
     fn sweep(&mut self, is_evictable: impl Fn(&Pool) -> bool) -> Option<Box<ShardEntry>> {
         let key = self.order.pop_front()?;
-        let is_removable = self
-            .pools
-            .get(&key)
-            .is_none_or(|entry| entry.ref_count == 0 && is_evictable(&entry.pool));
-        if is_removable {
+        let entry = self.pools.get(&key);
+        if entry.is_none_or(|entry| entry.ref_count == 0 && is_evictable(&entry.pool)) {
             return self.pools.remove(&key);
         }
         self.order.push_back(key);

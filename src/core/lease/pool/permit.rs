@@ -248,10 +248,8 @@ impl PoolRequest {
         if let RequestState::Waiting(_) = self.state {
             let cost = self.cost;
             let advanced = self.with_pool(now, |entry, sharing| {
-                (
-                    step(&mut entry.pool, sharing),
-                    pool_status(&entry.pool, cost, sharing, now),
-                )
+                let state = step(&mut entry.pool, sharing);
+                (state, pool_status(&entry.pool, cost, sharing, now))
             });
             (self.state, self.status) = advanced.unwrap_or((RequestState::Denied, self.status));
         }

@@ -24,11 +24,8 @@ impl Standby {
         keys_max: usize,
     ) {
         let (serial, slots) = (report.serial, report.used.cast_unsigned());
-        if self
-            .0
-            .get(&(key, node))
-            .is_some_and(|known| known.serial > serial)
-        {
+        let known = self.0.get(&(key, node));
+        if known.is_some_and(|known| known.serial > serial) {
             return;
         }
         self.0.remove(&(key, node));

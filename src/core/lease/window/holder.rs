@@ -143,24 +143,16 @@ impl WindowLeases {
     pub(crate) fn review_lease(&mut self, cx: &mut Context<'_>, row: RowRef, trigger: ReviewCause) {
         let nodes = cx.counters.lead().nodes();
         let is_recall = matches!(trigger, ReviewCause::Recall { .. });
-        let leased = cx
-            .counters
-            .leased_row(row, cx.now.wall)
-            .filter(|_| is_recall || !cx.counters.lead().is_free());
-        let Some(leased) = leased else {
+        let leased = cx.counters.leased_row(row, cx.now.wall);
+        let Some(leased) = leased.filter(|_| is_recall || !cx.counters.lead().is_free()) else {
             // The row is gone, or leases no longer apply to it, so the waiting requests are evaluated again.
             self.holdings.set_timer(row, None);
             return cx.counters.waiting().rights_came(row, u64::MAX);
         };
         cx.counters.waiting().remain(row, leased.remaining());
         let usage = usage_of(cx.counters, row, &leased);
-        let is_low = size::needs_renewal(
-            usage.count,
-            leased.lease.ceiling,
-            leased.total(),
-            leased.room,
-            nodes,
-        );
+        let ceiling = leased.lease.ceiling;
+        let is_low = size::needs_renewal(usage.count, ceiling, leased.total(), leased.room, nodes);
         let has_waiters = usage.demand.covered + usage.demand.uncovered > 0;
         if !(has_waiters || is_recall || is_low && trigger == ReviewCause::Hits) {
             if trigger == ReviewCause::Retry
@@ -169,10 +161,8 @@ impl WindowLeases {
                 // An unanswered renewal is repeated with the next hit.
                 holding.account.cancel_request();
             }
-            let is_renewing = self
-                .holdings
-                .get(&row)
-                .is_some_and(|holding| holding.account.has_request());
+            let holding = self.holdings.get(&row);
+            let is_renewing = holding.is_some_and(|holding| holding.account.has_request());
             if !is_renewing {
                 self.holdings.set_timer(row, None);
             }
@@ -220,11 +210,8 @@ impl WindowLeases {
             _ if usage.demand.uncovered > 0 && !had_request => account.release(usage.covered(), serials),
             _ => {}
         }
-        if cx
-            .counters
-            .lease(row)
-            .is_none_or(|lease| lease.ceiling != account.lease())
-        {
+        let stored = cx.counters.lease(row);
+        if stored.is_none_or(|lease| lease.ceiling != account.lease()) {
             leased.lease.ceiling = account.lease();
             cx.counters.set_lease(row, leased.lease);
             // Requests may have used the higher lease until now.
@@ -252,10 +239,8 @@ impl WindowLeases {
         holding.attempts += u32::from(trigger == ReviewCause::Retry);
         let retry_at = cx.now.monotonic + backoff(cx.peers.retry_interval(arbiter), holding.attempts);
         let is_active = holding.account.has_request() || usage.demand.covered > 0 || is_uncovered;
-        let running = self
-            .holdings
-            .timer(&row)
-            .filter(|_| trigger != ReviewCause::Retry && (had_request || !must_request));
+        let keeps_timer = trigger != ReviewCause::Retry && (had_request || !must_request);
+        let running = self.holdings.timer(&row).filter(|_| keeps_timer);
         self.holdings
             .set_timer(row, is_active.then(|| running.unwrap_or(retry_at)));
         for (to, report) in reply.into_iter().chain(request) {

@@ -82,13 +82,8 @@ impl Ledger {
     ) {
         self.merge_count(node, report.count);
         let at = self.position(node).unwrap_or_else(|at| {
-            self.entries.insert(
-                at,
-                Holder {
-                    node,
-                    ..Holder::default()
-                },
-            );
+            self.entries.insert(at, Holder::default());
+            self.entries[at].node = node;
             at
         });
         let entry = &mut self.entries[at];
@@ -128,9 +123,8 @@ impl Ledger {
     /// Returns when [`Ledger::allocate`] must run again; `None` if no node waits.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         let overdue = self.queue.iter().map(|(_, until)| *until);
-        overdue
-            .chain(self.recalls.iter().map(|recall| recall.retry_at))
-            .min()
+        let retries = self.recalls.iter().map(|recall| recall.retry_at);
+        overdue.chain(retries).min()
     }
 
     /// Serves the queue from the pool of unleased hits, and recalls unused leases for the requests that remain.
@@ -175,18 +169,14 @@ impl Ledger {
             targets.clear();
         }
         let waiting = self.queue.iter().filter_map(|(node, _)| self.entry(*node));
-        let first = waiting
-            .filter(|entry| entry.unmet_hits() > 0)
-            .map(Holder::priority)
-            .min();
+        let uncovered = waiting.filter(|entry| entry.unmet_hits() > 0);
+        let first = uncovered.map(Holder::priority).min();
         for (node, is_repeated) in self.track_recalls(&targets, keep, cluster, now) {
             // The node has had time to spend its lease, so its requests must be waiting for another row.
             let yields = |entry: &Holder| first.is_some_and(|first| first < entry.priority());
             let preempts = is_repeated && self.entry(node).is_some_and(yields);
-            grants.push((
-                node,
-                self.grant(node, GrantStatus::Recall { keep, preempts }, total, cluster, now),
-            ));
+            let recall = GrantStatus::Recall { keep, preempts };
+            grants.push((node, self.grant(node, recall, total, cluster, now)));
         }
     }
 
@@ -218,10 +208,8 @@ impl Ledger {
                 GrantStatus::Exhausted { most: entry.lease }
             };
         }
-        let spent = total.spent
-            + report
-                .wanted
-                .saturating_sub(self.balance(node, cluster, now).spent);
+        let own = self.balance(node, cluster, now).spent;
+        let spent = total.spent + report.wanted.saturating_sub(own);
         // Spare hits could not be recalled in time from a lagging node.
         let spare =
             size::spare(report.wanted, spent, room, cluster.nodes) * u64::from(cluster.is_responsive(node));
@@ -232,9 +220,8 @@ impl Ledger {
             });
         }
         let is_renewal = report.wanted == report.covered && !outlook.has_gained;
-        let is_short = self
-            .entry(node)
-            .is_some_and(|entry| entry.lease < report.wanted + spare.div_ceil(2));
+        let enough = report.wanted + spare.div_ceil(2);
+        let is_short = self.entry(node).is_some_and(|entry| entry.lease < enough);
         if is_renewal && is_short && outlook.may_recall {
             GrantStatus::Partial
         } else {
@@ -329,11 +316,8 @@ impl Ledger {
 
     fn total(&self, cluster: Cluster<'_>, now: Duration) -> Balance {
         let counted = self.counts.iter().map(|dot| *dot.actor);
-        let uncounted = self
-            .entries
-            .iter()
-            .map(|entry| entry.node)
-            .filter(|node| self.counts.get(node) == 0);
+        let holders = self.entries.iter().map(|entry| entry.node);
+        let uncounted = holders.filter(|node| self.counts.get(node) == 0);
         let unreachable = counted
             .chain(uncounted)
             .filter(|node| cluster.reachable.binary_search(node).is_err());

@@ -67,14 +67,10 @@ impl LedgerEntry {
             return;
         }
         // A reset makes `uncharged` negative.
-        let (uncharged, refunds) = (
-            self.report.spent().wrapping_sub(self.charged),
-            self.report.refunds,
-        );
-        let (spent, holds) = (
-            uncharged.max(0).cast_unsigned(),
-            refunds.pending.saturating_add(self.covered_demand()),
-        );
+        let uncharged = self.report.spent().wrapping_sub(self.charged);
+        let refunds = self.report.refunds;
+        let spent = uncharged.max(0).cast_unsigned();
+        let holds = refunds.pending.saturating_add(self.covered_demand());
         let ended = spent.saturating_add(refunds.refunded.saturating_sub(self.refunded));
         balance.hold(shape, holds.saturating_add(ended).saturating_sub(self.holds));
         balance.commit(shape, spent);

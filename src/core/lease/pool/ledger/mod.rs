@@ -153,11 +153,8 @@ impl PoolLedger {
         let may_keep = !is_contended
             && self.round.is_none()
             && self.balance.has_headroom(self.shape, view.cluster.nodes);
-        self.queued_cost = self
-            .entries
-            .iter()
-            .map(LedgerEntry::queued_cost)
-            .fold(0, u64::saturating_add);
+        let queued_costs = self.entries.iter().map(LedgerEntry::queued_cost);
+        self.queued_cost = queued_costs.fold(0, u64::saturating_add);
         self.send_grants(free, may_keep, view.cluster, messages);
         self.next_timeout(wants_round, view, now.monotonic)
     }
@@ -220,10 +217,8 @@ impl PoolLedger {
     }
 
     fn leased(&self, view: PoolCluster<'_>) -> u64 {
-        let (cluster, implicit) = (
-            view.cluster,
-            size::implicit(self.shape.capacity, view.cluster.nodes),
-        );
+        let cluster = view.cluster;
+        let implicit = size::implicit(self.shape.capacity, cluster.nodes);
         let lease = |&node: &OriginIndex| {
             let has_no_report =
                 self.is_unknown(node) || self.shape.is_bucket() && view.suspects.contains(&node);
@@ -233,12 +228,8 @@ impl PoolLedger {
             let known_as_standby = (view.standby_slots)(node) * u64::from(has_no_report);
             (self.lease_of(node, cluster) - written_off).max(known_as_standby)
         };
-        cluster
-            .reachable
-            .iter()
-            .chain(view.suspects)
-            .map(lease)
-            .fold(0, u64::saturating_add)
+        let nodes = cluster.reachable.iter().chain(view.suspects);
+        nodes.map(lease).fold(0, u64::saturating_add)
     }
 
     /// Returns whether `node` may hold any number of slots from another arbiter, or know a lower level of the bucket that
@@ -353,26 +344,20 @@ impl PoolLedger {
         let first = waiting.find(|entry| self.shape.is_bucket() && entry.queued_cost() > 0);
         let refill = first.map(|first| {
             let tokens = self.leased(view).saturating_add(first.smallest_grant());
-            now + self
-                .balance
-                .wait_time(self.shape, tokens)
-                .max(Duration::from_millis(1))
+            let wait = self.balance.wait_time(self.shape, tokens);
+            now + wait.max(Duration::from_millis(1))
         });
         let audit = self.audit_at().filter(|_| self.round.is_none() && !wants_round);
-        [self.round_timeout(wants_round), refill, audit]
-            .into_iter()
-            .flatten()
-            .min()
+        let timers = [self.round_timeout(wants_round), refill, audit];
+        timers.into_iter().flatten().min()
     }
 
     /// Returns when to poll the nodes that have holds or may have slots. The ledger lasts while there are any.
     fn audit_at(&self) -> Option<Duration> {
         let may_have_slots =
             |entry: &LedgerEntry| !self.shape.is_bucket() && !entry.is_closed && entry.report.term > 0;
-        let open = self
-            .entries
-            .iter()
-            .filter(|entry| entry.holds > 0 || may_have_slots(entry));
+        let entries = self.entries.iter();
+        let open = entries.filter(|entry| entry.holds > 0 || may_have_slots(entry));
         let oldest = open.map(|entry| entry.reported_at).min()?;
         Some(oldest.max(self.next_round_at) + AUDIT_INTERVAL)
     }

@@ -97,10 +97,8 @@ impl PoolLedger {
             return false;
         };
         round.pending.retain(|node| {
-            let has_answered = self
-                .entry(*node)
-                .is_some_and(|entry| entry.report.round == round.id);
-            !has_answered && cluster.is_responsive(*node)
+            let answered = self.entry(*node).map(|entry| entry.report.round);
+            answered != Some(round.id) && cluster.is_responsive(*node)
         });
         let is_over = round.pending.is_empty();
         if !is_over {

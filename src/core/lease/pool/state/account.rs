@@ -60,12 +60,7 @@ impl Pool {
 
     /// Returns whether the pool must be reported to the arbiter now. Nonurgent reports count only if `is_tick`.
     pub(crate) fn needs_report(&self, is_tick: bool) -> bool {
-        self.report_urgency
-            >= if is_tick {
-                ReportUrgency::NextTick
-            } else {
-                ReportUrgency::Now
-            }
+        self.report_urgency == ReportUrgency::Now || is_tick && self.report_urgency == ReportUrgency::NextTick
     }
 
     /// Returns whether a report is unacknowledged or requests wait, so that reports must be repeated.
@@ -104,9 +99,8 @@ impl Pool {
 
     /// Returns the delay before asking to return to the implicit lease, or `None` while the pool is in use.
     pub(crate) fn close_after(&self) -> Option<Duration> {
-        let half_full = self
-            .balance
-            .wait_time(self.shape, self.shape.capacity.div_ceil(2));
+        let half = self.shape.capacity.div_ceil(2);
+        let half_full = self.balance.wait_time(self.shape, half);
         (!self.is_in_use()).then(|| half_full.max(CLOSE_INTERVAL))
     }
 
@@ -176,15 +170,10 @@ impl Pool {
 
     /// Applies a grant, and serves or denies waiting requests. Returns false if it belongs to another term.
     pub(crate) fn handle_grant(&mut self, grant: &PoolGrant, sharing: Sharing, now: UnixMillis) -> bool {
-        let (is_bucket, implicit) = (
-            self.shape.is_bucket(),
-            size::implicit(self.shape.capacity, sharing.nodes),
-        );
-        let Some(account) = self
-            .account
-            .as_mut()
-            .filter(|account| account.term == grant.term && grant.term > 0)
-        else {
+        let is_bucket = self.shape.is_bucket();
+        let implicit = size::implicit(self.shape.capacity, sharing.nodes);
+        let account = self.account.as_mut();
+        let Some(account) = account.filter(|account| account.term == grant.term && grant.term > 0) else {
             return false;
         };
         let is_newest = grant.serial >= account.acknowledged && grant.granted >= account.granted;
