@@ -31,6 +31,7 @@ impl ModeHistory {
     /// Records an announcement of `mode`. A node's announcements arrive in order, but some may be missed.
     pub(super) fn record(&mut self, mode: AnnouncedMode) {
         if (mode.version, mode.mode) == (self.current.version, self.current.mode) {
+            // A repeated announcement keeps the earlier start, to which the node has already committed.
             self.current.from = self.current.from.min(mode.from);
         } else {
             // If a version was skipped, another mode may have applied in between.
