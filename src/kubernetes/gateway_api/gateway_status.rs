@@ -111,14 +111,12 @@ pub(crate) fn gateway_statuses(
         let set = (object.name, &object.metadata);
         statuses.push(updated_status(Kind::ListenerSet, set, current, new));
     }
-    let ingress = service
-        .addresses
-        .iter()
-        .filter_map(|one| match (&*one.ip, &*one.hostname) {
-            ("", "") => None,
-            ("", hostname) => Some(json!({"type": "Hostname", "value": hostname})),
-            (ip, _) => Some(json!({"type": "IPAddress", "value": ip})),
-        });
+    let ingress = service.addresses.iter();
+    let ingress = ingress.filter_map(|one| match (&*one.ip, &*one.hostname) {
+        ("", "") => None,
+        ("", hostname) => Some(json!({"type": "Hostname", "value": hostname})),
+        (ip, _) => Some(json!({"type": "IPAddress", "value": ip})),
+    });
     let addresses: Vec<_> = ingress.take(ADDRESSES_MAX).collect();
     let conditions = gateway_conditions(gateway, service, &addresses);
     // DNS records follow the addresses, so those of a previous controller stay until there are new ones.
@@ -148,10 +146,8 @@ fn set_conditions(gateway: &Gateway<'_>, index: usize, service: &ServiceState) -
         None if !rejected.is_empty() => Condition::true_with("Accepted", invalid.clone()),
         rejection => Condition::new("Accepted", rejection),
     };
-    (
-        vec![accepted, Condition::new("Programmed", rejection)],
-        rejection.is_none(),
-    )
+    let conditions = vec![accepted, Condition::new("Programmed", rejection)];
+    (conditions, rejection.is_none())
 }
 
 fn is_served(listener: &Listener, service: &ServiceState) -> bool {
@@ -160,10 +156,8 @@ fn is_served(listener: &Listener, service: &ServiceState) -> bool {
 
 fn invalid_listeners(listeners: &[&Listener]) -> Problem {
     let names: Vec<_> = listeners.iter().map(|listener| &*listener.name).collect();
-    Problem::new(
-        "ListenersNotValid",
-        format!("invalid listeners: {}", names.join(", ")),
-    )
+    let message = format!("invalid listeners: {}", names.join(", "));
+    Problem::new("ListenersNotValid", message)
 }
 
 fn gateway_conditions(gateway: &Gateway<'_>, service: &ServiceState, addresses: &[Value]) -> Vec<Condition> {
@@ -215,12 +209,10 @@ fn listener_conditions(listener: &Listener, service: &ServiceState) -> Vec<Condi
     let invalid = Problem::new("Invalid", "the listener is invalid; see its other conditions");
     // The conformance suite expects the conflict as the reason, but only in a ListenerSet.
     let conflict = listener.conflict.as_ref().filter(|_| listener.set.is_some());
+    let unserved = Some(&invalid).filter(|_| !is_served(listener, service));
     let mut conditions = vec![
         Condition::new("Accepted", accepted),
-        Condition::new(
-            "Programmed",
-            conflict.or(Some(&invalid).filter(|_| !is_served(listener, service))),
-        ),
+        Condition::new("Programmed", conflict.or(unserved)),
         Condition::new("ResolvedRefs", listener.unresolved.as_ref()),
         match &listener.conflict {
             Some(conflict) => Condition::true_with("Conflicted", conflict.clone()),

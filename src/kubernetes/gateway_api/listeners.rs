@@ -220,9 +220,8 @@ pub(super) fn mark_conflicts(listeners: &mut [Listener]) {
             continue;
         };
         protocols.entry(listener.port).or_default().insert(protocol);
-        *same
-            .entry((listener.port, listener.hostname.clone()))
-            .or_default() += 1;
+        let key = (listener.port, listener.hostname.clone());
+        *same.entry(key).or_default() += 1;
     }
     for listener in listeners.iter_mut().filter(|one| one.protocol.is_some()) {
         let (port, hostname) = (listener.port, &listener.hostname);

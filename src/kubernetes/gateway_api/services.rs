@@ -44,9 +44,8 @@ pub(crate) fn service_states(
     let own_labels = options.service_labels();
     let is_own = |service: &Service| {
         let labels = &service.metadata.labels;
-        own_labels
-            .iter()
-            .all(|(key, value)| labels.get(key) == Some(value))
+        let mut required = own_labels.iter();
+        required.all(|(key, value)| labels.get(key) == Some(value))
     };
     let existing = objects
         .iter(Kind::Service)
@@ -61,10 +60,8 @@ pub(crate) fn service_states(
         pairs.collect::<BTreeMap<_, _>>()
     };
     // Includes obsolete Services, which send traffic to their ports until they are deleted.
-    let mut taken: BTreeSet<u16> = existing
-        .values()
-        .flat_map(|service| recorded(service).into_values())
-        .collect();
+    let pod_ports = |service: &Service| recorded(service).into_values();
+    let mut taken: BTreeSet<u16> = existing.values().flat_map(pod_ports).collect();
     taken.extend(&options.reserved_ports);
     let mut assigned = options.reserved_ports.clone();
     let mut states: Vec<_> = gateways
@@ -152,11 +149,8 @@ pub(crate) fn service(
     let infrastructure = &gateway.object.spec.infrastructure;
     let mut labels = infrastructure.labels.clone();
     labels.retain(|key, _| may_set(key, options));
-    let gateway_name = name.name.trim_end_matches('_');
-    labels.insert(
-        "gateway.networking.k8s.io/gateway-name".to_owned(),
-        fit_label(gateway_name),
-    );
+    let gateway_name = fit_label(name.name.trim_end_matches('_'));
+    labels.insert("gateway.networking.k8s.io/gateway-name".to_owned(), gateway_name);
     labels.extend(options.service_labels());
     let mut annotations = options.service_annotations.clone();
     if !options.is_trial {

@@ -74,9 +74,8 @@ impl<'i> Hosts<'i> {
         };
         for ingress in ingresses {
             for rule in &ingress.object.spec.rules {
-                hosts
-                    .entry(ingress, &rule.host)
-                    .add(ingress, &rule.host, &rule.http.paths);
+                let host = hosts.entry(ingress, &rule.host);
+                host.add(ingress, &rule.host, &rule.http.paths);
             }
             if ingress.object.spec.default_backend.is_some() {
                 for (_, name) in ingress.default_hosts() {
@@ -142,11 +141,8 @@ impl<'i> Hosts<'i> {
             }
         }
         for (name, group) in covered {
-            if let Some(host) = self
-                .by_name
-                .get_mut(name)
-                .and_then(|groups| groups.get_mut(&group))
-            {
+            let groups = self.by_name.get_mut(name);
+            if let Some(host) = groups.and_then(|groups| groups.get_mut(&group)) {
                 (host.has_tls, host.may_redirect) = (true, true);
             }
         }
@@ -157,10 +153,8 @@ impl<'i> Hosts<'i> {
         for ingress in ingresses {
             let namespace = &*ingress.object.name.namespace;
             for rule in &ingress.object.spec.rules {
-                let (local, tenant) = (
-                    self.group(ingress, &rule.host),
-                    self.tenancy.tenant_by_name(&rule.host, namespace),
-                );
+                let local = self.group(ingress, &rule.host);
+                let tenant = self.tenancy.tenant_by_name(&rule.host, namespace);
                 let Some(groups) = self.by_name.get_mut(&*rule.host) else {
                     continue;
                 };
@@ -182,10 +176,8 @@ impl<'i> Hosts<'i> {
                     (local.is_nginx, groups.get(&keys[0]), groups.get(&keys[1]))
                 {
                     let has_patterns = nginx.has_patterns || other.has_patterns;
-                    let closed = nginx
-                        .closed_reason
-                        .clone()
-                        .or_else(|| other.closed_reason.clone());
+                    let closed = nginx.closed_reason.clone();
+                    let closed = closed.or_else(|| other.closed_reason.clone());
                     for key in keys {
                         groups.entry(key).and_modify(|host| {
                             host.has_patterns = has_patterns;
@@ -203,10 +195,8 @@ impl<'i> Hosts<'i> {
         let mut users = BTreeMap::<Hostname, Vec<_>>::new();
         for (name, groups) in &self.by_name {
             let claims = groups.values().map(|host| (host.tenant, host.age));
-            users
-                .entry(Hostname::parse(name).unwrap_or(Hostname::Any))
-                .or_default()
-                .extend(claims);
+            let hostname = Hostname::parse(name).unwrap_or(Hostname::Any);
+            users.entry(hostname).or_default().extend(claims);
         }
         for host in self.by_name.values_mut().flat_map(BTreeMap::values_mut) {
             let takes = |(tenant, age): &(&str, Option<usize>)| {
@@ -222,10 +212,8 @@ impl<'i> Hosts<'i> {
 fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
     let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
     for (group, host) in groups.iter_mut().filter(|(_, host)| host.age.is_some()) {
-        by_tenant
-            .entry(host.tenant)
-            .or_default()
-            .push((group.is_nginx, host));
+        let hosts = by_tenant.entry(host.tenant).or_default();
+        hosts.push((group.is_nginx, host));
     }
     let mut tenants: Vec<_> = by_tenant.into_values().collect();
     tenants.sort_by_key(|hosts| hosts.iter().map(|(_, host)| host.age).min());
@@ -242,9 +230,8 @@ fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
         for (is_nginx, host) in hosts {
             older.older_ingress = older.older_ingress.or(host.oldest);
             older.older_has_tls |= host.has_tls;
-            older.passthrough_by = older
-                .passthrough_by
-                .or(host.passthrough.owner(name).ok().flatten());
+            let relay = host.passthrough.owner(name).ok().flatten();
+            older.passthrough_by = older.passthrough_by.or(relay);
             if is_nginx {
                 older.inherit(host);
             }
@@ -273,9 +260,8 @@ impl<'i> HostSettings<'i> {
         }
         if options.canary.is_some() {
             for path in paths {
-                self.canaries
-                    .entry((&path.path, &path.path_type))
-                    .or_insert((ingress, path));
+                let key = (&*path.path, &*path.path_type);
+                self.canaries.entry(key).or_insert((ingress, path));
             }
             return;
         }
@@ -373,8 +359,6 @@ impl<'i> HostSettings<'i> {
 /// Returns the text of `path` and whether it is exact. The types Prefix and ImplementationSpecific compete for the same
 /// requests.
 fn owner_key(path: &IngressPath) -> (&str, bool) {
-    (
-        if is_root(path) { "/" } else { &path.path },
-        path.path_type == "Exact",
-    )
+    let text = if is_root(path) { "/" } else { &path.path };
+    (text, path.path_type == "Exact")
 }

@@ -47,11 +47,8 @@ impl<'o> Ingresses<'o> {
         let mut all = Vec::new();
         for object in objects.parse_all::<IngressSpec>(Kind::Ingress, notes) {
             let annotations = &object.metadata.annotations;
-            let class = object
-                .spec
-                .ingress_class_name
-                .as_ref()
-                .or(annotations.get(CLASS_ANNOTATION));
+            let class = object.spec.ingress_class_name.as_ref();
+            let class = class.or(annotations.get(CLASS_ANNOTATION));
             let Some(controller) = classes.controller(class.map(String::as_str)) else {
                 continue;
             };
@@ -67,22 +64,16 @@ impl<'o> Ingresses<'o> {
             let defaults = settings
                 .is_nginx
                 .then(|| &*defaults.get_or_insert_with(read_defaults));
-            nginx::read(
-                annotations,
-                defaults,
-                (&origin, &object.name.namespace),
-                objects,
-                &mut settings,
-            );
+            let source = (&origin, &*object.name.namespace);
+            nginx::read(annotations, defaults, source, objects, &mut settings);
             kong::read(annotations, &mut settings);
             if options.passes_escaped_slashes && settings.is_protected() {
                 settings.unenforced.push(SLASH_WARNING.to_owned());
             }
             let key = (Kind::Ingress, object.name.clone());
             settings.has_restricting_plugins = restrictions.is_restricted(&key, annotations);
-            diagnostics
-                .warnings
-                .extend(settings.warnings.drain(..).map(|text| (key.clone(), text)));
+            let warnings = settings.warnings.drain(..).map(|text| (key.clone(), text));
+            diagnostics.warnings.extend(warnings);
             for text in settings.unenforced.drain(..) {
                 diagnostics.warn_unenforced(key.clone(), text);
             }
@@ -96,11 +87,8 @@ impl<'o> Ingresses<'o> {
         all.sort_by_cached_key(|one| {
             // Among Ingresses of equal age, ingress-nginx prefers the name that sorts last.
             let reversed = one.options.is_nginx.then(|| Reverse(one.object.name.to_string()));
-            (
-                one.object.metadata.creation_timestamp.clone(),
-                reversed,
-                one.object.name,
-            )
+            let created = one.object.metadata.creation_timestamp.clone();
+            (created, reversed, one.object.name)
         });
         for (age, ingress) in all.iter_mut().enumerate() {
             ingress.order = age;
@@ -123,27 +111,19 @@ impl<'o> Ingresses<'o> {
     /// Returns the advisory messages, which do not describe a difference from the previous controller.
     pub(crate) fn advice(&self) -> impl Iterator<Item = (ObjectKey, String)> {
         self.all.iter().flat_map(|one| {
-            one.options
-                .advisories
-                .iter()
-                .map(|text| (one.key(), text.clone()))
+            let advisories = one.options.advisories.iter();
+            advisories.map(|text| (one.key(), text.clone()))
         })
     }
 
     /// Returns the referenced Secrets.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = Name> {
-        self.all.iter().flat_map(
-            |Ingress {
-                 object,
-                 options: settings,
-                 ..
-             }| {
-                let tls = object.spec.tls.iter();
-                tls.map(|tls| Name::new(&*object.name.namespace, &*tls.secret_name))
-                    .chain(settings.htpasswd_secret.clone())
-                    .chain(settings.proxy_tls.secret.clone())
-            },
-        )
+        self.all.iter().flat_map(|Ingress { object, options, .. }| {
+            let tls = object.spec.tls.iter();
+            tls.map(|tls| Name::new(&*object.name.namespace, &*tls.secret_name))
+                .chain(options.htpasswd_secret.clone())
+                .chain(options.proxy_tls.secret.clone())
+        })
     }
 
     /// Returns the paths of all Ingresses as routes of the shared `gateway`, and advisories about hosts that namespaces share.
@@ -183,12 +163,10 @@ impl<'o> Ingresses<'o> {
                 let canary = path.path.and_then(|one| path.host.canary(one));
                 canaries_used.extend(canary.map(|(canary, _)| canary.object.name));
                 match ingress.route(path, backends, &parent) {
-                    Ok((matched, route)) => add(
-                        path.source(),
-                        ingress.rank(path),
-                        PathClaim::new(ingress, path, &matched),
-                        route,
-                    ),
+                    Ok((matched, route)) => {
+                        let claim = PathClaim::new(ingress, path, &matched);
+                        add(path.source(), ingress.rank(path), claim, route);
+                    }
                     Err(problem) => diagnostics.warn(ingress.key(), problem.message),
                 }
             }
@@ -258,14 +236,12 @@ impl<'o> Ingresses<'o> {
     /// Returns the statuses with the load balancer's addresses. An Ingress keeps its address until there is a new one, because
     /// external-dns deletes the records of an Ingress without an address.
     pub(crate) fn statuses(&self, service: &ServiceState) -> impl Iterator<Item = Status<Value>> {
-        let addresses = service
-            .addresses
-            .iter()
-            .filter_map(|one| match (&*one.ip, &*one.hostname) {
-                ("", "") => None,
-                ("", hostname) => Some(json!({"hostname": hostname})),
-                (ip, _) => Some(json!({"ip": ip})),
-            });
+        let addresses = service.addresses.iter();
+        let addresses = addresses.filter_map(|one| match (&*one.ip, &*one.hostname) {
+            ("", "") => None,
+            ("", hostname) => Some(json!({"hostname": hostname})),
+            (ip, _) => Some(json!({"ip": ip})),
+        });
         let addresses: Vec<_> = addresses.collect();
         let (has_address, is_internal) = (!addresses.is_empty(), service.is_internal);
         // A cluster IP must not replace an address that clients outside the cluster use.

@@ -79,11 +79,8 @@ impl Ingresses<'_> {
             claims.claim_hosts(ingress);
             let sections = ingress.object.spec.tls.iter();
             for tls in sections.filter(|tls| !tls.secret_name.is_empty()) {
-                let hosts: BTreeSet<_> = tls
-                    .hosts
-                    .iter()
-                    .filter_map(|host| claims.permitted_host(ingress, host))
-                    .collect();
+                let permitted = |host: &String| claims.permitted_host(ingress, host);
+                let hosts: BTreeSet<_> = tls.hosts.iter().filter_map(permitted).collect();
                 if hosts.is_empty() && !tls.hosts.is_empty() {
                     continue;
                 }
@@ -114,9 +111,8 @@ impl Ingresses<'_> {
         }
         let mut for_unlisted: Vec<_> = for_unlisted.into_values().collect();
         for_unlisted.sort_by_key(|(age, _)| *age);
-        certificates
-            .list
-            .extend(for_unlisted.into_iter().map(|(_, certificate)| certificate));
+        let unlisted = for_unlisted.into_iter().map(|(_, certificate)| certificate);
+        certificates.list.extend(unlisted);
         certificates.list
     }
 }
@@ -135,10 +131,8 @@ impl Certificates {
         /// The maximum length of a list in a configuration.
         const HOSTS_MAX: usize = 1_000;
         let key = (secret, hosts.is_empty());
-        let existing = self
-            .last_index
-            .get(&key)
-            .and_then(|index| self.list.get_mut(*index));
+        let index = self.last_index.get(&key);
+        let existing = index.and_then(|index| self.list.get_mut(*index));
         if let Some(existing) = existing.filter(|existing| existing.hosts.len() + hosts.len() <= HOSTS_MAX) {
             existing.hosts.extend(hosts);
         } else if self.list.len() < maxima::CERTIFICATES - 1 {
@@ -170,10 +164,8 @@ impl<'i> CertificateClaims<'i> {
         let mut users = BTreeMap::<_, BTreeSet<_>>::new();
         for ingress in &ingresses.all {
             for host in ingress.rule_hosts() {
-                users
-                    .entry(host)
-                    .or_default()
-                    .insert(&*ingress.object.name.namespace);
+                let namespace = &*ingress.object.name.namespace;
+                users.entry(host).or_default().insert(namespace);
             }
         }
         // An alias or redirect does not entitle a namespace to the certificate of a host that an older one serves.
@@ -207,22 +199,13 @@ impl<'i> CertificateClaims<'i> {
     /// Returns the parsed host `name`, if `ingress` may set its certificate.
     fn permitted_host(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<Hostname> {
         let (host, namespace) = (Hostname::parse(name)?, &*ingress.object.name.namespace);
-        let is_user = self
-            .namespaces
-            .get(&host)
-            .is_none_or(|users| users.contains(namespace));
-        let is_reserved = self
-            .owners
-            .other_owner(&host, self.tenancy.tenant(&host, namespace))
-            .is_some();
+        let users = self.namespaces.get(&host);
+        let is_user = users.is_none_or(|users| users.contains(namespace));
+        let tenant = self.tenancy.tenant(&host, namespace);
+        let is_reserved = self.owners.other_owner(&host, tenant).is_some();
         // A newer namespace must not replace the default or wildcard certificate that an older namespace relies on.
-        let has_fallback = || {
-            self.has_default
-                || host
-                    .wildcards()
-                    .iter()
-                    .any(|one| self.claimed_hosts.contains(one))
-        };
+        let is_claimed = |one: &Hostname| self.claimed_hosts.contains(one);
+        let has_fallback = || self.has_default || host.wildcards().iter().any(is_claimed);
         let displaces = self.hosts.get(ingress, name).is_some_and(|own| own.older_has_tls) && has_fallback();
         (is_user && !is_reserved && !displaces && !self.claimed_hosts.contains(&host)).then_some(host)
     }

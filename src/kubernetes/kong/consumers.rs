@@ -66,17 +66,13 @@ impl Consumers {
                             annotations: &BTreeMap<_, _>,
                             scope_key,
                             name: &str| {
-            let owner: &ObjectKey = owners
-                .entry((scope_key, name.to_owned()))
-                .or_insert_with(|| key.clone());
+            let owner = owners.entry((scope_key, name.to_owned()));
+            let owner: &ObjectKey = owner.or_insert_with(|| key.clone());
             if owner != key {
-                let message = format!(
-                    "the name `{name}` is already used by the older {}",
-                    origin(owner.0, &owner.1)
-                );
-                consumers
-                    .rejected
-                    .insert(key.clone(), Problem::new("Invalid", message));
+                let older = origin(owner.0, &owner.1);
+                let message = format!("the name `{name}` is already used by the older {older}");
+                let problem = Problem::new("Invalid", message);
+                consumers.rejected.insert(key.clone(), problem);
                 return;
             }
             for reference in plugins.resolve_annotation(key, annotations, grants, &mut Vec::new()) {
@@ -111,26 +107,15 @@ impl Consumers {
         };
         for object in oldest_first::<ConsumerGroup>(objects, Kind::KongConsumerGroup, options, notes) {
             let (key, name) = ((Kind::KongConsumerGroup, object.name.clone()), &object.name.name);
-            register(
-                &mut consumers,
-                &key,
-                &object.metadata.annotations,
-                "consumer_group",
-                name,
-            );
+            let annotations = &object.metadata.annotations;
+            register(&mut consumers, &key, annotations, "consumer_group", name);
             let item = section_of(&origin(key.0, &key.1), &[("name", name)]);
             consumers.groups.push((key, item));
         }
         for object in oldest_first::<Consumer>(objects, Kind::KongConsumer, options, notes) {
             let key = (Kind::KongConsumer, object.name.clone());
-            let name = object.spec.name();
-            register(
-                &mut consumers,
-                &key,
-                &object.metadata.annotations,
-                "consumer",
-                name,
-            );
+            let (name, annotations) = (object.spec.name(), &object.metadata.annotations);
+            register(&mut consumers, &key, annotations, "consumer", name);
             let item = consumer_item(&object, objects, plugins, &mut consumers);
             consumers.consumers.push((key, item));
         }
@@ -161,12 +146,8 @@ impl Consumers {
         } else {
             "because it is not a rate limiting or transformer plugin; it applies to all clients of its routes"
         };
-        let message = || {
-            format!(
-                "plugin `{}` is not scoped to this consumer or group {reason}",
-                plugin.1
-            )
-        };
+        let name = &plugin.1;
+        let message = || format!("plugin `{name}` is not scoped to this consumer or group {reason}");
         let references = self.references.get(plugin).into_iter().flatten();
         references
             .filter(|(.., caller)| !self.is_scoped_by(caller, plugin, namespace))
@@ -260,11 +241,8 @@ fn consumer_item(
         groups,
     } = &object.spec;
     let mut item = Item::section(origin);
-    for (key, text) in [
-        ("username", username),
-        ("custom_id", custom_id),
-        ("id", &object.metadata.uid),
-    ] {
+    let uid = &object.metadata.uid;
+    for (key, text) in [("username", username), ("custom_id", custom_id), ("id", uid)] {
         if !text.is_empty() {
             item.set(key, text);
         }
@@ -298,15 +276,12 @@ fn consumer_item(
     }
     if let Some(first) = blockers.first() {
         // Clients need no credentials to become the anonymous consumer.
-        if [username, custom_id, &object.metadata.uid]
-            .iter()
-            .any(|name| plugins.is_anonymous(name))
-        {
+        let names = [username, custom_id, uid];
+        if names.iter().any(|name| plugins.is_anonymous(name)) {
             consumers.rejected.insert(key, Problem::new("Invalid", first));
         } else {
-            consumers
-                .unenforced
-                .extend(blockers.into_iter().map(|message| (key.clone(), message)));
+            let messages = blockers.into_iter().map(|message| (key.clone(), message));
+            consumers.unenforced.extend(messages);
         }
         // The consumer itself remains, so that rules that name it stay valid.
         by_kind.retain(|list, _| *list == ACLS);

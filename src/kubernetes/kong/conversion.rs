@@ -84,10 +84,9 @@ impl KongConfig {
     /// Collects the plugins and consumers that are not enforced as written.
     fn report_unenforced(&mut self, builder: &KongFileBuilder<'_>, converted: &TreeConversion) {
         let plugins = &*builder.plugins;
-        let invalid = self
-            .results
-            .iter()
-            .filter_map(|(key, problem)| Some((key.clone(), problem.as_ref()?.message.clone())));
+        let results = self.results.iter();
+        let invalid =
+            results.filter_map(|(key, problem)| Some((key.clone(), problem.as_ref()?.message.clone())));
         let is_valid = |key: &ObjectKey| self.results.get(key).is_some_and(Option::is_none);
         // An unsupported plugin closes its routes, with a response that has the plugin as its origin.
         let routes = elements_at(&converted.document, "routes");
@@ -103,11 +102,9 @@ impl KongConfig {
                 (plugins.protects(&key) || closing.contains(&key)) && !(plugins.is_limit(&key) && is_note);
             is_gap.then(|| (key, error_message(finding)))
         });
-        let partial = plugins
-            .dropped_settings
-            .iter()
-            .chain(&builder.consumers.unenforced);
-        let partial = partial.cloned().chain(findings);
+        let partial = plugins.dropped_settings.iter();
+        let partial = partial.chain(&builder.consumers.unenforced).cloned();
+        let partial = partial.chain(findings);
         self.unenforced
             .extend(invalid.chain(partial.filter(|(key, _)| is_valid(key))));
     }
@@ -196,9 +193,7 @@ impl KongConfig {
     /// Whether routes with the plugin set at index `class` require authentication.
     pub(crate) fn requires_auth(&self, class: usize) -> bool {
         let of_all = self.sections.iter().find(|(key, _)| *key == "all_routes");
-        let of_class = self
-            .route_settings(class)
-            .and_then(|settings| settings.get("auth"));
+        let of_class = self.route_settings(class).and_then(|item| item.get("auth"));
         let auth = of_class.or_else(|| of_all?.1.get("auth"));
         auth.is_some_and(|auth| auth.as_text() != Some("off"))
     }
@@ -232,10 +227,7 @@ fn rule_name((_, name): &ObjectKey, level: PluginLevel, selector: Option<&str>) 
     }
     if let Some(selector) = selector {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-.".contains(c);
-        let readable: String = selector
-            .chars()
-            .map(|c| if is_plain(c) { c } else { '-' })
-            .collect();
+        let readable = selector.replace(|c: char| !is_plain(c), "-");
         let consumer = selector.split_once(':').map_or(selector, |(_, name)| name);
         let part = if consumer.chars().all(is_plain) {
             readable

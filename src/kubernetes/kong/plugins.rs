@@ -95,25 +95,19 @@ impl Plugins {
                 let key = (kind, object.name.clone());
                 let config = load_config(&object.spec, &object.name.namespace, objects);
                 let label = object.metadata.labels.get("global");
-                let is_global = label.is_some_and(|value| value == "true");
-                if kind == Kind::KongClusterPlugin
-                    && is_global
-                    && options.manages(&object.metadata.annotations)
-                {
+                let is_global = kind == Kind::KongClusterPlugin && label.is_some_and(|value| value == "true");
+                if is_global && options.manages(&object.metadata.annotations) {
                     plugins.global.push(key.clone());
                 }
                 let config = config.unwrap_or_else(|message| {
                     // A Secret usually holds only Redis credentials, which Weir does not need.
                     if LIMIT_PLUGINS.contains(&&*object.spec.plugin) && object.spec.config.is_object() {
-                        plugins.dropped_settings.push((
-                            key.clone(),
-                            format!("{message} (`config` is enforced without it)"),
-                        ));
+                        let message = format!("{message} (`config` is enforced without it)");
+                        plugins.dropped_settings.push((key.clone(), message));
                         return object.spec.config.clone();
                     }
-                    plugins
-                        .invalid
-                        .insert(key.clone(), Problem::new("Invalid", message));
+                    let problem = Problem::new("Invalid", message);
+                    plugins.invalid.insert(key.clone(), problem);
                     Value::Null
                 });
                 let parsed = ParsedPlugin {
@@ -214,11 +208,10 @@ impl Plugins {
         let is_reduced =
             config.len() < before && config.keys().any(|setting| WINDOW_SETTINGS.contains(&&**setting));
         if is_reduced {
-            let messages = errors
-                .iter()
-                .map(|error| format!("{} ({effect})", error_message(error)));
-            self.dropped_settings
-                .extend(messages.map(|message| (key.clone(), message)));
+            for error in errors {
+                let message = format!("{} ({effect})", error_message(error));
+                self.dropped_settings.push((key.clone(), message));
+            }
         }
         is_reduced
     }
@@ -231,15 +224,8 @@ impl Plugins {
             return item;
         };
         let is_broken = invalid.contains_key(key);
-        let closes_routes = is_broken && !self.is_limit(key);
-        item.set(
-            "name",
-            if closes_routes {
-                INVALID_PLUGIN
-            } else {
-                &plugin.kind
-            },
-        );
+        let closes = is_broken && !self.is_limit(key);
+        item.set("name", if closes { INVALID_PLUGIN } else { &plugin.kind });
         item.set("enabled", self.is_active(key, invalid));
         if !is_broken && plugin.config.is_object() {
             item.put("config", Item::of_json(&origin(key.0, &key.1), &plugin.config));
@@ -398,11 +384,8 @@ fn set_at_pointer(root: &mut Value, path: &str, value: Value) -> bool {
         target = match target {
             Value::Object(entries) => entries.entry(step).or_insert(Value::Null),
             Value::Array(elements) => {
-                let at = if step == "-" {
-                    Some(elements.len())
-                } else {
-                    step.parse().ok()
-                };
+                let at = (step == "-").then_some(elements.len());
+                let at = at.or_else(|| step.parse().ok());
                 if at == Some(elements.len()) {
                     elements.push(Value::Null);
                 }

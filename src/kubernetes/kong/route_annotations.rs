@@ -31,17 +31,14 @@ pub(crate) fn apply(route: &mut Route<'_>) {
     let (origin, all) = (route.origin(), &route.metadata.annotations);
     let own = with_prefix(all, PREFIX);
     let is_ingress = route.kind == Kind::Ingress;
-    route.warnings.extend(
-        own.iter()
-            .filter_map(|(key, value)| annotation_warning(key, value, is_ingress)),
-    );
+    for (key, value) in &own {
+        route.warnings.extend(annotation_warning(key, value, is_ingress));
+    }
     let hosts = route_hosts(&own, &route.hostnames, &mut route.warnings).map(|hosts| route.hostnames = hosts);
     let is = |key, value: &str| own.get(key).is_some_and(|text| text.eq_ignore_ascii_case(value));
     for rule in &mut route.rules {
-        match hosts
-            .clone()
-            .and_then(|()| narrow_matches(&own, &rule.matches, &origin))
-        {
+        let narrow = |()| narrow_matches(&own, &rule.matches, &origin);
+        match hosts.clone().and_then(narrow) {
             Ok(matches) => rule.matches = matches,
             Err(problem) => {
                 rule.action = Action::error(UNAVAILABLE);
@@ -225,19 +222,14 @@ fn header_pattern(values: &[&str]) -> Result<Pattern, String> {
         return compile(&format!("(?i).*(?:{pattern}).*"));
     }
     let escaped = |value: &&str| -> String {
-        let byte = |b: u8| {
-            if b.is_ascii_alphanumeric() {
-                char::from(b).to_string()
-            } else {
-                format!("\\x{b:02x}")
-            }
+        let byte = |b: u8| match b.is_ascii_alphanumeric() {
+            true => char::from(b).to_string(),
+            false => format!("\\x{b:02x}"),
         };
         value.bytes().map(byte).collect()
     };
-    compile(&format!(
-        "(?i)(?:{})",
-        values.iter().map(escaped).collect::<Vec<_>>().join("|")
-    ))
+    let alternatives: Vec<_> = values.iter().map(escaped).collect();
+    compile(&format!("(?i)(?:{})", alternatives.join("|")))
 }
 
 /// Removes the matched path before forwarding. Returns a warning if that is not possible.
@@ -267,17 +259,12 @@ fn strip_path(rule: &mut Rule, origin: &Origin) -> Option<String> {
 
 /// Returns the response status for plain HTTP requests, or `None` if the route accepts them.
 fn plain_http_status(annotations: &Annotations<'_>, is_forced: bool) -> Option<u16> {
-    let is_plain = |protocol: &str| {
-        ["http", "grpc", "ws"]
-            .iter()
-            .any(|one| one.eq_ignore_ascii_case(protocol))
-    };
-    let allows_plain = annotations
-        .get("protocols")
-        .map_or(!is_forced, |protocols| split_list(protocols).any(is_plain));
-    let status = annotations
-        .get("https-redirect-status-code")
-        .and_then(|text| text.parse().ok());
+    let schemes = ["http", "grpc", "ws"];
+    let is_plain = |protocol: &str| schemes.iter().any(|one| one.eq_ignore_ascii_case(protocol));
+    let protocols = annotations.get("protocols");
+    let allows_plain = protocols.map_or(!is_forced, |protocols| split_list(protocols).any(is_plain));
+    let status = annotations.get("https-redirect-status-code");
+    let status = status.and_then(|text| text.parse().ok());
     let status = status.filter(|status| matches!(*status, 301 | 302 | 307 | 308 | UPGRADE_REQUIRED));
     (!allows_plain).then_some(status.unwrap_or(if is_forced { 302 } else { UPGRADE_REQUIRED }))
 }
@@ -293,11 +280,8 @@ fn require_https(rules: &mut Vec<Rule>, (status, suffix): (u16, &str), origin: &
         let plain = rule.matches.iter().filter(|one| !one.path.is_acme_challenge());
         let plain: Vec<_> = plain.map(Match::for_plain_http).collect();
         if !plain.is_empty() && rule.problem.is_none() {
-            rules.push(Rule::new(
-                format!("{}{suffix}", rule.label),
-                plain,
-                action.clone(),
-            ));
+            let label = format!("{}{suffix}", rule.label);
+            rules.push(Rule::new(label, plain, action.clone()));
         }
         rules.push(rule);
     }

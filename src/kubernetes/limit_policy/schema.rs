@@ -76,10 +76,8 @@ fn check_schema(value: &Value, schema: &Value, path: &str) -> Result<(), (String
     }
     for (key, field) in value.as_object().into_iter().flatten() {
         let path = format!("{path}.{key}");
-        match schema["properties"]
-            .get(key)
-            .or(schema.get("additionalProperties"))
-        {
+        let property = schema["properties"].get(key);
+        match property.or(schema.get("additionalProperties")) {
             Some(schema) => check_schema(field, schema, &path)?,
             None => return Err((path, "unknown field".to_owned())),
         }
@@ -101,10 +99,8 @@ fn problem(value: &Value, schema: &Value) -> Option<String> {
     if !has_type {
         return Some(format!("it must be of type {expected}"));
     }
-    if schema["enum"]
-        .as_array()
-        .is_some_and(|values| !values.contains(value))
-    {
+    let allowed = schema["enum"].as_array();
+    if allowed.is_some_and(|values| !values.contains(value)) {
         return Some(format!("it must be one of {}", schema["enum"]));
     }
     let missing = |schema: &Value| {
@@ -113,23 +109,15 @@ fn problem(value: &Value, schema: &Value) -> Option<String> {
             .cloned()
     };
     let alternatives: Option<Vec<_>> = array_items(&schema["anyOf"]).map(missing).collect();
-    let missing: Vec<_> = missing(schema)
-        .map(|key| vec![key])
-        .or(alternatives)
-        .unwrap_or_default()
-        .iter()
-        .map(Value::to_string)
-        .collect();
+    let missing = missing(schema).map(|key| vec![key]).or(alternatives);
+    let missing: Vec<_> = missing.iter().flatten().map(Value::to_string).collect();
     if !missing.is_empty() {
         return Some(format!("it needs {}", missing.join(" or ")));
     }
-    let length = value
-        .as_array()
-        .map(Vec::len)
-        .or(value.as_str().map(|text| text.chars().count()));
-    let size = value
-        .as_f64()
-        .or(length.and_then(|length| json!(length).as_f64()));
+    let characters = value.as_str().map(|text| text.chars().count());
+    let length = value.as_array().map(Vec::len).or(characters);
+    let length = length.and_then(|length| json!(length).as_f64());
+    let size = value.as_f64().or(length);
     let bound = |keys: [&str; 3]| keys.into_iter().find_map(|key| schema[key].as_f64());
     let subject = if value.is_number() { "it" } else { "its length" };
     if let Some(least) = bound(["minimum", "minItems", "minLength"]).filter(|least| size < Some(*least)) {
@@ -138,10 +126,8 @@ fn problem(value: &Value, schema: &Value) -> Option<String> {
     if let Some(most) = bound(["maximum", "maxItems", "maxLength"]).filter(|most| size > Some(*most)) {
         return Some(format!("{subject} must be at most {most}"));
     }
-    let (pattern, text) = (
-        Pattern::try_new(schema["pattern"].as_str()?).ok()?,
-        value.as_str()?,
-    );
+    let pattern = Pattern::try_new(schema["pattern"].as_str()?).ok()?;
+    let text = value.as_str()?;
     (!pattern.matches(text.as_bytes())).then(|| format!("it must match `{}`", pattern.as_str()))
 }
 
@@ -163,10 +149,8 @@ fn check_cel_rules(spec: &Value) -> Result<(), (String, String)> {
         return Err((format!("spec.targetRefs[{index}]"), problem.to_owned()));
     }
     let mut names = BTreeSet::new();
-    match array_items(&spec["rules"])
-        .filter_map(|rule| rule["name"].as_str())
-        .all(|name| names.insert(name))
-    {
+    let mut written = array_items(&spec["rules"]).filter_map(|rule| rule["name"].as_str());
+    match written.all(|name| names.insert(name)) {
         true => Ok(()),
         false => Err(("spec.rules".to_owned(), DUPLICATE_NAME_ERROR.to_owned())),
     }

@@ -54,9 +54,8 @@ impl LimitPolicies<'_> {
             }
             if rule.closes_routes {
                 effects.closed_routes.extend(scope.routes.iter().cloned());
-                effects
-                    .closed_upstreams
-                    .extend(scope.upstreams.values().flat_map(BTreeMap::keys).cloned());
+                let upstreams = scope.upstreams.values().flat_map(BTreeMap::keys);
+                effects.closed_upstreams.extend(upstreams.cloned());
             }
         }
         (rules, effects)
@@ -89,9 +88,8 @@ impl LimitPolicies<'_> {
                     if rule.is_default && deepest > Some(*level) {
                         continue;
                     }
-                    effects
-                        .used_targets
-                        .extend(targets.iter().map(|target| (*policy, *target)));
+                    let used = targets.iter().map(|target| (*policy, *target));
+                    effects.used_targets.extend(used);
                     let scope = scopes.entry((*policy, index)).or_default();
                     scope.routes.push(one.name.clone());
                     scope.requires_auth |= has_auth;
@@ -122,11 +120,9 @@ impl LimitPolicies<'_> {
     ) -> BTreeMap<usize, (TargetLevel, Vec<usize>)> {
         let via = one.limits.iter().copied().map(|(policy, target)| {
             let section = &self.policies[policy].object.spec.target_refs[target].section_name;
-            let level = if section.is_some() {
-                TargetLevel::Listener
-            } else {
-                TargetLevel::Gateway
-            };
+            let level = section
+                .as_ref()
+                .map_or(TargetLevel::Gateway, |_| TargetLevel::Listener);
             (policy, target, level)
         });
         let of = |section, level| {
@@ -173,10 +169,10 @@ impl LimitPolicies<'_> {
             let rules = policy.rules.iter_mut().filter(|rule| rule.item.is_some());
             for (rule, checked) in rules.zip(checked) {
                 let (label, effect) = (&rule.label, dry_run::describe_effect(&checked));
-                let problems = checked.problems.iter();
-                policy
-                    .problems
-                    .extend(problems.map(|problem| format!("rule `{label}`: {problem} ({effect})")));
+                for problem in &checked.problems {
+                    let message = format!("rule `{label}`: {problem} ({effect})");
+                    policy.problems.push(message);
+                }
                 rule.closes_routes = checked.closes_routes;
                 rule.item = checked.rule.map(|mut item| {
                     item.take("route");

@@ -52,10 +52,7 @@ impl LimitPolicies<'_> {
     /// Reports the invalid parts of the policies that apply to a route.
     pub(crate) fn report_problems(&self, effects: &PolicyEffects, unenforced: &mut UnenforcedSet) {
         let indexes: BTreeSet<usize> = effects.used_targets.iter().map(|(policy, _)| *policy).collect();
-        for policy in indexes
-            .into_iter()
-            .map(|policy_index| &self.policies[policy_index])
-        {
+        for policy in indexes.into_iter().map(|index| &self.policies[index]) {
             let key = (Kind::LimitPolicy, policy.object.name.clone());
             for problem in &policy.problems {
                 unenforced.add(key.clone(), problem.clone());
@@ -95,11 +92,8 @@ impl LimitPolicies<'_> {
                     .or_else(|| foreign_gateway(target, namespace, gateways));
                 let rejection = missing.as_ref().or(invalid.as_ref());
                 let is_used = effects.used_targets.contains(&(policy_index, index));
-                (
-                    ancestor_ref(target, namespace),
-                    conditions(rejection, is_used, issue.as_deref()),
-                    is_used,
-                )
+                let conditions = conditions(rejection, is_used, issue.as_deref());
+                (ancestor_ref(target, namespace), conditions, is_used)
             });
             policy_status(&policy.object, entries, options)
         };
@@ -135,16 +129,12 @@ fn target_problem(target: &PolicyTarget, namespace: &str, objects: &Objects) -> 
     };
     let full = Name::new(namespace, &**name);
     if objects.get(found, &full).is_none() {
-        return Some(Problem::new(
-            "TargetNotFound",
-            format!("{kind} `{full}` not found"),
-        ));
+        let message = format!("{kind} `{full}` not found");
+        return Some(Problem::new("TargetNotFound", message));
     }
     if found == Kind::Service && target.section_name.is_some() {
-        return Some(Problem::new(
-            "Invalid",
-            "`sectionName` is not supported for Service targets",
-        ));
+        let message = "`sectionName` is not supported for Service targets";
+        return Some(Problem::new("Invalid", message));
     }
     None
 }
@@ -164,11 +154,8 @@ fn missing_section(target: &PolicyTarget, namespace: &str, objects: &Objects) ->
     let section = target.section_name.as_ref()?;
     let (kind, name) = (target_kind(target)?, Name::new(namespace, &*target.name));
     let object = objects.get(kind, &name)?.to_value();
-    let list = if kind == Kind::Gateway {
-        "listeners"
-    } else {
-        "rules"
-    };
+    let is_gateway = kind == Kind::Gateway;
+    let list = if is_gateway { "listeners" } else { "rules" };
     let mut sections = object["spec"][list].as_array().into_iter().flatten().enumerate();
     // The paths of an Ingress are addressed by their position.
     let exists = kind == Kind::Ingress

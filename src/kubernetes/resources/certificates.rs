@@ -66,13 +66,10 @@ impl Keychain<'_> {
         }
         let texts = self.load_data(reference, Kind::Secret, (from, namespace), [invalid; 2])?;
         let text = |key: &str| {
-            let encoded = texts
-                .data
-                .get(key)
-                .ok_or_else(|| format!("key `{key}` is missing"))?;
-            let decoded = STANDARD
-                .decode(encoded)
-                .map_err(|_| format!("`{key}` is not valid base64"))?;
+            let encoded = texts.data.get(key);
+            let encoded = encoded.ok_or_else(|| format!("key `{key}` is missing"))?;
+            let decoded = STANDARD.decode(encoded);
+            let decoded = decoded.map_err(|_| format!("`{key}` is not valid base64"))?;
             extract_pem(decoded).ok_or_else(|| format!("`{key}` is not valid PEM"))
         };
         let certificate = text("tls.crt").and_then(|cert| {
@@ -143,23 +140,17 @@ impl Keychain<'_> {
         let secret = self.objects.parse::<DataObject>(Kind::Secret, name);
         let secret = secret
             .ok_or_else(|| Problem::new("InvalidCertificateRef", format!("Secret `{name}` not found")))?;
-        let authorities = secret
-            .decoded("ca.crt")
-            .and_then(|text| extract_pem(text.into_bytes()));
-        let client = secret
-            .data
-            .contains_key("tls.crt")
-            .then(|| self.named_certificate(name));
+        let authorities = secret.decoded("ca.crt");
+        let authorities = authorities.and_then(|text| extract_pem(text.into_bytes()));
+        let has_client = secret.data.contains_key("tls.crt");
+        let client = has_client.then(|| self.named_certificate(name));
         Ok((authorities.filter(|pem| is_ca_bundle(pem)), client.transpose()?))
     }
 
     /// Loads the certificate in the Secret `name`. The caller must be permitted to use that Secret.
     pub(crate) fn named_certificate(self, name: &Name) -> Result<Certificate, Problem> {
-        self.certificate_for(
-            &Reference::named(&name.name),
-            (Kind::Gateway, &name.namespace),
-            "InvalidCertificateRef",
-        )
+        let owner = (Kind::Gateway, &*name.namespace);
+        self.certificate_for(&Reference::named(&name.name), owner, "InvalidCertificateRef")
     }
 
     fn load_data(

@@ -179,10 +179,8 @@ impl Action {
         {
             route.set("upstream", upstream.name());
         } else {
-            let backends = self
-                .backends
-                .iter()
-                .map(|one| one.to_item(self.error_status, &origin));
+            let backends = self.backends.iter();
+            let backends = backends.map(|one| one.to_item(self.error_status, &origin));
             route.put("upstreams", Item::list(&origin, backends));
         }
         if !self.mirrors.is_empty() {

@@ -65,20 +65,14 @@ pub(crate) fn build<'r>(
                     ..proxy_route((route, rule), number, variant, listeners, gateways)
                 })
                 .collect();
-            wanted.push((
-                (&route.metadata.creation_timestamp, route.name),
-                Ok((position, index)),
-                new,
-            ));
+            let age = (&route.metadata.creation_timestamp, route.name);
+            wanted.push((age, Ok((position, index)), new));
         }
     }
     for (index, (socket, claims)) in sockets.iter().zip(&claims).enumerate() {
         let object = &gateways[socket.gateway].object;
-        wanted.push((
-            (&object.metadata.creation_timestamp, object.name),
-            Err(index),
-            claims.not_found_routes(socket),
-        ));
+        let age = (&object.metadata.creation_timestamp, object.name);
+        wanted.push((age, Err(index), claims.not_found_routes(socket)));
     }
     // The oldest objects get capacity first, regardless of their precedence.
     wanted.sort_by_key(|(age, ..)| *age);

@@ -79,10 +79,8 @@ impl RouteTable<'_> {
         let hosts: BTreeMap<_, _> = missing
             .filter(|route| is_protected(route) == Some(true))
             .flat_map(|route| {
-                route
-                    .hostnames
-                    .iter()
-                    .map(|host| ((host, &route.name.namespace), route.name))
+                let hosts = route.hostnames.iter();
+                hosts.map(|host| ((host, &route.name.namespace), route.name))
             })
             .collect();
         let mut closed = BTreeMap::new();
@@ -107,11 +105,8 @@ impl RouteTable<'_> {
     /// Returns the names of each Ingress's proxy routes, except redirects.
     pub(crate) fn names_by_ingress<'o>(&self, routes: &[Route<'o>]) -> BTreeMap<&'o Name, Vec<&str>> {
         let mut names = BTreeMap::<_, Vec<_>>::new();
-        for one in self
-            .routes
-            .iter()
-            .filter(|one| one.action.filters.redirect.is_none())
-        {
+        let all = self.routes.iter();
+        for one in all.filter(|one| one.action.filters.redirect.is_none()) {
             let route = one.source.map(|(route, _)| &routes[route]);
             if let Some(route) = route.filter(|route| route.kind == Kind::Ingress) {
                 names.entry(route.name).or_default().push(&*one.name);
@@ -157,10 +152,7 @@ impl RouteTable<'_> {
     ) -> Item {
         let origin = Origin::Nowhere;
         let mut document = Item::section(&origin);
-        let listen = self
-            .sockets
-            .iter()
-            .map(|socket| socket.to_item(gateways, options));
+        let listen = self.sockets.iter().map(|one| one.to_item(gateways, options));
         document.put("listen", Item::list(&origin, listen));
         let upstreams = self.routes.iter().flat_map(|route| route.action.all_upstreams());
         let upstreams: BTreeMap<String, &Upstream> = upstreams.map(|one| (one.name(), one)).collect();
@@ -191,10 +183,8 @@ impl ProxyRoute<'_> {
         if self.hosts != [Hostname::Any] {
             item.put("hosts", Item::texts(&self.origin, &self.hosts));
         }
-        let matches = self
-            .matches
-            .iter()
-            .map(|one| one.to_item(&self.origin, self.priority));
+        let to_item = |one: &Match| one.to_item(&self.origin, self.priority);
+        let matches = self.matches.iter().map(to_item);
         item.put("matches", Item::list(&self.origin, matches));
         let kong = kong
             .route_settings(self.plugin_set)
@@ -229,11 +219,9 @@ impl GatewayPort {
         // Clients that ask for an unknown name get the first certificate: that of the least specific listener.
         listeners.sort_by_key(|listener| listener.hostname.precedence());
         let certificates = listeners.iter().flat_map(|listener| {
-            let of_listener = std::slice::from_ref(&listener.hostname);
-            let of_listener = if listener.hostname == Hostname::Any {
-                &[]
-            } else {
-                of_listener
+            let of_listener: &[Hostname] = match &listener.hostname {
+                Hostname::Any => &[],
+                hostname => std::slice::from_ref(hostname),
             };
             listener.certificates.iter().map(move |one| {
                 let mut item = section_of(&Origin::Nowhere, &[("cert", &one.cert), ("key", &one.key)]);

@@ -52,10 +52,8 @@ pub fn translate(objects: &Objects, options: &Options) -> Translation {
 /// Translates `objects`, and also returns the outcome of each object's routes.
 pub(crate) fn translate_with_outcomes(objects: &Objects, options: &Options) -> (Translation, RouteOutcomes) {
     let mut outcomes = RouteOutcomes::default();
-    (
-        run_pipeline(objects, options, None, Some(&mut outcomes)),
-        outcomes,
-    )
+    let translation = run_pipeline(objects, options, None, Some(&mut outcomes));
+    (translation, outcomes)
 }
 
 /// Translates `objects`, and also returns the configuration as a document that can be serialized.
@@ -90,11 +88,8 @@ fn run_pipeline(
     if !ingresses.is_empty() || service.is_some() {
         let certificates =
             ingresses.certificates(keychain, options.default_certificate.as_ref(), &mut diagnostics);
-        gateways.push(Gateway::for_ingresses(
-            &shared,
-            certificates,
-            ingresses.has_passthrough(),
-        ));
+        let gateway = Gateway::for_ingresses(&shared, certificates, ingresses.has_passthrough());
+        gateways.push(gateway);
     }
     let entrances = services::service_states(&gateways, objects, options);
     services::report_blocked(&gateways, &entrances, options, &mut diagnostics.unenforced);
@@ -117,13 +112,10 @@ fn run_pipeline(
         attachments = attachment::attach_routes(&routes, &gateways, objects);
     }
     // Also for a route that no listener accepts: an annotation may be the reason.
-    let own = routes
-        .iter()
-        .zip(&attachments)
-        .filter(|(_, parents)| !parents.is_empty());
-    diagnostics
-        .warnings
-        .extend(own.flat_map(|(route, _)| route.annotation_warnings()));
+    let own = routes.iter().zip(&attachments);
+    for (route, _) in own.filter(|(_, parents)| !parents.is_empty()) {
+        diagnostics.warnings.extend(route.annotation_warnings());
+    }
     let served = routes.iter_mut().zip(&attachments);
     let served = served.filter(|(_, parents)| parents.iter().any(|parent| parent.select_listeners.is_ok()));
     let served = served.map(|(route, _)| route);
@@ -133,11 +125,8 @@ fn run_pipeline(
     diagnostics.unenforced.extend(kong_config.unenforced.drain(..));
     let policies_of = |gateway: &Name, listener: &Listener| limits.for_listener(gateway, listener);
     let mut table = route_table::build(&gateways, &entrances, &routes, &attachments, policies_of);
-    for gateway in table
-        .unserved_gateways
-        .iter()
-        .map(|index| gateways[*index].object.name)
-    {
+    for index in &table.unserved_gateways {
+        let gateway = gateways[*index].object.name;
         let message =
             "some of its ports are not served: the maximum number of listeners or routes has been reached";
         diagnostics.warn((Kind::Gateway, gateway.clone()), message);
@@ -145,11 +134,8 @@ fn run_pipeline(
     let restricted = ingresses.restricted();
     let exposed = table.close_exposed(&routes, &restricted);
     let mut common = options.sync_sections();
-    for (key, item) in kong_config
-        .sections
-        .iter()
-        .filter(|(key, _)| *key != "all_routes")
-    {
+    let sections = &kong_config.sections;
+    for (key, item) in sections.iter().filter(|(key, _)| *key != "all_routes") {
         common.put(*key, item.clone());
     }
     let requires_auth = |route: &ProxyRoute<'_>| kong_config.requires_auth(route.plugin_set);
@@ -163,10 +149,7 @@ fn run_pipeline(
     let rules = rule_names::make_unique(rules, objects, options, &mut diagnostics.unenforced);
     let assemble = || {
         let mut document = table.to_document(&gateways, &kong_config, |route| effects.closes(route), options);
-        let all_routes = kong_config
-            .sections
-            .iter()
-            .filter(|(key, _)| *key == "all_routes");
+        let all_routes = sections.iter().filter(|(key, _)| *key == "all_routes");
         put_all(&mut document, common.entries());
         put_all(&mut document, all_routes.map(|(key, item)| (*key, item)));
         document.put("rules", Item::list(&Origin::Nowhere, rules.iter().cloned()));
@@ -208,34 +191,27 @@ fn run_pipeline(
     }
     for (route, parents) in routes.iter().zip(&attachments) {
         if route.kind == Kind::Ingress {
-            route
-                .problem_messages()
-                .for_each(|text| diagnostics.warn(route.key(), text));
+            let messages = route.problem_messages();
+            messages.for_each(|text| diagnostics.warn(route.key(), text));
             continue;
         }
         collector.extend(route_status(route, parents, &gateways, options));
     }
     collector.extend(policies.statuses(&routes, &attachments, &gateways, options));
     collector.extend(limits.statuses((&effects, &diagnostics.unenforced), &gateways, objects, options));
-    collector.extend(kong::statuses(
-        &kong_config.results,
-        &diagnostics.unenforced,
-        objects,
-        options,
-    ));
+    let kong_statuses = kong::statuses(&kong_config.results, &diagnostics.unenforced, objects, options);
+    collector.extend(kong_statuses);
     // After the statuses: a missing target does not affect the conditions of the other targets.
     limits.report_targets(objects, &mut diagnostics.unenforced);
     collector.add_advisories(ingresses.advice().chain(advice));
     let nginx_settings = ingress::nginx_settings(objects, options);
     let mut services = Vec::new();
     for (gateway, entrance) in gateways.iter().zip(&entrances) {
-        let settings = nginx_settings
-            .as_deref()
-            .filter(|_| *gateway.object.name == shared);
+        let is_shared = *gateway.object.name == shared;
+        let settings = nginx_settings.as_deref().filter(|_| is_shared);
         services.extend(services::service(gateway, entrance, settings, options));
-        diagnostics
-            .warnings
-            .extend(services::ignored_keys(gateway, options));
+        let ignored = services::ignored_keys(gateway, options);
+        diagnostics.warnings.extend(ignored);
     }
     let (statuses, events) = collector.finish(diagnostics.warnings);
     Translation {

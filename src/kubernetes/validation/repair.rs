@@ -102,10 +102,8 @@ pub(crate) fn closed_route(route: &Item) -> Item {
             closed.put(key, value.clone());
         }
     }
-    closed.put(
-        "respond",
-        section_of(route.origin(), &[("status", &CLOSED_STATUS)]),
-    );
+    let respond = section_of(route.origin(), &[("status", &CLOSED_STATUS)]);
+    closed.put("respond", respond);
     closed
 }
 
@@ -301,10 +299,8 @@ fn repaired_listener(listener: &Item, paths: &[&[PathStep]]) -> Option<Item> {
 /// Closes a route, or removes it if it is invalid even when closed.
 fn repaired_route(route: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     let mut repaired = closed_route(route);
-    if paths
-        .iter()
-        .any(|path| path.first().is_some_and(|step| step.is_key("auth")))
-    {
+    let is_in_auth = |path: &&[PathStep]| path.first().is_some_and(|step| step.is_key("auth"));
+    if paths.iter().any(is_in_auth) {
         repaired.take("auth");
     }
     (repaired.to_yaml() != route.to_yaml()).then_some(repaired)
@@ -314,10 +310,8 @@ fn repaired_route(route: &Item, paths: &[&[PathStep]]) -> Option<Item> {
 fn retain_known(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<Item> {
     let mut result = element.clone();
     if texts_at(element, key).any(|one| !known.contains(one)) {
-        let retained = Item::texts(
-            element.origin(),
-            texts_at(element, key).filter(|one| known.contains(*one)),
-        );
+        let texts = texts_at(element, key).filter(|one| known.contains(*one));
+        let retained = Item::texts(element.origin(), texts);
         if retained.is_empty() {
             return None;
         }
@@ -327,13 +321,9 @@ fn retain_known(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<I
 }
 
 fn needs_system_roots(upstream: &Item) -> bool {
-    let has_own_trust = |tls: &Item| {
-        tls.get("ca_file")
-            .or(tls.get("insecure_accept_any_certificate"))
-            .is_some()
-    };
+    let trust_keys = ["ca_file", "insecure_accept_any_certificate"];
     match upstream.get("tls") {
-        Some(tls) => !has_own_trust(tls),
+        Some(tls) => trust_keys.into_iter().all(|key| tls.get(key).is_none()),
         None => texts_at(upstream, "targets").any(|target| target.starts_with("https:")),
     }
 }

@@ -130,10 +130,8 @@ pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy)
                 && draft.route.hostnames.contains(host)
                 && tenancy.tenant(host, &draft.route.name.namespace) == tenant
         };
-        let snippets = routes
-            .iter()
-            .enumerate()
-            .filter(|(_, draft)| is_own_snippet(draft));
+        let drafts = routes.iter().enumerate();
+        let snippets = drafts.filter(|(_, draft)| is_own_snippet(draft));
         changes.extend(snippets.map(|(index, _)| (index, host.clone(), usize::MAX, None)));
         for (index, claim) in claims {
             let tier = claim.tier(&protected);

@@ -91,10 +91,8 @@ pub(crate) fn confine(
                 && let (name, path) = auth.endpoint(&host.to_string())
                 && let Some(name) = Hostname::parse(&name)
             {
-                auth_paths
-                    .entry(name)
-                    .or_default()
-                    .push((path.to_ascii_lowercase(), *ingress));
+                let paths = auth_paths.entry(name).or_default();
+                paths.push((path.to_ascii_lowercase(), *ingress));
             }
         }
     }
@@ -130,11 +128,8 @@ pub(crate) fn confine(
 
         let message = match change {
             RouteChange::TakesRequests { path, older } => {
-                advise(
-                    ingress.object.name,
-                    drafts[older].route.name,
-                    format!("path `{path}` of host `{host}`"),
-                );
+                let requests = format!("path `{path}` of host `{host}`");
+                advise(ingress.object.name, drafts[older].route.name, requests);
                 continue;
             }
             RouteChange::Tier(tier) => {
@@ -169,23 +164,15 @@ fn hosts_below_wildcards<'h, 'i, 'o>(
     drafts: &[RouteDraft<'i, 'o>],
 ) -> Vec<(&'h Hostname, &'i Ingress<'o>, &'i Ingress<'o>)> {
     let oldest = |(host, tenants): (&&'h Hostname, &BTreeMap<&str, Vec<usize>>)| {
-        let indexes = tenants
-            .iter()
-            .filter(|(tenant, _)| !tenant.is_empty())
-            .flat_map(|(_, indexes)| indexes);
-        Some((
-            *host,
-            indexes
-                .map(|index| drafts[*index].ingress)
-                .min_by_key(|ingress| ingress.order)?,
-        ))
+        let named = tenants.iter().filter(|(tenant, _)| !tenant.is_empty());
+        let indexes = named.flat_map(|(_, indexes)| indexes);
+        let ingresses = indexes.map(|index| drafts[*index].ingress);
+        Some((*host, ingresses.min_by_key(|ingress| ingress.order)?))
     };
     let owners: BTreeMap<_, _> = hosts.iter().filter_map(oldest).collect();
     let below = owners.iter().filter_map(|(host, newer)| {
-        let older = host
-            .wildcards()
-            .iter()
-            .find_map(|wildcard| owners.get(wildcard).copied())?;
+        let wildcards = host.wildcards();
+        let older = *wildcards.iter().find_map(|wildcard| owners.get(wildcard))?;
         let is_foreign = older.object.name.namespace != newer.object.name.namespace;
         (is_foreign && older.order < newer.order).then_some((*host, *newer, older))
     });
@@ -205,10 +192,8 @@ impl<'d> SharedHost<'d> {
         let current_tier = |index: usize| drafts[index].route.host_ranks.get(self.name).copied();
         let is_not_found = |index: &usize| drafts[*index].role == RouteSource::NotFound;
         let mut unmatched: Vec<_> = tenants.iter().flatten().copied().filter(is_not_found).collect();
-        let has_any_tier = tenants
-            .iter()
-            .flatten()
-            .any(|index| current_tier(*index).is_some());
+        let has_tier = |index: &usize| current_tier(*index).is_some();
+        let has_any_tier = tenants.iter().flatten().any(has_tier);
         let mut solvers = Vec::new();
         for indexes in tenants {
             let (mut entries, mut challenges) = (Vec::new(), Vec::new());
@@ -231,17 +216,12 @@ impl<'d> SharedHost<'d> {
                         .any(|older| older.is_restricted_for(newer))
             });
             changes.extend(exempt.map(|newer| (newer.index, RouteChange::Sandbox)));
-            if entries
-                .iter()
-                .any(|one| one.paths.matches_all() && !one.has_conditions)
-            {
-                changes.extend(
-                    unmatched
-                        .drain(..)
-                        .map(|index| (index, RouteChange::DropNotFound)),
-                );
+            let takes_all = |one: &HostMatch<'_>| one.paths.matches_all() && !one.has_conditions;
+            if entries.iter().any(takes_all) {
+                let dropped = unmatched.drain(..);
+                changes.extend(dropped.map(|index| (index, RouteChange::DropNotFound)));
             }
-            let has_tiers = indexes.iter().any(|index| current_tier(*index).is_some());
+            let has_tiers = indexes.iter().any(has_tier);
             let layer = self.layer(&entries, has_tiers, &mut changes);
             self.layer_range = (self.layer_range.0.min(layer), self.layer_range.1.max(layer));
             changes.extend(self.taken_paths(&entries, layer));
@@ -251,34 +231,24 @@ impl<'d> SharedHost<'d> {
                 .map(|one| one.index)
                 .collect();
             // Open default backends and the 404 only get what no path of any namespace matches.
-            ranks.extend(
-                claiming
-                    .into_iter()
-                    .map(|index| (index, (layer, current_tier(index).unwrap_or(0)))),
-            );
+            let ranked = |index| (index, (layer, current_tier(index).unwrap_or(0)));
+            ranks.extend(claiming.into_iter().map(ranked));
             for entry in entries.into_iter().chain(challenges) {
-                self.older_matches
-                    .entry(entry.paths.prefix.clone())
-                    .or_default()
-                    .push(HostMatch { layer, ..entry });
+                let matches = self.older_matches.entry(entry.paths.prefix.clone());
+                matches.or_default().push(HostMatch { layer, ..entry });
             }
         }
         if self.layer_range != (0, 0) {
             let distinct: BTreeSet<_> = ranks.iter().map(|(_, rank)| *rank).collect();
             let tiers: BTreeMap<_, _> = distinct.into_iter().zip(1..).collect();
-            changes.extend(
-                ranks
-                    .iter()
-                    .map(|(index, rank)| (*index, RouteChange::Tier(tiers[rank]))),
-            );
+            for (index, rank) in &ranks {
+                changes.push((*index, RouteChange::Tier(tiers[rank])));
+            }
         }
         // Within one tier, an exact path comes first anyway.
         if has_any_tier || self.layer_range != (0, 0) {
-            changes.extend(
-                solvers
-                    .into_iter()
-                    .map(|index| (index, RouteChange::Tier(usize::MAX))),
-            );
+            let to_top_tier = |index| (index, RouteChange::Tier(usize::MAX));
+            changes.extend(solvers.into_iter().map(to_top_tier));
         }
         changes
     }
@@ -313,24 +283,17 @@ impl<'d> SharedHost<'d> {
     fn overlapping<'s>(&'s self, newer: &'s HostMatch<'d>) -> impl Iterator<Item = &'s HostMatch<'d>> {
         let prefix = &*newer.paths.prefix;
         let above = (1..prefix.len()).filter_map(|length| self.older_matches.get(prefix.get(..length)?));
-        let below = self
-            .older_matches
-            .range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
-        let below = below
-            .take_while(move |(other, _)| other.starts_with(prefix))
-            .map(|(_, entries)| entries);
-        above
-            .chain(below)
-            .flatten()
-            .filter(|older| older.paths.overlaps(&newer.paths))
+        let from_prefix = (Bound::Included(prefix), Bound::Unbounded);
+        let later = self.older_matches.range::<str, _>(from_prefix);
+        let below = later.take_while(move |(other, _)| other.starts_with(prefix));
+        let candidates = above.chain(below.map(|(_, entries)| entries)).flatten();
+        candidates.filter(|older| older.paths.overlaps(&newer.paths))
     }
 
     /// Whether `newer` is an ACME challenge that may precede all older matches, regardless of its namespace's layer.
     fn is_allowed_challenge(&self, newer: &HostMatch<'d>) -> bool {
-        newer.is_acme_solver
-            && self
-                .overlapping(newer)
-                .all(|older| self.may_precede(newer, older))
+        let mut overlapping = self.overlapping(newer);
+        newer.is_acme_solver && overlapping.all(|older| self.may_precede(newer, older))
     }
 
     /// Returns a message if older namespaces take all requests of the route with these `entries`.
@@ -372,11 +335,8 @@ impl<'d> SharedHost<'d> {
             }
         }
         if yielding.is_empty() {
-            return if is_hidden && !has_conflict {
-                self.layer_range.1 + 1
-            } else {
-                0
-            };
+            let needs_layer = is_hidden && !has_conflict;
+            return if needs_layer { self.layer_range.1 + 1 } else { 0 };
         }
         for (index, (newer, older)) in yielding {
             let message = format!(
@@ -402,12 +362,9 @@ impl<'d> SharedHost<'d> {
             };
             let candidates = self.overlapping(newer).filter(loses);
             if let Some(older) = candidates.max_by_key(|older| older.paths.prefix.len()) {
-                taken
-                    .entry(newer.index)
-                    .or_insert_with(|| RouteChange::TakesRequests {
-                        path: newer.paths.prefix.clone(),
-                        older: older.index,
-                    });
+                let (path, older) = (newer.paths.prefix.clone(), older.index);
+                let change = RouteChange::TakesRequests { path, older };
+                taken.entry(newer.index).or_insert(change);
             }
         }
         taken
@@ -437,10 +394,8 @@ impl<'d> SharedHost<'d> {
         }
         let host = self.name.to_string();
         let (auth_host, auth_path) = auth.endpoint(&host);
-        let mut auth_paths = (auth_host == host)
-            .then_some(auth_path)
-            .into_iter()
-            .chain(auth.sign_in_path(&host));
+        let own_path = (auth_host == host).then_some(auth_path);
+        let mut auth_paths = own_path.into_iter().chain(auth.sign_in_path(&host));
         auth_paths.any(|path| newer.paths.may_contain(&path.to_ascii_lowercase()))
     }
 
@@ -496,14 +451,10 @@ fn sandbox(route: &mut Route<'_>) {
     let response = json!({"set": {"Content-Security-Policy": "sandbox"}, "remove": ["Set-Cookie"]});
     let response = Item::of_json(&origin, &response);
     for rule in &mut route.rules {
-        let Filters {
-            forward: upstream,
-            common: always,
-            ..
-        } = &mut rule.action.filters;
-        upstream.retain(|(key, _)| !matches!(*key, "request_headers" | "session_cookie"));
-        upstream.push(("request_headers", request.clone()));
-        always.retain(|(key, _)| *key != "response_headers");
-        always.push(("response_headers", response.clone()));
+        let Filters { forward, common, .. } = &mut rule.action.filters;
+        forward.retain(|(key, _)| !matches!(*key, "request_headers" | "session_cookie"));
+        forward.push(("request_headers", request.clone()));
+        common.retain(|(key, _)| *key != "response_headers");
+        common.push(("response_headers", response.clone()));
     }
 }

@@ -89,17 +89,11 @@ pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<Str
             service.annotations.remove(NGINX_SETTINGS)
         });
     };
-    let has_effect = |key: &str| {
-        [INHERITED, SUPPORTED, ACCESS_KEYS, SNIPPETS]
-            .iter()
-            .any(|keys| keys.contains(&key))
-    };
-    data.retain(|key, _| has_effect(key));
+    let effective = [INHERITED, SUPPORTED, ACCESS_KEYS, SNIPPETS];
+    data.retain(|key, _| effective.iter().any(|keys| keys.contains(&key.as_str())));
     let text = serde_json::to_string(&data).ok();
-    Some(
-        text.filter(|text| text.len() <= COPY_BYTES_MAX)
-            .unwrap_or_else(|| TOO_LARGE.to_owned()),
-    )
+    let text = text.filter(|text| text.len() <= COPY_BYTES_MAX);
+    Some(text.unwrap_or_else(|| TOO_LARGE.to_owned()))
 }
 
 /// Returns the data of the ConfigMap, or of its stored copy. Returns `None` if it is missing but may restrict access.

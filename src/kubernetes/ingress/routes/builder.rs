@@ -33,10 +33,8 @@ impl<'o> Ingress<'o> {
             false => vec![matched.clone().into()],
         };
         if self.options.is_nginx && self.may_restrict_access() {
-            matches.extend(literal_percent_matches(
-                &matched,
-                &path.path_text().unwrap_or_default(),
-            ));
+            let written = path.path_text().unwrap_or_default();
+            matches.extend(literal_percent_matches(&matched, &written));
         }
         let mut main = Rule::new(path.label.clone(), matches, Action::error(NO_BACKEND_STATUS));
         if let Some(problem) = unsupported_pattern {
@@ -119,10 +117,8 @@ impl<'o> Ingress<'o> {
     ) -> Result<Action, Problem> {
         let (options, origin) = (&self.options, &self.origin);
         let target = entry.path.and_then(|path| options.target_for(path));
-        let redirect = options
-            .redirect
-            .clone()
-            .or_else(|| target_redirect(target?, matched, origin));
+        let redirect = options.redirect.clone();
+        let redirect = redirect.or_else(|| target_redirect(target?, matched, origin));
         let variables = self.variables(entry.backend);
         let variables = variables.each_ref().map(String::as_str);
         let mut action = match (redirect, entry.backend) {
@@ -182,10 +178,8 @@ impl<'o> Ingress<'o> {
         let target = entry.path.and_then(|path| options.target_for(path));
         let mut keys = options.forward_settings.clone();
         if let Some(host) = &options.upstream_host {
-            keys.push((
-                "rewrite",
-                section_of(origin, &[("host", &expand_variables(host, variables))]),
-            ));
+            let host = expand_variables(host, variables);
+            keys.push(("rewrite", section_of(origin, &[("host", &host)])));
         }
         options.rewrite(target, matched, origin, &mut keys);
         let mut headers = options.request_headers.clone();
@@ -250,10 +244,8 @@ impl<'o> Ingress<'o> {
         backends: Resolver<'_>,
         notes: &mut Vec<String>,
     ) -> Vec<Rule> {
-        let found = entry
-            .path
-            .and_then(|path| entry.host.canary(path))
-            .filter(|_| !main.action.backends.is_empty());
+        let found = entry.path.and_then(|path| entry.host.canary(path));
+        let found = found.filter(|_| !main.action.backends.is_empty());
         let Some((ingress, path, canary)) =
             found.and_then(|(ingress, path)| Some((ingress, path, ingress.options.canary.as_ref()?)))
         else {
@@ -262,21 +254,18 @@ impl<'o> Ingress<'o> {
         let name = ingress.object.name;
         // Another namespace must not be able to divert authenticated requests.
         if name.namespace != self.object.name.namespace {
-            notes.push(format!(
-                "canary `{name}` is ignored, because it is in another namespace"
-            ));
+            let note = format!("canary `{name}` is ignored, because it is in another namespace");
+            notes.push(note);
             return Vec::new();
         }
         if self.is_passthrough(entry) {
-            notes.push(format!(
-                "canary `{name}` is ignored, because the host uses TLS passthrough"
-            ));
+            let note = format!("canary `{name}` is ignored, because the host uses TLS passthrough");
+            notes.push(note);
             return Vec::new();
         }
         if self.options.cookie.is_some() && canary.has_weight() {
-            notes.push(format!(
-                "the session cookie does not keep clients on or off canary `{name}`"
-            ));
+            let note = format!("the session cookie does not keep clients on or off canary `{name}`");
+            notes.push(note);
         }
         let upstream = self.upstream(entry, &path.backend, backends);
         let Ok(upstream) = upstream
@@ -290,9 +279,9 @@ impl<'o> Ingress<'o> {
         if !entry.host.has_patterns {
             rules = canary.conditional_rules(main, &backend);
         } else if canary.has_conditions() {
-            notes.push(format!(
-                "canary `{name}` is selected by weight only, because the host has regex paths"
-            ));
+            let note =
+                format!("canary `{name}` is selected by weight only, because the host has regex paths");
+            notes.push(note);
         }
         canary.split(&mut main.action, backend);
         rules

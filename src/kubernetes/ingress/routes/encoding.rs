@@ -56,16 +56,11 @@ pub(crate) fn supported_prefix(path: &str) -> Option<&str> {
     let has_invalid_escape = normalize_path(path).is_err();
     let is_supported =
         |byte: u8| can_be_raw(byte) && !b"\"<>^`{|}".contains(&byte) && !(byte == b'%' && has_invalid_escape);
-    let length = path
-        .bytes()
-        .take(BYTES_MAX)
-        .take_while(|byte| is_supported(*byte))
-        .count();
+    let bytes = path.bytes().take(BYTES_MAX);
+    let length = bytes.take_while(|byte| is_supported(*byte)).count();
     // The cut must not split an escape.
-    let end = path[..length]
-        .rfind('%')
-        .filter(|at| at + 3 > length)
-        .unwrap_or(length);
+    let last_escape = path[..length].rfind('%');
+    let end = last_escape.filter(|at| at + 3 > length).unwrap_or(length);
     (end < path.len()).then(|| &path[..end])
 }
 
@@ -138,11 +133,8 @@ pub(crate) fn reject_encodings(label: &str, path: &Path) -> Option<Rule> {
             _ => format!("{}%{byte:02X}", &text[..at]),
         });
     }
-    let matches = starts
-        .into_iter()
-        .map(Path::StartsWith)
-        .map(Match::from)
-        .collect();
+    let paths = starts.into_iter().map(Path::StartsWith);
+    let matches = paths.map(Match::from).collect();
     Some(Rule::new(format!("{label}-encoded"), matches, Action::error(400)))
 }
 
@@ -206,9 +198,8 @@ impl ast::Visitor for PatternEditor<'_> {
         let written = &self.pattern[range.clone()];
         let replacement = match node {
             Ast::Repetition(repetition) => {
-                let is_last = self.pattern[range.end..]
-                    .bytes()
-                    .all(|byte| b")?$".contains(&byte));
+                let rest = &self.pattern[range.end..];
+                let is_last = rest.bytes().all(|byte| b")?$".contains(&byte));
                 let kind = &repetition.op.kind;
                 if is_last && matches!(kind, RepetitionKind::ZeroOrMore | RepetitionKind::OneOrMore) {
                     self.trailing_dot = Some(*repetition.ast.span());
@@ -224,9 +215,8 @@ impl ast::Visitor for PatternEditor<'_> {
             },
             Ast::Dot(span) => (self.trailing_dot != Some(**span)).then(|| "(?:[^%]|%..)".to_owned()),
             Ast::Literal(literal) => {
-                let spelled = u8::try_from(literal.c)
-                    .ok()
-                    .and_then(|byte| encode_literal(written, byte));
+                let byte = u8::try_from(literal.c).ok();
+                let spelled = byte.and_then(|byte| encode_literal(written, byte));
                 self.unencoded_end = spelled.is_none().then_some(range.end);
                 spelled
             }
@@ -260,10 +250,8 @@ fn class_members(written: &str) -> Option<[bool; 256]> {
     let mut add = |byte: u8| members[usize::from(byte)] = true;
     match parse_bytes(written)?.kind() {
         HirKind::Class(Class::Bytes(class)) => {
-            class
-                .iter()
-                .flat_map(|range| range.start()..=range.end())
-                .for_each(&mut add);
+            let bytes = class.iter().flat_map(|range| range.start()..=range.end());
+            bytes.for_each(&mut add);
         }
         // A class with one member.
         HirKind::Literal(literal) => add(*literal.0.first()?),
@@ -282,9 +270,8 @@ fn encode_class(written: &str) -> Option<String> {
     };
     let (mut whole_rows, mut alternatives) = (String::new(), Vec::new());
     for high in 0..16 {
-        let row = (0..16)
-            .map(|low| high << 4 | low)
-            .filter(|byte| can_be_encoded(*byte));
+        let row = (0..16).map(|low| high << 4 | low);
+        let row = row.filter(|byte| can_be_encoded(*byte));
         let (members, others): (Vec<u8>, Vec<u8>) = row.partition(is_member);
         if others.is_empty() {
             let _ = write!(whole_rows, "{high:X}");

@@ -35,10 +35,8 @@ impl PathEntry<'_> {
 
     /// Returns the reason if a host-wide access control rejects all requests to this path. ACME challenges are exempt.
     pub(crate) fn host_closed_reason(&self) -> Option<&str> {
-        self.host
-            .closed_reason
-            .as_deref()
-            .filter(|_| !self.is_acme_solver())
+        let reason = self.host.closed_reason.as_deref();
+        reason.filter(|_| !self.is_acme_solver())
     }
 
     /// Returns the path as written, with any appended slash; `None` for a default backend.
@@ -64,14 +62,10 @@ impl Ingress<'_> {
     /// alphabetical order.
     pub(crate) fn rank(&self, entry: &PathEntry<'_>) -> (usize, String) {
         let path = entry.path_text().unwrap_or_default();
-        (
-            path.len(),
-            if self.options.is_nginx {
-                path
-            } else {
-                String::new()
-            },
-        )
+        match self.options.is_nginx {
+            true => (path.len(), path),
+            false => (path.len(), String::new()),
+        }
     }
 
     /// Returns the served paths, followed by the default backend or a 404 entry for each host. Also returns a message for each
@@ -107,12 +101,8 @@ impl Ingress<'_> {
         };
         for (number, rule) in spec.rules.iter().enumerate() {
             for (index, path) in rule.http.paths.iter().enumerate() {
-                add(
-                    format!("{number}-{index}"),
-                    &*rule.host,
-                    Some(path),
-                    Some(&path.backend),
-                );
+                let label = format!("{number}-{index}");
+                add(label, &*rule.host, Some(path), Some(&path.backend));
             }
         }
         for (label, host_name) in self.default_hosts() {

@@ -44,31 +44,19 @@ impl<'o> Ingress<'o> {
             let number = entry.label.split('-').next().unwrap_or_default();
             for (index, rewrite) in snippets.rewrites.iter().enumerate() {
                 let mut route = self.empty_route(hostnames.clone(), parent);
-                let own: Vec<_> = paths
-                    .iter()
-                    .filter(|other| other.host_name == entry.host_name)
-                    .collect();
-                if rewrite.is_host_wide
-                    || own
-                        .iter()
-                        .any(|one| may_reach(one, &literal_prefixes(&rewrite.pattern)))
-                {
-                    self.add_snippet_rewrite(
-                        &mut route,
-                        (format!("{number}-rewrite-{index}"), index),
-                        &own,
-                        backends,
-                    );
+                let own = paths.iter().filter(|other| other.host_name == entry.host_name);
+                let own: Vec<_> = own.collect();
+                let is_reached = |one: &&PathEntry<'_>| may_reach(one, &literal_prefixes(&rewrite.pattern));
+                if rewrite.is_host_wide || own.iter().any(is_reached) {
+                    let label = format!("{number}-rewrite-{index}");
+                    self.add_snippet_rewrite(&mut route, (label, index), &own, backends);
                     routes.push(route);
                 }
             }
             for (index, location) in snippets.locations.iter().enumerate() {
                 let mut route = self.empty_route(hostnames.clone(), parent);
-                route.rules.push(location_rule(
-                    format!("{number}-location-{index}"),
-                    location,
-                    entry,
-                ));
+                let label = format!("{number}-location-{index}");
+                route.rules.push(location_rule(label, location, entry));
                 routes.push(route);
             }
         }
@@ -87,12 +75,8 @@ impl<'o> Ingress<'o> {
     ) {
         let rewrite = &self.options.snippet_routes.rewrites[index];
         let pattern = full_path_pattern(&rewrite.pattern, "");
-        let matched = Path::Regex(pattern.clone());
-        let mut rule = Rule::new(
-            label.clone(),
-            vec![matched.clone().into()],
-            Action::error(NO_BACKEND_STATUS),
-        );
+        let matches = vec![Path::Regex(pattern.clone()).into()];
+        let mut rule = Rule::new(label.clone(), matches, Action::error(NO_BACKEND_STATUS));
         let mut path = Item::section(&self.origin);
         if rewrite.path.contains('$') {
             path.set("regex", &pattern);
@@ -131,19 +115,14 @@ impl<'o> Ingress<'o> {
     fn check_source(&self, rewrite: &Rewrite, entry: &PathEntry<'_>) -> Result<(), Problem> {
         let is_own = |prefix: &String| {
             let (certain, possible) = candidate_paths(entry, prefix, false);
-            certain.is_some()
-                && certain
-                    .into_iter()
-                    .chain(possible)
-                    .all(|(ingress, _)| ingress.order == self.order)
+            let mut candidates = certain.into_iter().chain(possible);
+            certain.is_some() && candidates.all(|(ingress, _)| ingress.order == self.order)
         };
         if rewrite.is_host_wide || literal_prefixes(&rewrite.pattern).iter().all(is_own) {
             return Ok(());
         }
-        Err(unsupported_rewrite(
-            rewrite,
-            "it also matches requests that are not for this Ingress",
-        ))
+        let reason = "it also matches requests that are not for this Ingress";
+        Err(unsupported_rewrite(rewrite, reason))
     }
 
     /// Returns the path in `own` that serves requests after the rewrite at `index`.
@@ -152,24 +131,18 @@ impl<'o> Ingress<'o> {
         index: usize,
         own: &[&'p PathEntry<'p>],
     ) -> Result<&'p PathEntry<'p>, Problem> {
-        let rewrite = &self.options.snippet_routes.rewrites[index];
-        if self.options.is_passthrough
-            || self.options.nginx_target.is_some()
-            || self.options.redirect.is_some()
-        {
-            return Err(unsupported_rewrite(
-                rewrite,
-                "it cannot be combined with `rewrite-target`, a redirect or TLS passthrough",
-            ));
+        let options = &self.options;
+        let rewrite = &options.snippet_routes.rewrites[index];
+        if options.is_passthrough || options.nginx_target.is_some() || options.redirect.is_some() {
+            let reason = "it cannot be combined with `rewrite-target`, a redirect or TLS passthrough";
+            return Err(unsupported_rewrite(rewrite, reason));
         }
         let start = rewrite.path.split('$').next().unwrap_or_default();
         let starts = match rewrite.keeps_backend {
             true => literal_prefixes(&rewrite.pattern),
             false if self.is_routed_again(index, start, own[0]) => {
-                return Err(unsupported_rewrite(
-                    rewrite,
-                    "another rewrite or location may apply to its result",
-                ));
+                let reason = "another rewrite or location may apply to its result";
+                return Err(unsupported_rewrite(rewrite, reason));
             }
             false => vec![start.to_owned()],
         };
@@ -190,12 +163,8 @@ impl<'o> Ingress<'o> {
             own.iter()
                 .find(|entry| entry.path.is_some_and(|one| std::ptr::eq(one, path)))
         });
-        found.copied().ok_or_else(|| {
-            unsupported_rewrite(
-                rewrite,
-                "its result is not always served by one backend of this Ingress",
-            )
-        })
+        let reason = "its result is not always served by one backend of this Ingress";
+        found.copied().ok_or_else(|| unsupported_rewrite(rewrite, reason))
     }
 
     /// Whether another snippet rewrite or location of the host may apply after the rewrite at `index`, whose output begins with
@@ -208,32 +177,23 @@ impl<'o> Ingress<'o> {
             start.starts_with(&prefix) || (rewrite.path.contains('$') && prefix.starts_with(&start))
         };
         let mut seen = BTreeSet::new();
-        let mut ingresses = entry
-            .host
-            .owned_paths()
-            .filter(|(ingress, _)| seen.insert(ingress.order));
+        let paths = entry.host.owned_paths();
+        let mut ingresses = paths.filter(|(ingress, _)| seen.insert(ingress.order));
         ingresses.any(|(ingress, _)| {
             let snippets = &ingress.options.snippet_routes;
             // Server-level rewrites run once, and location-level rewrites each time the location is entered.
             let runs_later = |(other, later): &(usize, &Rewrite)| {
                 !later.is_host_wide || (rewrite.is_host_wide && rewrite.falls_through && *other > index)
             };
-            let rewrites = snippets
-                .rewrites
-                .iter()
-                .enumerate()
-                .filter(|one| ingress.order == self.order && runs_later(one));
-            let locations = snippets
-                .locations
-                .iter()
-                .flat_map(|location| match &*location.modifier {
-                    "~" | "~*" => literal_prefixes(&location.path),
-                    _ => vec![location.path.clone()],
-                });
-            rewrites
-                .flat_map(|(_, later)| literal_prefixes(&later.pattern))
-                .chain(locations)
-                .any(|prefix| may_match(&prefix))
+            let rewrites = snippets.rewrites.iter().enumerate();
+            let rewrites = rewrites.filter(|one| ingress.order == self.order && runs_later(one));
+            let locations = snippets.locations.iter();
+            let locations = locations.flat_map(|location| match &*location.modifier {
+                "~" | "~*" => literal_prefixes(&location.path),
+                _ => vec![location.path.clone()],
+            });
+            let rewrites = rewrites.flat_map(|(_, later)| literal_prefixes(&later.pattern));
+            rewrites.chain(locations).any(|prefix| may_match(&prefix))
         })
     }
 }
@@ -247,12 +207,9 @@ fn candidate_paths<'p>(
     start: &str,
     is_exact: bool,
 ) -> (Option<OwnedPath<'p>>, Vec<OwnedPath<'p>>) {
-    let fold = |text: &str| {
-        if entry.host.has_patterns {
-            text.to_ascii_lowercase()
-        } else {
-            text.to_owned()
-        }
+    let fold = |text: &str| match entry.host.has_patterns {
+        true => text.to_ascii_lowercase(),
+        false => text.to_owned(),
     };
     let start = fold(start);
     let (mut certain, mut possible) = (None::<OwnedPath<'p>>, Vec::new());
@@ -273,9 +230,8 @@ fn candidate_paths<'p>(
                 _ => true,
             });
         if takes_all && path.path_type != "Exact" {
-            certain = certain
-                .filter(|(_, known)| known.path.len() > path.path.len())
-                .or(Some((ingress, path)));
+            let longer = certain.filter(|(_, known)| known.path.len() > path.path.len());
+            certain = longer.or(Some((ingress, path)));
         } else if takes_all
             || (!is_exact && literal.starts_with(&start))
             || (!is_literal && start.starts_with(&literal))
@@ -288,10 +244,8 @@ fn candidate_paths<'p>(
 
 /// Whether `entry` may get a request whose path begins with one of the given prefixes.
 fn may_reach(entry: &PathEntry<'_>, prefixes: &[String]) -> bool {
-    let own = entry
-        .path
-        .map(|one| required_prefix(&one.path).to_ascii_lowercase())
-        .unwrap_or_default();
+    let own = entry.path.map(|one| required_prefix(&one.path));
+    let own = own.unwrap_or_default().to_ascii_lowercase();
     let mut prefixes = prefixes.iter().map(|prefix| prefix.to_ascii_lowercase());
     entry.backend.is_some() && prefixes.any(|prefix| prefix.starts_with(&own) || own.starts_with(&prefix))
 }
