@@ -152,16 +152,13 @@ impl EnvoyStats {
         let shows_value =
             |level: &Descriptor| (is_detailed || level.value_to_metric) && !level.share_threshold;
         let detailed = levels.iter().any(|level| shows_value(level)).then(|| {
-            let parts = levels
-                .iter()
-                .zip(entries)
-                .map(|(level, (key, value))| match shows_value(level) {
-                    true => (
-                        &**key,
-                        Some(&**value).filter(|value| is_detailed || !value.is_empty()),
-                    ),
-                    false => (&**key, level.value.as_deref()),
-                });
+            let parts = levels.iter().zip(entries).map(|(level, (key, value))| {
+                let value = match shows_value(level) {
+                    true => Some(&**value).filter(|value| is_detailed || !value.is_empty()),
+                    false => level.value.as_deref(),
+                };
+                (&**key, value)
+            });
             key(&domain.key, parts)
         });
         self.lookup(detailed.as_deref(), wall_clock(), || configured_key(path))
@@ -226,10 +223,8 @@ impl EnvoyStats {
         let before = after.saturating_sub(hits);
         let near = (limit as f32 * self.near_limit_ratio) as u64;
         stats.add(LimitStat::TotalHits, hits);
-        stats.add(
-            LimitStat::NearLimit,
-            after.min(limit).saturating_sub(before.max(near)),
-        );
+        let near_hits = after.min(limit).saturating_sub(before.max(near));
+        stats.add(LimitStat::NearLimit, near_hits);
         if hit.is_over {
             let over = after - before.max(limit);
             stats.add(LimitStat::OverLimit, over);
@@ -242,12 +237,9 @@ impl EnvoyStats {
     /// Returns the counters above zero, sorted by name.
     pub(super) fn counters(&self) -> Vec<(String, u64)> {
         // Copied first, so that a call that adds a key does not wait for the formatting.
-        let limits = self
-            .limits
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .by_key
-            .clone();
+        let table = self.limits.read().unwrap_or_else(PoisonError::into_inner);
+        let limits = table.by_key.clone();
+        drop(table);
         let mut counters: Vec<_> = above_zero(&SERVICE_STATS, &self.service)
             .map(|(name, count)| (name.to_owned(), count))
             .collect();
@@ -269,10 +261,8 @@ impl EnvoyStats {
     /// Returns the number of calls for each whole number of milliseconds, and their total time.
     pub(super) fn response_times(&self) -> (Vec<u64>, Duration) {
         let counts = self.response_millis.iter().map(|count| count.load(Relaxed));
-        (
-            counts.collect(),
-            Duration::from_micros(self.response_micros.load(Relaxed)),
-        )
+        let counts = counts.collect();
+        (counts, Duration::from_micros(self.response_micros.load(Relaxed)))
     }
 }
 
@@ -301,19 +291,14 @@ fn above_zero<'a>(
     names: &'a [&'static str],
     counts: &'a [AtomicU64],
 ) -> impl Iterator<Item = (&'static str, u64)> + 'a {
-    let counts = names
-        .iter()
-        .zip(counts)
-        .map(|(name, count)| (*name, count.load(Relaxed)));
-    counts.filter(|(_, count)| *count > 0)
+    let counts = counts.iter().map(|count| count.load(Relaxed));
+    names.iter().copied().zip(counts).filter(|(_, count)| *count > 0)
 }
 
 /// Returns the key of a descriptor as it is configured. `path` starts with the domain.
 fn configured_key(path: &[&Descriptor]) -> String {
-    let levels = path
-        .iter()
-        .skip(1)
-        .map(|level| (&*level.key, level.value.as_deref()));
+    let levels = path.iter().skip(1);
+    let levels = levels.map(|level| (&*level.key, level.value.as_deref()));
     key(path.first().map_or("", |domain| &domain.key), levels)
 }
 
@@ -324,10 +309,9 @@ pub(super) fn key<'a>(domain: &str, parts: impl Iterator<Item = (&'a str, Option
     push(domain);
     for (key, value) in parts {
         [".", key].into_iter().for_each(&mut push);
-        value
-            .into_iter()
-            .flat_map(|value| ["_", value])
-            .for_each(&mut push);
+        if let Some(value) = value {
+            ["_", value].into_iter().for_each(&mut push);
+        }
     }
     text
 }
@@ -342,11 +326,8 @@ fn sanitize(key: &str) -> String {
             text.get(start..*end)
                 .is_some_and(|part| part.parse::<Ipv4Addr>().is_ok())
         };
-        match text.as_bytes()[start]
-            .is_ascii_digit()
-            .then(|| ends.find(is_address))
-            .flatten()
-        {
+        let is_digit = text.as_bytes()[start].is_ascii_digit();
+        match is_digit.then(|| ends.find(is_address)).flatten() {
             Some(end) => {
                 let address = text[start..end].replace('.', "_");
                 text.replace_range(start..end, &address);

@@ -165,19 +165,13 @@ impl CheckRequest {
                 CheckTarget::Limit { name, limit, client }
             }
             (None, None, None, Some(domain)) if !has_client => {
+                let pair = |entry: DescriptorEntry| (entry.key, entry.value);
                 let convert = |one: Descriptor| CheckDescriptor {
                     hits: one.hits.or(hits).unwrap_or(1),
-                    entries: one
-                        .entries
-                        .into_iter()
-                        .map(|parse_entry| (parse_entry.key, parse_entry.value))
-                        .collect(),
+                    entries: one.entries.into_iter().map(pair).collect(),
                 };
-                let convert = params.descriptors.into_iter().map(convert).collect();
-                CheckTarget::Descriptors {
-                    domain,
-                    descriptors: convert,
-                }
+                let descriptors = params.descriptors.into_iter().map(convert).collect();
+                CheckTarget::Descriptors { domain, descriptors }
             }
             _ => return Err(CheckParseError::Which),
         };
@@ -210,11 +204,8 @@ impl CheckRequest {
                         (Some(domain.as_str()), &descriptors[..])
                     }
                 };
-                log.log_result(
-                    &result,
-                    domain,
-                    descriptors.iter().map(|descriptors| &descriptors.entries[..]),
-                );
+                let entries = descriptors.iter().map(|descriptor| &descriptor.entries[..]);
+                log.log_result(&result, domain, entries);
                 self.respond(&result)
             }
             Err(error) => {

@@ -129,13 +129,10 @@ impl Router {
                 }
             },
             _ => {
-                let mut response = malformed(
-                    StatusCode::METHOD_NOT_ALLOWED,
-                    "method not allowed: use GET, HEAD or POST",
-                );
-                response
-                    .headers_mut()
-                    .insert(ALLOW, HeaderValue::from_static("GET, HEAD, POST"));
+                let message = "method not allowed: use GET, HEAD or POST";
+                let mut response = malformed(StatusCode::METHOD_NOT_ALLOWED, message);
+                let allowed = HeaderValue::from_static("GET, HEAD, POST");
+                response.headers_mut().insert(ALLOW, allowed);
                 return response;
             }
         };

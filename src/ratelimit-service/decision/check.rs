@@ -48,19 +48,16 @@ impl Evaluator {
             })
         });
         let counted: Vec<_> = counted.collect();
-        let items = requested
-            .iter()
-            .zip(matches)
-            .zip(&counted)
-            .map(|((requested, found), entries)| {
-                let identity = Identity::Descriptor(entries);
-                CheckItem {
-                    key: self.hasher.hash(&identity),
-                    identity,
-                    hits: requested.hits,
-                    matched: found.map(|found| found.to_limit()),
-                }
-            });
+        let matched = requested.iter().zip(matches).zip(&counted);
+        let items = matched.map(|((requested, found), entries)| {
+            let identity = Identity::Descriptor(entries);
+            CheckItem {
+                key: self.hasher.hash(&identity),
+                identity,
+                hits: requested.hits,
+                matched: found.map(|found| found.to_limit()),
+            }
+        });
         self.decide(&config, &items.collect::<Vec<_>>(), false).await
     }
 
@@ -100,23 +97,16 @@ impl Evaluator {
             has_zero_limit || peeked.outcome != Outcome::Admitted || decision.outcome != Outcome::Admitted;
         let mut is_new = decision.created;
         if is_denied {
-            let outcomes = [(&peeked, &read_only), (&decision, &counted)];
-            if let Some((denial, charges)) = outcomes
-                .into_iter()
-                .find(|(it, _)| it.outcome != Outcome::Admitted)
-            {
-                is_new |= config
-                    .counters
-                    .record_denied(denial, denied_key(charges, denial), SHARD);
+            let mut outcomes = [(&peeked, &read_only), (&decision, &counted)].into_iter();
+            if let Some((denial, charges)) = outcomes.find(|(it, _)| it.outcome != Outcome::Admitted) {
+                let key = denied_key(charges, denial);
+                is_new |= config.counters.record_denied(denial, key, SHARD);
             }
         } else {
-            let charges = counted
-                .iter()
-                .chain(&read_only)
-                .chain(shadows.iter().map(|(_, charge)| charge));
-            config
-                .counters
-                .count_admitted(charges.map(|charge| charge.rule), SHARD);
+            let shadowed = shadows.iter().map(|(_, charge)| charge);
+            let charges = counted.iter().chain(&read_only).chain(shadowed);
+            let rules = charges.map(|charge| charge.rule);
+            config.counters.count_admitted(rules, SHARD);
             self.record_usage(&counted, &decision, now);
         }
         if is_new {

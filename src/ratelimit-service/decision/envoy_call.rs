@@ -46,9 +46,9 @@ impl Evaluator {
         let descriptors =
             validate_call(&call.domain, call.descriptors.len()).and_then(|()| config.descriptors());
         let descriptors = descriptors.inspect_err(|_| {
-            stats
-                .iter()
-                .for_each(|stats| stats.increment(ServiceStat::ServiceError));
+            if let Some(stats) = stats {
+                stats.increment(ServiceStat::ServiceError);
+            }
         })?;
         self.report_ignored_list(&config);
         let domain = descriptors.tree.domain(&call.domain);
@@ -58,18 +58,14 @@ impl Evaluator {
                 .add(LimitStat::DomainNotFound, call.descriptors.len() as u64);
         }
         let limits = limits(self.limiter(), &config, descriptors, domain, call);
-        let updates = limits
-            .iter()
-            .flatten()
-            .filter_map(|limited| self.counter_update(limited));
+        let limited = limits.iter().flatten();
+        let updates = limited.filter_map(|limited| self.counter_update(limited));
         let default = ResponseOptions::default();
         let behavior = standalone.map_or(&default, |standalone| &standalone.behavior);
         let has_zero_limit = limits.iter().flatten().any(LimitedDescriptor::exceeds_zero_limit);
         let stop_increment = behavior.stop_increment.then_some(has_zero_limit);
-        let mut counts = self
-            .count_each(updates.collect(), stop_increment)
-            .await
-            .into_iter();
+        let counts = self.count_each(updates.collect(), stop_increment).await;
+        let mut counts = counts.into_iter();
 
         let (mut statuses, mut enforced) = (Vec::with_capacity(limits.len()), Decision::default());
         for (limited, descriptor) in limits.iter().zip(&call.descriptors) {
@@ -120,10 +116,8 @@ impl Evaluator {
         self.metrics.record_call(Api::Envoy, result.outcome());
         let entries = call.descriptors.iter().map(|descriptor| &descriptor.entries[..]);
         log.log_result(&result, Some(&call.domain), entries);
-        let passed = limits
-            .iter()
-            .zip(&result.statuses)
-            .filter(|(_, status)| !status.is_over && !status.is_unlimited);
+        let outcomes = limits.iter().zip(&result.statuses);
+        let passed = outcomes.filter(|(_, status)| !status.is_over && !status.is_unlimited);
         let passed = passed.filter_map(|(limited, _)| Some(&limited.as_ref()?.found?.policy.metadata));
         Ok(Reply {
             response: envoy_response::response(&result, behavior.headers.as_ref()),
@@ -250,12 +244,9 @@ fn limits<'a>(
             }
             _ => {
                 let domain = ("domain".to_owned(), call.domain.clone());
-                (
-                    ResolvedLimit::Rule(config.request_rule(unit.period())?),
-                    std::iter::once(domain)
-                        .chain(descriptor.entries.clone())
-                        .collect(),
-                )
+                let rule_index = config.request_rule(unit.period())?;
+                let entries = std::iter::once(domain).chain(descriptor.entries.clone());
+                (ResolvedLimit::Rule(rule_index), entries.collect())
             }
         };
         let known = MatchedLimit {
@@ -289,11 +280,10 @@ impl LimitedDescriptor<'_> {
         hit: HitSample,
     ) {
         let counters = match self.found {
-            Some(found) => stats.for_limit(
-                &descriptors.tree.path(found.node),
-                entries,
-                found.policy.detailed_metric,
-            ),
+            Some(found) => {
+                let path = descriptors.tree.path(found.node);
+                stats.for_limit(&path, entries, found.policy.detailed_metric)
+            }
             None => stats.for_override(domain, entries),
         };
         match self.action {

@@ -139,11 +139,8 @@ impl Evaluator {
             .collect();
         let mut counts: Vec<_> = updates.iter().map(|_| None).collect();
         poll_fn(|context| {
-            for (applying, counted) in pending
-                .iter_mut()
-                .zip(&mut counts)
-                .filter(|(_, counted)| counted.is_none())
-            {
+            let all = pending.iter_mut().zip(&mut counts);
+            for (applying, counted) in all.filter(|(_, counted)| counted.is_none()) {
                 if let Poll::Ready(result) = applying.as_mut().poll(context) {
                     *counted = Some(result);
                 }
@@ -162,10 +159,8 @@ impl Evaluator {
     fn stop_increments(&self, updates: &mut [CounterUpdate], is_any_over: bool) {
         let would_exceed = |update: &CounterUpdate| {
             let UpdateResult { decision, .. } = self.check(update);
-            let is_full = decision
-                .windows
-                .iter()
-                .any(|state| state.remaining < update.action.hits());
+            let hits = update.action.hits();
+            let is_full = decision.windows.iter().any(|state| state.remaining < hits);
             !matches!(update.action, CounterAction::Refund(_))
                 && (is_full || decision.outcome != Outcome::Admitted)
         };
@@ -203,11 +198,8 @@ impl Evaluator {
         if decision.outcome == Outcome::Admitted {
             let tightest = decision.windows.iter().min_by_key(|state| state.remaining);
             let count = tightest.map_or(0, |state| state.limit.saturating_sub(state.remaining));
-            return UpdateResult {
-                key: update.key,
-                decision,
-                count,
-            };
+            let key = update.key;
+            return UpdateResult { key, decision, count };
         }
         let now = self.set_request_limit(update);
         if !limiter.exceeds_counted(update.rule, update.key, hits, now) {
@@ -266,11 +258,8 @@ impl Evaluator {
             created: usage.created,
             ..Decision::default()
         };
-        UpdateResult {
-            key: update.key,
-            decision,
-            count,
-        }
+        let key = update.key;
+        UpdateResult { key, decision, count }
     }
 
     /// Sets the limit that applies to `update` in the current window, and returns the current time.
@@ -284,10 +273,7 @@ impl Evaluator {
 
 impl CounterUpdate {
     fn charge(&self, hits: Hits) -> Charge {
-        Charge {
-            rule: self.rule,
-            key: self.key,
-            hits,
-        }
+        let Self { rule, key, .. } = *self;
+        Charge { rule, key, hits }
     }
 }

@@ -18,11 +18,8 @@ pub(crate) fn response(decision: &ServiceDecision, header_names: Option<&[String
     });
     let named = header_names.and_then(|names| {
         // If several limits are exceeded, envoyproxy/ratelimit reports the last that is not in quota mode.
-        let over = decision
-            .statuses
-            .iter()
-            .rfind(|status| status.is_over && !status.in_quota_mode)
-            .and_then(|status| status.window);
+        let is_over = |status: &&LimitStatus| status.is_over && !status.in_quota_mode;
+        let over = decision.statuses.iter().rfind(is_over).and_then(|it| it.window);
         let windows = decision.statuses.iter().filter_map(|status| status.window);
         let window = over.or_else(|| windows.min_by_key(|window| window.remaining))?;
         let values = [window.limit, window.remaining, window.reset_seconds];

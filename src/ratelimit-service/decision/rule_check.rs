@@ -116,7 +116,7 @@ impl Evaluator {
         let entries = [("name".to_owned(), name.to_owned()), ("key".to_owned(), key)];
         let identity = Identity::Descriptor(&entries);
         let (limiter, key, hits) = (self.limiter(), self.hasher.hash(&identity), hits.unwrap_or(1));
-        let known = Some(MatchedLimit {
+        let matched = Some(MatchedLimit {
             limit: ResolvedLimit::Rule(rule_index),
             name: name.to_owned(),
             shadow: false,
@@ -125,30 +125,24 @@ impl Evaluator {
             identity,
             key,
             hits,
-            matched: known,
+            matched,
         }];
         limiter.state_limit(rule_index, key, Some(limit), now);
         let mut result = self.decide(&config, &items, false).await?;
         // A request's limit is set for one window only. If the wait for a lease outlasted that window, the check was admitted
         // without a limit.
-        let is_unlimited = |status: &LimitStatus| {
-            status
-                .window
-                .is_some_and(|window| window.limit == PLACEHOLDER_LIMIT)
-        };
+        let is_unlimited =
+            |status: &LimitStatus| status.window.is_some_and(|it| it.limit == PLACEHOLDER_LIMIT);
         if !result.is_denied && result.statuses.iter().any(is_unlimited) {
             let now = wall_clock();
-            drop(
-                self.decider
-                    .announce(limiter.adjust(rule_index, key, Adjustment::Refund(hits), now).due),
-            );
+            let usage = limiter.adjust(rule_index, key, Adjustment::Refund(hits), now);
+            drop(self.decider.announce(usage.due));
             limiter.state_limit(rule_index, key, Some(limit), now);
             result = self.decide(&config, &items, false).await?;
         }
-        result
-            .statuses
-            .iter_mut()
-            .for_each(|status| status.rule = name.to_owned());
+        for status in &mut result.statuses {
+            name.clone_into(&mut status.rule);
+        }
         Ok(result)
     }
 

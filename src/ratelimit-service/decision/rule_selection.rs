@@ -86,10 +86,7 @@ enum Attribute {
 impl RuleMatcher {
     /// Compiles the selectors of `config`. `rules` must be the limiter's rules for that configuration.
     pub(crate) fn new(config: &Config, rules: &Rules) -> Self {
-        let indices: HashMap<_, _> = rules
-            .iter()
-            .map(|(rule_index, rule)| (&rule.name, rule_index))
-            .collect();
+        let indices: HashMap<_, _> = rules.iter().map(|(index, rule)| (&rule.name, index)).collect();
         let mut known: Vec<(&RuleDefinition, usize)> = (config.limits.rules.iter())
             .filter(|rule| rule.count_by != CountBy::Descriptor)
             .filter_map(|rule| Some((rule, *indices.get(&rule.name)?)))
@@ -195,10 +192,8 @@ impl RuleMatcher {
     /// Returns whether `list` matches the check; `None` if that depends on an unknown attribute.
     fn is_match(&self, list: &SelectorList, attrs: &CheckAttributes<'_>) -> Option<bool> {
         let by_address = |networks: &Networks| {
-            attrs
-                .address
-                .map(|it| networks.contains(it.to_canonical()))
-                .ok_or("`ip`")
+            let address = attrs.address.ok_or("`ip`");
+            address.map(|it| networks.contains(it.to_canonical()))
         };
         let by_value = |(attribute, values): &(Attribute, HashSet<Vec<u8>>)| {
             let has = |text: &str| values.contains(text.as_bytes());
@@ -219,12 +214,8 @@ impl RuleMatcher {
             }
         };
         let mut unknown = None;
-        for found in list
-            .networks
-            .iter()
-            .map(by_address)
-            .chain(list.values.iter().map(by_value))
-        {
+        let by_network = list.networks.iter().map(by_address);
+        for found in by_network.chain(list.values.iter().map(by_value)) {
             if found == Ok(true) {
                 return Some(true);
             }
@@ -302,10 +293,8 @@ impl SelectorList {
                 RuleSelector::ClientCert(name) => (Attribute::Other("a client certificate"), name),
                 RuleSelector::Model(name) => (Attribute::Other("the model"), name),
             };
-            values
-                .entry(attribute)
-                .or_default()
-                .insert(value.clone().into_bytes());
+            let known = values.entry(attribute).or_default();
+            known.insert(value.clone().into_bytes());
         }
         Self {
             key,

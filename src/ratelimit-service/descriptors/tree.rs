@@ -104,11 +104,8 @@ impl Tree {
             while let Some((parent, children)) = pending.pop() {
                 for child in children {
                     let descriptor = tree.convert_descriptor(child);
-                    pending.extend(
-                        tree.add(parent, descriptor)
-                            .ok()
-                            .map(|id| (id, &child.descriptors)),
-                    );
+                    let added = tree.add(parent, descriptor).ok();
+                    pending.extend(added.map(|id| (id, &child.descriptors)));
                 }
             }
         }
@@ -210,9 +207,7 @@ impl Tree {
         let values = node.children.get(key);
         let by_pattern = || {
             let mut patterns = node.patterns.iter();
-            patterns
-                .find(|(wildcard, _)| wildcard.matches(key, value))
-                .map(|(_, id)| *id)
+            patterns.find_map(|(wildcard, id)| wildcard.matches(key, value).then_some(*id))
         };
         let exact = values.and_then(|values| values.exact.get(value).copied());
         exact.or_else(by_pattern).or(values.and_then(|values| values.any))
@@ -262,10 +257,7 @@ impl Wildcard {
 
     fn matches(&self, key: &str, value: &str) -> bool {
         match self {
-            Self::Value {
-                key: expected,
-                pattern,
-            } => expected == key && pattern.matches(value),
+            Self::Value { key: own, pattern } => own == key && pattern.matches(value),
             Self::KeyAndValue(pattern) => pattern.matches(&format!("{key}_{value}")),
         }
     }

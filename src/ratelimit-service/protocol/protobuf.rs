@@ -101,12 +101,9 @@ pub(crate) fn decode_call(message: Bytes) -> Result<Call, Status> {
         check_element_counts(&message)?;
     }
     let request: Request = decode(message)?;
+    let pair = |entry: Entry| (escape_utf8(entry.key), escape_utf8(entry.value));
     let descriptor = |descriptor: Descriptor| CallDescriptor {
-        entries: descriptor
-            .entries
-            .into_iter()
-            .map(|entry| (escape_utf8(entry.key), escape_utf8(entry.value)))
-            .collect(),
+        entries: descriptor.entries.into_iter().map(pair).collect(),
         limit: descriptor.limit,
         hits_addend: descriptor.hits_addend.map(|hits| hits.value),
         is_negative_hits: descriptor.is_negative_hits,
@@ -169,19 +166,14 @@ pub(crate) fn encode_reply(reply: &Reply) -> Bytes {
 
 impl Struct {
     pub(crate) fn from_json(map: &Map<String, Json>) -> Self {
-        let fields = map
-            .iter()
-            .map(|(key, value)| (key.clone(), Value::from_json(value)));
-        Self {
-            fields: fields.collect(),
-        }
+        let field = |(key, value): (&String, &Json)| (key.clone(), Value::from_json(value));
+        let fields = map.iter().map(field).collect();
+        Self { fields }
     }
 
     pub(crate) fn into_json(self) -> Map<String, Json> {
-        self.fields
-            .into_iter()
-            .map(|(key, value)| (key, value.into_json()))
-            .collect()
+        let fields = self.fields.into_iter();
+        fields.map(|(key, value)| (key, value.into_json())).collect()
     }
 }
 

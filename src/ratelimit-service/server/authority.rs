@@ -56,10 +56,8 @@ enum FilterState {
 
 impl AuthorityRewriter {
     pub(crate) fn new(stream: Box<dyn Stream>) -> Self {
-        Self {
-            stream,
-            filter: FrameFilter::default(),
-        }
+        let filter = FrameFilter::default();
+        Self { stream, filter }
     }
 }
 
@@ -100,10 +98,8 @@ impl FrameFilter {
             return Some(end);
         }
         let frame = self.input.get(..end)?;
-        let padding = frame
-            .get(FRAME_HEAD_BYTES)
-            .filter(|_| flags & PADDED != 0)
-            .map(|bytes| usize::from(*bytes));
+        let padding = frame.get(FRAME_HEAD_BYTES).filter(|_| flags & PADDED != 0);
+        let padding = padding.map(|bytes| usize::from(*bytes));
         let start =
             FRAME_HEAD_BYTES + usize::from(padding.is_some()) + if flags & PRIORITY != 0 { 5 } else { 0 };
         let mut block = HeaderBlock {
@@ -150,14 +146,11 @@ impl<'a> HeaderBlock<'a> {
             let start = self.offset;
             let (is_huffman, text) = self.string()?;
             if is_authority {
-                return Some((
-                    start..self.offset,
-                    if is_huffman {
-                        count_symbols(text)
-                    } else {
-                        text.len()
-                    },
-                ));
+                let characters = match is_huffman {
+                    true => count_symbols(text),
+                    false => text.len(),
+                };
+                return Some((start..self.offset, characters));
             }
         }
     }

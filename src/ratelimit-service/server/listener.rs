@@ -138,11 +138,8 @@ async fn accept(listener: Listener, server: Arc<Server>, mut stop: watch::Receiv
     loop {
         while connections.try_join_next().is_some() {}
         let accepted = async {
-            let permit = Arc::clone(&server.permits)
-                .acquire_owned()
-                .await
-                .expect("never closed");
-            (permit, listener.accept().await)
+            let permit = Arc::clone(&server.permits).acquire_owned().await;
+            (permit.expect("never closed"), listener.accept().await)
         };
         tokio::select! {
             () = wait_for_stop(&mut stop) => break,

@@ -86,20 +86,14 @@ impl Handlers {
     /// Handles a request on `DEBUG_PORT`: `/rlconfig` or `/stats`.
     pub(crate) async fn debug(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         match request.uri().path() {
-            "/rlconfig" => text(
-                StatusCode::OK,
-                self.evaluator
-                    .tree()
-                    .map(|tree| dump_limits(&tree))
-                    .unwrap_or_default(),
-            ),
+            "/rlconfig" => {
+                let limits = self.evaluator.tree().map(|tree| dump_limits(&tree));
+                text(StatusCode::OK, limits.unwrap_or_default())
+            }
             "/stats" => {
                 let counters = self.service.stats.counters();
-                let lines: Vec<_> = counters
-                    .iter()
-                    .map(|(name, count)| format!("{name}: {count}\n"))
-                    .collect();
-                text(StatusCode::OK, lines.concat())
+                let lines = counters.iter().map(|(name, count)| format!("{name}: {count}\n"));
+                text(StatusCode::OK, lines.collect::<String>())
             }
             // envoyproxy/ratelimit serves its index for every other path, so a probe of any path succeeds.
             _ => text(
@@ -129,21 +123,15 @@ impl Handlers {
 
     async fn json(&self, request: Request<Incoming>) -> Result<Response<Body>, String> {
         let log = RequestLog::new(request.headers());
-        let body = tokio::time::timeout(
-            REQUEST_TIMEOUT,
-            Limited::new(request.into_body(), JSON_BYTES_MAX).collect(),
-        );
-        let Ok(Ok(body)) = body.await else {
+        let body = Limited::new(request.into_body(), JSON_BYTES_MAX).collect();
+        let Ok(Ok(body)) = tokio::time::timeout(REQUEST_TIMEOUT, body).await else {
             return Err(format!(
                 "the body is incomplete or exceeds {JSON_BYTES_MAX} bytes"
             ));
         };
         let call = json::decode(&body.to_bytes())?;
-        let reply = self
-            .evaluator
-            .should_rate_limit(&call, &log)
-            .await
-            .map_err(|error| error.to_string())?;
+        let reply = self.evaluator.should_rate_limit(&call, &log).await;
+        let reply = reply.map_err(|error| error.to_string())?;
         let status = match reply.response.overall_code() {
             Code::OverLimit => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::OK,
@@ -181,12 +169,10 @@ fn dump_limits(tree: &Tree) -> String {
         };
         let path = tree.path(id);
         let (domain, levels) = path.split_first()?;
+        let parts = levels.iter().map(|level| (&*level.key, level.value.as_deref()));
         Some(format!(
             "{}: unit={} requests_per_unit={limit}, shadow_mode: {}, quota_mode: {}\n",
-            envoy_stats::key(
-                &domain.key,
-                levels.iter().map(|level| (&*level.key, level.value.as_deref()))
-            ),
+            envoy_stats::key(&domain.key, parts),
             period.and_then(Unit::from_period).map_or("UNKNOWN", Unit::name),
             policy.shadow_mode,
             policy.quota_mode,

@@ -204,22 +204,15 @@ impl EnvReader {
         }
         let identity = self.key_pair("GRPC_SERVER_TLS_CERT", "GRPC_SERVER_TLS_KEY");
         if identity.is_none() {
-            self.error(
-                "GRPC_SERVER_USE_TLS",
-                "requires a certificate",
-                "set GRPC_SERVER_TLS_CERT and GRPC_SERVER_TLS_KEY",
-            );
+            let remedy = "set GRPC_SERVER_TLS_CERT and GRPC_SERVER_TLS_KEY";
+            self.error("GRPC_SERVER_USE_TLS", "requires a certificate", remedy);
         }
-        let (client_ca, client_name) = (
-            self.path("GRPC_CLIENT_TLS_CACERT"),
-            self.get("GRPC_CLIENT_TLS_SAN"),
-        );
+        let client_ca = self.path("GRPC_CLIENT_TLS_CACERT");
+        let client_name = self.get("GRPC_CLIENT_TLS_SAN");
         if client_ca.is_none() && client_name.is_some() {
-            self.error(
-                "GRPC_CLIENT_TLS_SAN",
-                "cannot be enforced without a CA",
-                "set GRPC_CLIENT_TLS_CACERT, or remove it",
-            );
+            let problem = "cannot be enforced without a CA";
+            let remedy = "set GRPC_CLIENT_TLS_CACERT, or remove it";
+            self.error("GRPC_CLIENT_TLS_SAN", problem, remedy);
         }
         Some(ServerTlsFiles {
             identity: identity?,
@@ -252,11 +245,8 @@ impl EnvReader {
     }
 
     fn xds(&mut self) -> XdsSettings {
-        let target = self.parse(
-            "CONFIG_GRPC_XDS_SERVER_URL",
-            "HOST:PORT or unix:PATH",
-            grpc_target,
-        );
+        let expected = "HOST:PORT or unix:PATH";
+        let target = self.parse("CONFIG_GRPC_XDS_SERVER_URL", expected, grpc_target);
         let (server, socket) = target.unwrap_or_else(|| (HostPort::new("localhost", 18_000), None));
         let metadata = self.text("CONFIG_GRPC_XDS_NODE_METADATA", "");
         let metadata = metadata.split(',').filter_map(|pair| pair.split_once('='));
@@ -265,10 +255,8 @@ impl EnvReader {
             "NAME:VALUE,NAME:VALUE",
             |text| {
                 let header = |(name, value): (String, String)| {
-                    Some((
-                        HeaderName::try_from(name).ok()?,
-                        HeaderValue::try_from(value).ok()?,
-                    ))
+                    let name = HeaderName::try_from(name).ok()?;
+                    Some((name, HeaderValue::try_from(value).ok()?))
                 };
                 parse_pairs(text)?.into_iter().map(header).collect()
             },
@@ -391,10 +379,8 @@ impl EnvReader {
 /// Parses a gRPC target (doc/naming.md of grpc/grpc) into the authority, and the path of a Unix socket.
 fn grpc_target(text: &str) -> Option<(HostPort, Option<PathBuf>)> {
     const DEFAULT_PORT: u16 = 443;
-    if let Some(path) = text
-        .strip_prefix("unix://")
-        .or_else(|| text.strip_prefix("unix:"))
-    {
+    let path = text.strip_prefix("unix://");
+    if let Some(path) = path.or_else(|| text.strip_prefix("unix:")) {
         return Some((HostPort::new("localhost", DEFAULT_PORT), Some(path.into())));
     }
     let address = text

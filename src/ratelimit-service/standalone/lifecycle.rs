@@ -36,10 +36,8 @@ impl Standalone {
     /// A certificate or key cannot be used.
     pub fn new(environment: Environment) -> io::Result<Self> {
         if let ConfigSource::Xds(xds) = &environment.source {
-            xds.tls
-                .as_ref()
-                .map(crate::server::tls::client_config)
-                .transpose()?;
+            let files = xds.tls.as_ref();
+            files.map(crate::server::tls::client_config).transpose()?;
         }
         let tls = environment.tls.as_ref().map(ServerTls::load).transpose()?;
         Ok(Self {
@@ -143,12 +141,8 @@ impl Standalone {
         on_due: GossipWaker,
         replica: Arc<dyn Replica>,
     ) -> io::Result<RatelimitService> {
-        let evaluator = Arc::new(Evaluator::new(
-            limiter,
-            on_due,
-            config,
-            Some(self.decision_inputs()),
-        ));
+        let inputs = Some(self.decision_inputs());
+        let evaluator = Arc::new(Evaluator::new(limiter, on_due, config, inputs));
         let endpoints = Arc::new(Handlers {
             service: Arc::clone(self),
             evaluator: Arc::clone(&evaluator),

@@ -85,10 +85,8 @@ impl PeerList {
 
     /// Returns the gossip addresses, the replica's own first.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
-        self.addresses
-            .iter()
-            .take(ADDRESSES_MAX)
-            .filter_map(|address| address.parse().ok())
+        let addresses = self.addresses.iter().take(ADDRESSES_MAX);
+        addresses.filter_map(|address| address.parse().ok())
     }
 }
 
@@ -111,10 +109,8 @@ impl Standalone {
         let first = rand::random_range(0..addresses.len().max(1));
         let mut pending = JoinSet::new();
         for address in addresses.into_iter().cycle().skip(first).take(calls) {
-            pending.spawn(tokio::time::timeout(
-                TIMEOUT,
-                call(address, service.clone(), tls.clone()),
-            ));
+            let reply = call(address, service.clone(), tls.clone());
+            pending.spawn(tokio::time::timeout(TIMEOUT, reply));
         }
         let replies = pending.join_all().await.into_iter().flatten();
         let log = |error: &_| debug!(%service, %error, "peer discovery call failed");
@@ -127,17 +123,11 @@ async fn call(
     service: HostPort,
     tls: Option<Arc<ClientConfig>>,
 ) -> Result<PeerList, Box<dyn Error + Send + Sync>> {
-    let client = grpc_client::connect(
-        tokio::net::TcpStream::connect(address).await?,
-        &service,
-        tls.map(|config| (config, service.host.as_str())),
-    )
-    .await?;
+    let socket = tokio::net::TcpStream::connect(address).await?;
+    let tls = tls.map(|config| (config, service.host.as_str()));
+    let client = grpc_client::connect(socket, &service, tls).await?;
     let mut client = client.max_decoding_message_size(SMALL_MESSAGE_BYTES_MAX);
-    let reply = client.unary(
-        tonic::Request::new(Bytes::new()),
-        PathAndQuery::from_static(METHOD),
-        BytesCodec,
-    );
+    let request = tonic::Request::new(Bytes::new());
+    let reply = client.unary(request, PathAndQuery::from_static(METHOD), BytesCodec);
     Ok(PeerList::decode(reply.await?.into_inner())?)
 }

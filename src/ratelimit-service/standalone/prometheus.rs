@@ -107,20 +107,15 @@ impl MetricMapper {
             let regex = RegexBuilder::new(&pattern).unicode(false).build();
             Ok((regex.map_err(|error| error.to_string())?, mapping))
         };
-        mappings
-            .into_iter()
-            .map(compile)
-            .collect::<Result<_, _>>()
-            .map(Self)
+        let compiled: Result<_, _> = mappings.into_iter().map(compile).collect();
+        compiled.map(Self)
     }
 
     /// Maps a statsd name to its Prometheus series. Returns `None` if the mapping drops the statistic.
     fn map(&self, statistic: &str, types: &[&str]) -> Option<Series> {
         let has_type = |mapping: &Mapping| {
-            mapping
-                .match_metric_type
-                .as_deref()
-                .is_none_or(|kind| types.contains(&kind))
+            let kind = mapping.match_metric_type.as_deref();
+            kind.is_none_or(|kind| types.contains(&kind))
         };
         let mut mappings = self.0.iter().filter(|(_, mapping)| has_type(mapping));
         let Some((groups, mapping)) =
@@ -176,10 +171,8 @@ impl MetricMapper {
         let comma = if labels.is_empty() { "" } else { "," };
         writeln!(page, "# TYPE {name} histogram")?;
         for bound in BUCKETS {
-            let within = counts
-                .iter()
-                .enumerate()
-                .filter(|(millis, _)| *millis as f64 * scale <= bound);
+            let by_millis = counts.iter().enumerate();
+            let within = by_millis.filter(|(millis, _)| *millis as f64 * scale <= bound);
             let calls: u64 = within.map(|(_, count)| count).sum();
             writeln!(page, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {calls}")?;
         }

@@ -57,10 +57,8 @@ impl Sockets {
     /// Returns the first TCP address that takes rate limit calls.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
-        self.grpc
-            .address
-            .or(self.http.address)
-            .expect("the HTTP port uses TCP")
+        let address = self.grpc.address.or(self.http.address);
+        address.expect("the HTTP port uses TCP")
     }
 }
 
@@ -95,10 +93,8 @@ fn resolve(endpoint: &HostPort) -> io::Result<SocketAddr> {
             Err(_) => (Ipv4Addr::UNSPECIFIED, endpoint.port).into(),
         });
     }
-    let address = endpoint
-        .as_tuple()
-        .to_socket_addrs()?
-        .min_by_key(SocketAddr::is_ipv6);
+    let addresses = endpoint.as_tuple().to_socket_addrs()?;
+    let address = addresses.min_by_key(SocketAddr::is_ipv6);
     address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
 }
 
@@ -120,8 +116,6 @@ fn bind_unix(path: &Path) -> io::Result<BoundPort> {
 }
 
 fn bind_error(address: impl fmt::Display, variable: &str, error: &io::Error) -> io::Error {
-    io::Error::new(
-        error.kind(),
-        format!("cannot listen on {address} ({variable}): {error}"),
-    )
+    let message = format!("cannot listen on {address} ({variable}): {error}");
+    io::Error::new(error.kind(), message)
 }

@@ -87,15 +87,12 @@ impl<'a> StatsdSink<'a> {
     async fn send(&self, lines: &[String]) -> io::Result<()> {
         let server = self.settings.server.as_tuple();
         if !self.settings.is_udp {
-            return TcpStream::connect(server)
-                .await?
-                .write_all(lines.concat().as_bytes())
-                .await;
+            let mut stream = TcpStream::connect(server).await?;
+            return stream.write_all(lines.concat().as_bytes()).await;
         }
         // The Datadog agent listens on IPv4 by default.
-        let address = tokio::net::lookup_host(server)
-            .await?
-            .min_by_key(SocketAddr::is_ipv6);
+        let addresses = tokio::net::lookup_host(server).await?;
+        let address = addresses.min_by_key(SocketAddr::is_ipv6);
         let address = address.ok_or(io::ErrorKind::NotFound)?;
         let socket = match address {
             SocketAddr::V4(_) => UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?,

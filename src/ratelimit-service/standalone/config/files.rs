@@ -54,18 +54,14 @@ pub(crate) async fn watch(service: &Standalone, files: &FileSettings, updates: m
                 .as_ref()
                 .is_some_and(|loaded| loaded.root == current.root && loaded.files.is_ok());
         let is_ignored = is_changed && is_stable && is_unwatched;
-        service.problems.set(
-            Problem::ChangeIgnored,
-            is_ignored.then(|| files.directory.display().to_string()),
-        );
+        let directory = is_ignored.then(|| files.directory.display().to_string());
+        service.problems.set(Problem::ChangeIgnored, directory);
         if is_changed && is_stable && !is_unwatched {
             let (contents, merge_domains) = (current.files.clone(), service.environment.merge_domains);
             let update = run_blocking(move || load(&contents?, merge_domains)).await;
             if let Ok((_, warnings)) = &update {
-                service.problems.set(
-                    Problem::IneffectiveKeys,
-                    (!warnings.is_empty()).then(|| warnings.join("; ")),
-                );
+                let details = (!warnings.is_empty()).then(|| warnings.join("; "));
+                service.problems.set(Problem::IneffectiveKeys, details);
             }
             if updates.send(update.map(|(tree, _)| tree)).await.is_err() {
                 return;
@@ -125,10 +121,8 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
         match cause.kind() {
             // envoyproxy/ratelimit skips it too. It is transient while a key is being removed from a ConfigMap.
             io::ErrorKind::NotFound if is_optional && path.is_symlink() => {
-                let path = path.display();
-                contents
-                    .warnings
-                    .push(format!("{path}: the target of the link is missing"));
+                let warning = format!("{}: the target of the link is missing", path.display());
+                contents.warnings.push(warning);
             }
             io::ErrorKind::NotFound if is_optional => {}
             // Such as `lost+found` on a volume. envoyproxy/ratelimit skips it too.
@@ -143,9 +137,8 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
     }
     if contents.texts.is_empty() {
         let directory = settings.directory.display();
-        contents
-            .warnings
-            .push(format!("{directory} has no files, so nothing is limited"));
+        let warning = format!("{directory} has no files, so nothing is limited");
+        contents.warnings.push(warning);
     }
     Ok(contents)
 }

@@ -112,10 +112,8 @@ impl Loader {
         }
         let policy = limit.map(|limit| self.policy(parent, &descriptor, limit));
         descriptor.policy = policy.transpose().map_err(|problem| invalid(&problem))?;
-        let id = self
-            .tree
-            .add(parent, descriptor)
-            .map_err(|DuplicateError| invalid("defined twice"))?;
+        let added = self.tree.add(parent, descriptor);
+        let id = added.map_err(|DuplicateError| invalid("defined twice"))?;
         Ok((id, raw.children))
     }
 
@@ -126,15 +124,12 @@ impl Loader {
         limit: RawLimit,
     ) -> Result<LimitPolicy, String> {
         let (unit, policy) = (limit.unit, limit.policy);
-        if policy
-            .replaces
-            .iter()
-            .any(|name| name.is_empty() || *name == policy.name)
-        {
+        let is_invalid = |name: &String| name.is_empty() || *name == policy.name;
+        if policy.replaces.iter().any(is_invalid) {
             return Err("each entry of `replaces` must name another limit".to_owned());
         }
         let hits = Limit::try_new(limit.requests_per_unit.into());
-        let amount = match (limit.unlimited, Unit::from_name(&unit), hits) {
+        let limit = match (limit.unlimited, Unit::from_name(&unit), hits) {
             (true, None, _) => ConfiguredLimit::Unlimited,
             (true, Some(_), _) => return Err("`unit` cannot be combined with `unlimited`".to_owned()),
             (false, None, _) => {
@@ -153,10 +148,7 @@ impl Loader {
                 self.tree.add_rule(rule)
             }
         };
-        Ok(LimitPolicy {
-            limit: amount,
-            ..policy
-        })
+        Ok(LimitPolicy { limit, ..policy })
     }
 }
 

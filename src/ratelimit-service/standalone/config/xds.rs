@@ -146,13 +146,11 @@ pub(crate) async fn watch(service: &Standalone, xds: &XdsSettings, updates: mpsc
         };
         // Servers end healthy streams at a maximum connection age.
         if backoff > BACKOFF.0 {
-            service.problems.set(
-                Problem::XdsDisconnected,
-                Some(match &xds.socket {
-                    Some(path) => format!("{}: {reason}", path.display()),
-                    None => format!("{}: {reason}", xds.server),
-                }),
-            );
+            let details = match &xds.socket {
+                Some(path) => format!("{}: {reason}", path.display()),
+                None => format!("{}: {reason}", xds.server),
+            };
+            service.problems.set(Problem::XdsDisconnected, Some(details));
         }
         tokio::time::sleep(backoff.mul_f64(rand::random_range(0.5..1.0))).await;
         backoff = (2 * backoff).min(BACKOFF.1);
@@ -228,10 +226,8 @@ async fn subscribe(
 }
 
 fn first_request(xds: &XdsSettings) -> DiscoveryRequest {
-    let metadata = xds
-        .node_metadata
-        .iter()
-        .map(|(key, value)| (key.clone(), value.as_str().into()));
+    let metadata = xds.node_metadata.iter();
+    let metadata = metadata.map(|(key, value)| (key.clone(), value.as_str().into()));
     DiscoveryRequest {
         node: Some(Node {
             id: xds.node_id.clone(),

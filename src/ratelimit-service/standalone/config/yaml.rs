@@ -84,10 +84,8 @@ pub(crate) fn load(loader: &mut Loader, name: &str, text: &str) -> Result<Vec<St
     })?;
     warnings.sort_unstable();
     warnings.dedup();
-    Ok(warnings
-        .iter()
-        .map(|warning| format!("{name}: {warning}"))
-        .collect())
+    let located = warnings.iter().map(|warning| format!("{name}: {warning}"));
+    Ok(located.collect())
 }
 
 /// Parses all documents of `text`. The last of duplicate keys wins, as in Go's YAML library.
@@ -125,26 +123,21 @@ impl Section {
             ("replaces", self.replaces.is_some()),
         ];
         let misplaced = keys
-            .into_iter()
+            .iter()
             .filter(|(key, is_set)| *is_set && !valid.contains(key));
-        misplaced
-            .map(|(key, _)| format!("`{key}` has no effect {location}"))
-            .collect()
+        let warnings = misplaced.map(|(key, _)| format!("`{key}` has no effect {location}"));
+        warnings.collect()
     }
 
     fn into_raw(self) -> RawDescriptor<Self> {
+        let name = |entry: Self| entry.name.unwrap_or_default();
         let limit = self.rate_limit.map(|limit| RawLimit {
             unit: limit.unit.unwrap_or_default(),
             requests_per_unit: limit.requests_per_unit.unwrap_or_default(),
             unlimited: limit.unlimited.unwrap_or_default(),
             policy: LimitPolicy {
                 name: limit.name.unwrap_or_default(),
-                replaces: limit
-                    .replaces
-                    .into_iter()
-                    .flatten()
-                    .map(|entry| entry.name.unwrap_or_default())
-                    .collect(),
+                replaces: limit.replaces.into_iter().flatten().map(name).collect(),
                 shadow_mode: self.shadow_mode.unwrap_or_default(),
                 quota_mode: self.quota_mode.unwrap_or_default(),
                 detailed_metric: self.detailed_metric.unwrap_or_default(),
