@@ -14,6 +14,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use weir_io::sockets::{EXHAUSTED_PAUSE, is_connection_error};
 
+use crate::api::handlers::Api;
 use crate::api::router::TIMEOUT;
 use crate::node::Node;
 
@@ -60,7 +61,7 @@ impl AdminListener {
     /// request below `/v1/` must carry it.
     #[must_use]
     pub fn serve(self, node: Arc<dyn Node>, token: Option<&str>) -> Admin {
-        let api = Arc::new(crate::api::handlers::Api::new(node, token));
+        let api = Arc::new(Api::new(node, token));
         let (stop, stopped) = watch::channel(false);
         let task = tokio::spawn(accept_loop(self.listener, api, stopped));
         Admin { stop, task }
@@ -90,11 +91,7 @@ impl Drop for Admin {
     }
 }
 
-async fn accept_loop(
-    listener: TcpListener,
-    api: Arc<crate::api::handlers::Api>,
-    mut stop: watch::Receiver<bool>,
-) {
+async fn accept_loop(listener: TcpListener, api: Arc<Api>, mut stop: watch::Receiver<bool>) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = tokio::task::JoinSet::new();
     let mut is_exhausted = false;
@@ -138,7 +135,7 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 async fn serve_connection(
     stream: TcpStream,
     caller: SocketAddr,
-    api: Arc<crate::api::handlers::Api>,
+    api: Arc<Api>,
     mut stop: watch::Receiver<bool>,
 ) {
     let service = service_fn(move |request| {

@@ -69,10 +69,8 @@ pub fn status_with(
     let mut nodes = vec![with_readiness(this, Some(peers.this.ready), inputs)];
     let others = peers::current(&this.incarnation(), &peers.peers, &inputs.departed);
     nodes.extend(others.iter().map(|node| with_readiness(node, None, inputs)));
-    let live: Vec<_> = nodes
-        .iter()
-        .filter(|node| node.node.state != NodeState::Dead)
-        .collect();
+    let is_live = |status: &&NodeStatusView| status.node.state != NodeState::Dead;
+    let live: Vec<_> = nodes.iter().filter(is_live).collect();
 
     let mut findings: Vec<_> = live.iter().filter_map(|node| not_ready(node)).collect();
     findings.extend(cluster.iter().map(|problem| problem.finding(&this.node_id)));
@@ -95,10 +93,8 @@ pub fn status_with(
 
 fn cluster_state(peers: &PeersView, inputs: &StatusInputs) -> ClusterState {
     let (this, metrics) = (&peers.this.node, &inputs.metrics);
-    let unresolved = peers
-        .names
-        .iter()
-        .filter_map(|name| Some((name.name.clone(), name.error.clone()?)));
+    let names = peers.names.iter();
+    let unresolved = names.filter_map(|name| Some((name.name.clone(), name.error.clone()?)));
     let audited = metrics.audited.iter().map(|window| AuditedLimit {
         rule: window.rule.clone(),
         period: window.period.clone(),
@@ -139,19 +135,12 @@ fn not_ready(node: &NodeStatusView) -> Option<Finding> {
         return None;
     }
     let problem = format!("{} is not ready: {}", node.node.node_id, node.missing.join("; "));
-    Some(
-        if node.node.state == NodeState::Leaving || node.missing == ["stopping"] {
-            Finding::new(
-                Urgency::Note,
-                "node-stopping",
-                problem,
-                "no action needed if the shutdown is intended",
-            )
-        } else {
-            let remedy = "wait a few seconds; if it is still not ready, check its log";
-            Finding::new(Urgency::Soon, "node-not-ready", problem, remedy)
-        },
-    )
+    if node.node.state == NodeState::Leaving || node.missing == ["stopping"] {
+        let remedy = "no action needed if the shutdown is intended";
+        return Some(Finding::new(Urgency::Note, "node-stopping", problem, remedy));
+    }
+    let remedy = "wait a few seconds; if it is still not ready, check its log";
+    Some(Finding::new(Urgency::Soon, "node-not-ready", problem, remedy))
 }
 
 /// Returns one finding for each problem, which names all nodes that have it.
@@ -180,12 +169,9 @@ fn mixed_versions(live: &[&NodeStatusView]) -> Option<Finding> {
         .map(|(version, nodes)| format!("{version} on {}", join_names(nodes.into_iter())));
     let groups: Vec<_> = groups.collect();
     (groups.len() > 1).then(|| {
-        Finding::new(
-            Urgency::Note,
-            "versions-differ",
-            format!("nodes run different versions: {}", groups.join(", ")),
-            "complete the upgrade; some features stay disabled until all nodes support them",
-        )
+        let problem = format!("nodes run different versions: {}", groups.join(", "));
+        let remedy = "complete the upgrade; some features stay disabled until all nodes support them";
+        Finding::new(Urgency::Note, "versions-differ", problem, remedy)
     })
 }
 
@@ -202,18 +188,12 @@ fn overridden_mode(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<Find
 }
 
 fn unhealthy_upstreams(metrics: &Metrics) -> impl Iterator<Item = Finding> {
-    metrics
-        .upstreams
-        .iter()
-        .filter(|upstream| upstream.panic)
-        .map(|upstream| {
-            Finding::new(
-                Urgency::Now,
-                "upstream-down",
-                format!("upstream {} has no healthy endpoints", upstream.name),
-                "restore its endpoints; until then, requests are sent to all of them and may fail",
-            )
-        })
+    let unhealthy = metrics.upstreams.iter().filter(|upstream| upstream.panic);
+    unhealthy.map(|upstream| {
+        let problem = format!("upstream {} has no healthy endpoints", upstream.name);
+        let remedy = "restore its endpoints; until then, requests are sent to all of them and may fail";
+        Finding::new(Urgency::Now, "upstream-down", problem, remedy)
+    })
 }
 
 fn expiring_certificates(inputs: &StatusInputs) -> impl Iterator<Item = Finding> {
@@ -229,12 +209,8 @@ fn expiring_certificates(inputs: &StatusInputs) -> impl Iterator<Item = Finding>
                 format!("certificate {file} has expired: clients reject it"),
             ),
         };
-        Finding::new(
-            urgency,
-            "certificate-ends",
-            problem,
-            "replace the file; Weir reloads it without a restart",
-        )
+        let remedy = "replace the file; Weir reloads it without a restart";
+        Finding::new(urgency, "certificate-ends", problem, remedy)
     })
 }
 
@@ -243,10 +219,8 @@ fn overridden_limits(changed: &[RuleView]) -> Option<Finding> {
         return None;
     }
     let changes = changed.iter().map(|rule| {
-        let until = rule
-            .until
-            .as_ref()
-            .map_or(String::new(), |until| format!(" until {until}"));
+        let until = rule.until.as_ref();
+        let until = until.map_or(String::new(), |until| format!(" until {until}"));
         format!("rule {} set to {}{until}", rule.name, rule.windows.join(" and "))
     });
     let remedy = match changed.iter().all(|rule| rule.until.is_some()) {

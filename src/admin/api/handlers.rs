@@ -189,10 +189,8 @@ impl Api {
     }
 
     pub(super) async fn usage(&self, call: EndpointCall) -> ApiResult {
-        Ok(ok(&self
-            .reports
-            .page(&self.node, &self.scanner, &call.query)
-            .await?))
+        let page = self.reports.page(&self.node, &self.scanner, &call.query);
+        Ok(ok(&page.await?))
     }
 
     pub(super) async fn traffic(&self) -> ApiResult {

@@ -54,13 +54,8 @@ pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &TableScanner, name: &
                 ..question
             };
             let clients = limiter.clients();
-            matches.extend(
-                clients
-                    .answer_query(&search, now)
-                    .matches
-                    .into_iter()
-                    .map(KeyHash),
-            );
+            let reply = clients.answer_query(&search, now);
+            matches.extend(reply.matches.into_iter().map(KeyHash));
             matches.extend(clients.find_shared_keys(|name| search.matches(name), MATCHES_MAX));
         }
         survey.add_local(limiter, now);
@@ -94,19 +89,15 @@ fn search_question(limiter: &Limiter, name: &str) -> SurveyQuery {
         matches!(rule.count_by, CountBy::Descriptor | CountBy::Credential)
             || rule.count_by.key_parts().len() > 1
     };
-    let network = name
-        .parse::<IpAddr>()
-        .ok()
-        .map(|it| IpPrefixes::default().identity(it).to_string());
+    let address = name.parse::<IpAddr>().ok();
+    let network = address.map(|it| IpPrefixes::default().identity(it).to_string());
     let spellings = [name.to_owned(), format!("consumer {name}")]
         .into_iter()
         .chain(network);
     let is_needed = limiter.rules().iter().any(|(_, rule)| has_parts(rule));
+    let terms = spellings.filter(|_| is_needed).map(|it| search_term(&it));
     SurveyQuery {
-        search_terms: spellings
-            .filter(|_| is_needed)
-            .map(|it| search_term(&it))
-            .collect(),
+        search_terms: terms.collect(),
         top_count: SurveyQuery::ENTRIES_MAX,
         ..SurveyQuery::default()
     }
@@ -147,14 +138,10 @@ async fn add_loads(node: &dyn Node, survey: &mut Survey, candidates: &[Candidate
     let families = RuleFamily::all(&rules);
     let mut keys = Vec::new();
     for it in candidates {
-        let family = rules
-            .get(it.rule_index)
-            .and_then(|rule| families.get(&*rule.name));
-        for (index, _) in family
-            .iter()
-            .flat_map(|it| &it.members)
-            .filter(|(_, rule)| !rule.has_only_windows())
-        {
+        let rule = rules.get(it.rule_index);
+        let family = rule.and_then(|rule| families.get(&*rule.name));
+        let members = family.iter().flat_map(|it| &it.members);
+        for (index, _) in members.filter(|(_, rule)| !rule.has_only_windows()) {
             keys.extend(it.derived.iter().chain(&it.others).map(|key| (*index, *key)));
         }
     }
@@ -180,19 +167,13 @@ fn status(
 ) -> LimitStatus {
     let windows = peek(limiter, index, key, Hits::ONE, now);
     let usages = Occupancy::read(limiter, (index, rule), key, survey.load(index, key), now);
-    let states = windows
-        .iter()
-        .copied()
-        .filter(WindowState::is_window)
-        .chain(usages.iter().filter_map(|it| it.state));
+    let states = windows.iter().copied().filter(WindowState::is_window);
+    let states = states.chain(usages.iter().filter_map(|it| it.state));
     // An operator ban does not indicate the client's tier.
     let states: Vec<_> = states.filter(|state| !state.is_ban()).collect();
-    let cost = |state: &WindowState| {
-        if state.is_concurrency() {
-            1
-        } else {
-            rule.hits.get().into()
-        }
+    let cost = |state: &WindowState| match state.is_concurrency() {
+        true => 1,
+        false => rule.hits.get().into(),
     };
     if limiter.banned_until(index, key, now).is_some() || states.iter().any(|it| it.remaining < cost(it)) {
         LimitStatus::Exhausted
@@ -214,14 +195,10 @@ fn select(
     let (limiter, now, name) = (node.limiter(), node.now(), report.client.clone());
     let rules = limiter.rules();
     let (families, mut selected) = (RuleFamily::all(&rules), Vec::new());
-    for it in candidates
-        .iter()
-        .filter(|it| it.derived.len() + it.others.len() > 0)
-    {
-        let Some(family) = rules
-            .get(it.rule_index)
-            .and_then(|rule| families.get(&*rule.name))
-        else {
+    let has_keys = |it: &&CandidateKeys| it.derived.len() + it.others.len() > 0;
+    for it in candidates.iter().filter(has_keys) {
+        let rule = rules.get(it.rule_index);
+        let Some(family) = rule.and_then(|rule| families.get(&*rule.name)) else {
             continue;
         };
         let selection = admin.select(family.rule, &name);
@@ -229,11 +206,8 @@ fn select(
         let member = |tier: &String| family.members.iter().copied().find(|it| it.1.name == *tier);
         let tiers: Vec<_> = selection.tiers.iter().filter_map(member).collect();
         let is_expected = selection.is_configured == Some(true) || family.rule.count_by == CountBy::Ip;
-        let keys = it
-            .derived
-            .iter()
-            .map(|key| (*key, true))
-            .chain(it.others.iter().map(|key| (*key, false)));
+        let derived = it.derived.iter().map(|key| (*key, true));
+        let keys = derived.chain(it.others.iter().map(|key| (*key, false)));
         for (key, is_derived) in keys {
             let client = ClientId::new(family_id(family.rule), key);
             let limits = limiter.clients().get(OverrideKind::Limits, client, now);
@@ -278,24 +252,17 @@ fn used_tiers(
     now: UnixMillis,
 ) -> Vec<(LimitStatus, usize)> {
     let with_status = |tier: &(usize, &Rule)| (status(limiter, survey, *tier, key, now), tier.0);
-    if let Some(tier) = family
-        .tracked_tier(limiter, key, now)
-        .filter(|tier| !is_by_model && tiers.iter().any(|it| it.0 == tier.0))
-    {
+    let tracked = family.tracked_tier(limiter, key, now);
+    if let Some(tier) = tracked.filter(|tier| !is_by_model && tiers.iter().any(|it| it.0 == tier.0)) {
         return vec![with_status(&tier)];
     }
     // The usage of a shared counter does not indicate the client's tier.
     let is_evidence = |(at, (_, rule)): &(usize, &(usize, &Rule))| {
         at + 1 == tiers.len() || !limiter.clients().traits(rule).shares_counters
     };
-    let statuses = tiers
-        .iter()
-        .enumerate()
-        .filter(is_evidence)
-        .map(|(_, tier)| with_status(tier));
-    statuses
-        .filter(|(status, _)| *status != LimitStatus::Unused)
-        .collect()
+    let evidence = tiers.iter().enumerate().filter(is_evidence);
+    let statuses = evidence.map(|(_, tier)| with_status(tier));
+    statuses.filter(|it| it.0 != LimitStatus::Unused).collect()
 }
 
 /// Returns a note that lists the routes and methods whose cost exceeds the client's remaining hits, if some hits remain.
@@ -309,20 +276,12 @@ fn cost_note(
     let states = peek(limiter, index, key, rule.hits, now)
         .into_iter()
         .filter(|state| !state.is_concurrency());
-    let remaining = states
-        .map(|state| state.remaining)
-        .min()
-        .filter(|remaining| *remaining > 0 && !rule.options.shadow)?;
-    let routes = admin
-        .route_costs(rule)
-        .into_iter()
-        .map(|(route, cost)| (format!("route {route}"), cost));
-    let methods = rule
-        .options
-        .hits
-        .by_method
-        .iter()
-        .map(|(method, hits)| (method.to_string(), hits.get().into()));
+    let least = states.map(|state| state.remaining).min();
+    let remaining = least.filter(|remaining| *remaining > 0 && !rule.options.shadow)?;
+    let routes = admin.route_costs(rule).into_iter();
+    let routes = routes.map(|(route, cost)| (format!("route {route}"), cost));
+    let methods = rule.options.hits.by_method.iter();
+    let methods = methods.map(|(method, hits)| (method.to_string(), hits.get().into()));
     let denied = routes.chain(methods).filter(|(_, cost)| *cost > remaining);
     let counts_money = admin.money_rules().contains(&rule.name);
     let in_unit = |hits: u64| match counts_money {
@@ -353,10 +312,8 @@ async fn views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> V
             admits,
             reset_seconds,
         };
-        for state in peek(limiter, index, key, rule.hits, now)
-            .into_iter()
-            .filter(WindowState::is_window)
-        {
+        let states = peek(limiter, index, key, rule.hits, now);
+        for state in states.into_iter().filter(WindowState::is_window) {
             let (counted, row) = window_view(limiter, rule, key, &state);
             let admits = state.remaining >= u64::from(rule.hits.get());
             windows.push((view(counted, admits, state.reset_seconds), row));
@@ -366,10 +323,8 @@ async fn views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> V
             others.push(view(usage.view(rule, now), usage.admits(rule), reset_seconds));
         }
     }
-    let mut counts = node
-        .row_counts(windows.iter().filter_map(|(_, row)| *row).collect())
-        .await
-        .into_iter();
+    let rows = windows.iter().filter_map(|(_, row)| *row).collect();
+    let mut counts = node.row_counts(rows).await.into_iter();
     for (view, row) in &mut windows {
         let counts = row.and_then(|_| counts.next()).unwrap_or_default();
         if let Some(row) = row.and_then(|row| limiter.counters().view(row)) {
@@ -389,10 +344,8 @@ fn window_view(
     state: &WindowState,
 ) -> (LimitView, Option<RowRef>) {
     let (counters, window) = (limiter.counters(), state.window);
-    let id = limiter
-        .clients()
-        .counter_id(state.rule, state.period)
-        .unwrap_or_else(|| rule.id(state.period));
+    let id = limiter.clients().counter_id(state.rule, state.period);
+    let id = id.unwrap_or_else(|| rule.id(state.period));
     let row = RowKey {
         rule: id,
         window,

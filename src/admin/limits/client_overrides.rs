@@ -61,10 +61,8 @@ pub(crate) async fn apply(
     let key = admin.resolve_key(rule, &target)?;
     let client = ClientId::new(family_id(rule), key);
     let previous = clients.get(kind, client, now);
-    let is_counted = family
-        .members
-        .iter()
-        .any(|(index, _)| clients.has_usage(*index, key, now));
+    let mut members = family.members.iter();
+    let is_counted = members.any(|(index, _)| clients.has_usage(*index, key, now));
     let (limits, until) = if !change.is_removal() {
         check_client(admin, rule, &request, is_counted || previous.is_some())?;
         let retained = previous.as_ref().filter(|_| change == ClientChange::Amend);
@@ -220,13 +218,11 @@ fn read_limits(
             .iter()
             .any(|(_, tier)| limiter.clients().is_enforced(tier, limit))
         {
-            let known = tiers
-                .iter()
-                .flat_map(|(_, tier)| &tier.windows)
-                .map(|known| match counts_money {
-                    true => Money::limit_text(*known),
-                    false => known.to_string(),
-                });
+            let windows = tiers.iter().flat_map(|(_, tier)| &tier.windows);
+            let known = windows.map(|known| match counts_money {
+                true => Money::limit_text(*known),
+                false => known.to_string(),
+            });
             let known = known.collect::<Vec<_>>().join(", ");
             format!("it must replace a limit of the same kind and period, and rule `{name}` has {known}")
         } else if limit.cost_max().is_some_and(|max| max < rule.hits.get().into()) {
@@ -248,10 +244,8 @@ fn read_limits(
     }
     let retained = retained.iter().flat_map(|it| &it.limits.0).copied();
     let is_enforced = |limit: &WindowLimit| {
-        family
-            .members
-            .iter()
-            .any(|(_, tier)| limiter.clients().is_enforced(tier, *limit))
+        let mut members = family.members.iter();
+        members.any(|(_, tier)| limiter.clients().is_enforced(tier, *limit))
     };
     let retained = retained.filter(|old| is_enforced(old) && !limits.iter().any(|new| new.replaces(*old)));
     Ok(retained.chain(limits.iter().copied()).collect())

@@ -130,10 +130,8 @@ fn add_reset(
 ) {
     let (window, count) = (row.key.window, row.total());
     // A reset does not record its rule, so try every rule that has this window.
-    for (&rule, _) in by_id
-        .iter()
-        .filter(|(_, (.., period))| period.window_at(window.start) == window)
-    {
+    let has_window = |period: &Period| period.window_at(window.start) == window;
+    for (&rule, _) in by_id.iter().filter(|(_, (.., period))| has_window(period)) {
         let client = rule.swap_reset(row.key.key);
         for earlier in count.saturating_sub(RESETS_MAX)..=count {
             let key = client.after_resets(earlier);

@@ -106,15 +106,13 @@ impl Occupancy {
 
     pub(crate) fn view(&self, rule: &Rule, now: UnixMillis) -> LimitView {
         let is_bucket = self.state.is_some_and(|state| state.is_bucket());
+        let period = self.state.map(|state| state.label());
         LimitView {
             rule: Some(rule.name.clone()),
             by: Some(rule.count_by.to_string()),
             key: self.key.to_string(),
             name: None,
-            period: Some(
-                self.state
-                    .map_or_else(|| "queue".to_owned(), |state| state.label()),
-            ),
+            period: Some(period.unwrap_or_else(|| "queue".to_owned())),
             // Denials by these limits are counted per minute.
             window_start: rfc3339(Period::Minute.window_at(now).start),
             window_end: rfc3339(self.state.map_or(now, |state| state.window.end)),
@@ -139,8 +137,6 @@ pub(super) fn peek(
     hits: Hits,
     now: UnixMillis,
 ) -> Vec<WindowState> {
-    limiter
-        .peek(&[Charge { rule, key, hits }], now)
-        .windows
-        .into_vec()
+    let decision = limiter.peek(&[Charge { rule, key, hits }], now);
+    decision.windows.into_vec()
 }

@@ -113,10 +113,8 @@ impl Survey {
 
     /// Returns the denials of `key` by the limit whose state has `window`.
     pub(crate) fn denials(&self, index: usize, key: KeyHash, window: Window) -> Denials {
-        self.denials
-            .get(&(index, key, limit_key(window)))
-            .copied()
-            .unwrap_or_default()
+        let denials = self.denials.get(&(index, key, limit_key(window)));
+        denials.copied().unwrap_or_default()
     }
 
     /// Returns the load of `key` under the rule at `index`.
@@ -135,10 +133,8 @@ impl Survey {
 
     /// Returns the name of `key` from this node, the configuration or a peer, once [`Survey::find_names`] has run.
     pub(crate) fn name(&self, limiter: &Limiter, key: KeyHash) -> Option<String> {
-        limiter
-            .clients()
-            .name(key)
-            .or_else(|| self.names.get(&key).cloned())
+        let local = limiter.clients().name(key);
+        local.or_else(|| self.names.get(&key).cloned())
     }
 
     /// Looks up the names of the `keys` that this node has not seen. Each key is paired with its rule index.
@@ -203,9 +199,6 @@ pub(crate) async fn traffic(admin: &dyn ClientAdmin, now: UnixMillis) -> Traffic
             None => missing.push(node_id),
         }
     }
-    TrafficView {
-        at: now.0,
-        nodes,
-        missing,
-    }
+    let at = now.0;
+    TrafficView { at, nodes, missing }
 }

@@ -149,9 +149,8 @@ fn top_rows(
         // A rate limit service request can state the limit of its row.
         let stated = row.limit.filter(|_| owner.rule.count_by == CountBy::Descriptor);
         stated.or_else(|| {
-            limiter
-                .clients()
-                .limit_at(owner.rule_index, owner.period, owner.key, now)
+            let clients = limiter.clients();
+            clients.limit_at(owner.rule_index, owner.period, owner.key, now)
         })
     };
     let denials_of = |owner: Option<RowOwner<'_>>, row: &RowView| {
@@ -184,34 +183,31 @@ fn top_rows(
             top.pop();
         }
     });
-    let entries = top
-        .into_sorted_vec()
-        .into_iter()
-        .filter_map(|(Reverse(rank), row)| {
-            // The row may have been evicted since.
-            let counted = counters.view(row)?;
-            let owner = owners.get(&counted.key, now);
-            let mut view = row_view(counters, &counted, Vec::new());
-            if let Some(owner) = owner {
-                let (index, rule, period, key) = (owner.rule_index, owner.rule, owner.period, owner.key);
-                let states = peek(limiter, index, key, rule.hits, now);
-                let state = states
-                    .iter()
-                    .find(|state| state.is_window() && state.period == period)?;
-                (view.rule, view.by) = (Some(rule.name.clone()), Some(rule.count_by.to_string()));
-                (view.key, view.period, view.resets) =
-                    (key.to_string(), Some(period.to_string()), owner.resets);
-                (view.limit, view.remaining) = (Some(state.limit), Some(state.remaining));
-            }
-            Some(RankedEntry {
-                rank,
-                client: owner.map(|owner| (owner.rule_index, owner.key)),
-                row: Some((row, counted)),
-                view,
-                shadow: owner.is_some_and(|owner| owner.rule.options.shadow),
-                denials: denials_of(owner, &counted),
-            })
-        });
+    let sorted = top.into_sorted_vec().into_iter();
+    let entries = sorted.filter_map(|(Reverse(rank), row)| {
+        // The row may have been evicted since.
+        let counted = counters.view(row)?;
+        let owner = owners.get(&counted.key, now);
+        let mut view = row_view(counters, &counted, Vec::new());
+        if let Some(owner) = owner {
+            let (index, rule, period, key) = (owner.rule_index, owner.rule, owner.period, owner.key);
+            let states = peek(limiter, index, key, rule.hits, now);
+            let state = states
+                .iter()
+                .find(|state| state.is_window() && state.period == period)?;
+            (view.rule, view.by) = (Some(rule.name.clone()), Some(rule.count_by.to_string()));
+            (view.key, view.period, view.resets) = (key.to_string(), Some(period.to_string()), owner.resets);
+            (view.limit, view.remaining) = (Some(state.limit), Some(state.remaining));
+        }
+        Some(RankedEntry {
+            rank,
+            client: owner.map(|owner| (owner.rule_index, owner.key)),
+            row: Some((row, counted)),
+            view,
+            shadow: owner.is_some_and(|owner| owner.rule.options.shadow),
+            denials: denials_of(owner, &counted),
+        })
+    });
     (live, entries.collect())
 }
 
@@ -249,11 +245,8 @@ fn top_usages(
         live += 1;
         add(usage);
     });
-    for ban in limiter
-        .bans(now)
-        .into_iter()
-        .filter(|_| order == SortOrder::Share)
-    {
+    let bans = limiter.bans(now).into_iter();
+    for ban in bans.filter(|_| order == SortOrder::Share) {
         let Some(rule) = rules.get(ban.rule) else { continue };
         let usages =
             Occupancy::read(limiter, (ban.rule, rule), ban.key, ClusterLoad::default(), now).into_iter();

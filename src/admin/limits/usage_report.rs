@@ -144,10 +144,7 @@ impl ReportCache {
         if later.is_empty() {
             lock(&self.0).retain(|cached| !Arc::ptr_eq(cached, &scan));
         }
-        let Completeness {
-            gaps,
-            warnings: notes,
-        } = &scan.completeness;
+        let (gaps, notes) = (&scan.completeness.gaps, &scan.completeness.warnings);
         let warnings: BTreeSet<_> = gaps.iter().map(|(_, gap)| gap).chain(notes).cloned().collect();
         let complete = gaps.is_empty();
         let next = last
@@ -225,10 +222,8 @@ fn validate_scope(
     }
     let mut periods = metered_periods(limiter, &family);
     periods.retain(|period| scope.includes(*period));
-    match periods
-        .iter()
-        .find(|period| period.window_at(scope.window(**period).end).end <= now)
-    {
+    let has_expired = |period: &&Period| period.window_at(scope.window(**period).end).end <= now;
+    match periods.iter().find(has_expired) {
         Some(period) => Err(AdminError::Conflict(format!(
             "the `{period}` window of this report has expired: start again, or select another `period`"
         ))),
@@ -277,10 +272,7 @@ async fn completeness(
     periods: &[Period],
 ) -> Result<Completeness, AdminError> {
     let admin = require_client_admin(node)?;
-    let windows: Vec<_> = periods
-        .iter()
-        .map(|period| (*period, scope.window(*period)))
-        .collect();
+    let windows: Vec<_> = periods.iter().map(|it| (*it, scope.window(*it))).collect();
     let mut found = admin.completeness(rule, &windows).await;
     found.warnings.extend(admin.name_warnings());
     for (period, window) in windows {
@@ -340,30 +332,24 @@ fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>)
 
 async fn format_rows(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<UsageEntry>) -> Vec<UsageRow> {
     let (clients, mut survey) = (node.limiter().clients(), Survey::default());
-    let Ok(RuleFamily {
-        rule_index: index,
-        rule,
-        ..
-    }) = RuleFamily::find(&scan.rules, &scan.scope.rule)
-    else {
+    let Ok(RuleFamily { rule_index, rule, .. }) = RuleFamily::find(&scan.rules, &scan.scope.rule) else {
         return Vec::new();
     };
     let has_names = !clients.counts_credentials(rule);
-    let keys = entries.iter().filter(|_| has_names).map(|it| (index, it.key));
+    let named = entries.iter().filter(|_| has_names);
+    let keys = named.map(|it| (rule_index, it.key));
     survey.find_names(node, keys.collect()).await;
     let node = Arc::clone(node);
     let rows = tokio::task::spawn_blocking(move || {
         let (clients, gaps) = (node.limiter().clients(), &scan.completeness.gaps);
         let row = |entry: &UsageEntry| {
-            let (rule, window) = (scan.rules.get(index)?, scan.scope.window(entry.period));
+            let (rule, window) = (scan.rules.get(rule_index)?, scan.scope.window(entry.period));
             let name = clients
                 .shared_name(entry.key)
                 .or_else(|| survey.name(node.limiter(), entry.key));
             let name = name.filter(|_| has_names);
-            let tier = entry
-                .tier
-                .strip_prefix(&scan.scope.rule)
-                .and_then(|rest| rest.strip_prefix('/'));
+            let suffix = entry.tier.strip_prefix(&scan.scope.rule);
+            let tier = suffix.and_then(|rest| rest.strip_prefix('/'));
             Some(UsageRow {
                 rule: scan.scope.rule.clone(),
                 client: client_column(&*node, rule, entry.key, name.as_deref()),

@@ -164,11 +164,8 @@ fn deduplicate_hits(parts: &mut [SourceRow], counts: &mut impl Iterator<Item = R
     }
     let sum = |rows: &[(usize, u64)]| rows.iter().map(|(_, hits)| hits).sum::<u64>();
     for [limits, meters] in by_replica.into_values() {
-        for (at, hits) in if sum(&limits) > sum(&meters) {
-            limits
-        } else {
-            meters
-        } {
+        let prefers_limits = sum(&limits) > sum(&meters);
+        for (at, hits) in if prefers_limits { limits } else { meters } {
             parts[at].hits += hits;
         }
     }

@@ -24,10 +24,8 @@ pub(super) const GOSSIP: &[Metric<Metrics>] = &[
         &["direction"],
         "Gossip bytes sent and received, including encryption overhead",
         |it, to| {
-            to.each(&[
-                ("received", it.gossip.bytes_received),
-                ("sent", it.gossip.bytes_sent),
-            ]);
+            let stats = &it.gossip;
+            to.each(&[("received", stats.bytes_received), ("sent", stats.bytes_sent)]);
         },
     ),
     counter(
