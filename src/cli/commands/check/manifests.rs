@@ -101,11 +101,7 @@ fn find_files(directory: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()>
 }
 
 fn count(report: &ManifestReport, result: CheckResult) -> usize {
-    report
-        .objects
-        .iter()
-        .filter(|object| object.result == result)
-        .count()
+    report.objects.iter().filter(|it| it.result == result).count()
 }
 
 fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {

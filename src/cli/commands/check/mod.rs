@@ -126,12 +126,9 @@ fn check(args: &CheckArgs) -> CheckResult {
             warnings.extend(loaded.config.expired_keys(&loaded.layer, wall_clock()));
             let mut errors = Vec::new();
             if is_local {
-                let HostCheck {
-                    errors: faults,
-                    warnings: notes,
-                } = HostCheck::run(&loaded);
-                warnings.extend(notes);
-                errors = faults;
+                let host = HostCheck::run(&loaded);
+                warnings.extend(host.warnings);
+                errors = host.errors;
             }
             CheckResult {
                 config: Some(loaded.config),

@@ -37,11 +37,8 @@ pub(super) async fn change(
     if !change.is_counted {
         print_err("note: this client has no usage yet; `weir limits top` shows the names of active clients");
     }
-    if let Some(previous) = change
-        .previous
-        .as_ref()
-        .filter(|it| !it.windows.is_empty() && current.until.is_some())
-    {
+    let previous = change.previous.as_ref();
+    if let Some(previous) = previous.filter(|it| !it.windows.is_empty() && current.until.is_some()) {
         let limits = units.format_limits(&previous.rule, &previous.windows);
         print_err(format_args!(
             "note: the previous override ({limits}) will not be restored when this one expires"

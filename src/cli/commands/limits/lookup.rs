@@ -21,10 +21,7 @@ fn next_outcome(view: &ClientReport) -> String {
         );
     }
     let is = |window: &ClientWindowView, period: &str| window.counted.period.as_deref() == Some(period);
-    let blockers = view
-        .windows
-        .iter()
-        .filter(|window| !window.admits && !window.shadow);
+    let blockers = view.windows.iter().filter(|it| !it.admits && !it.shadow);
     let Some(blocker) = blockers.max_by_key(|window| (is(window, "ban"), window.reset_seconds)) else {
         return format!("The next request from {name} will be admitted.");
     };
@@ -34,10 +31,8 @@ fn next_outcome(view: &ClientReport) -> String {
     if is(blocker, "ban") {
         return format!("{name} is banned by rule \"{rule}\"{key} for another {time}.");
     }
-    let has_queue = view
-        .windows
-        .iter()
-        .any(|window| is(window, "queue") && window.counted.rule == blocker.counted.rule);
+    let mut windows = view.windows.iter();
+    let has_queue = windows.any(|window| is(window, "queue") && window.counted.rule == blocker.counted.rule);
     let queue = if has_queue {
         " Its requests may wait in the rule's queue."
     } else {
@@ -107,21 +102,17 @@ pub(super) fn format_client(view: &ClientReport, units: &Units) -> String {
             true => format!("{}, shadow", window.mode),
             false => window.mode.to_string(),
         };
-        table.add_row(
-            [
-                counted.rule.clone().unwrap_or_default()
-                    + &distinct_key(view, counted).map_or_else(String::new, |key| format!(" ({key})")),
-                format_usage(counted, units),
-                counted.remaining.map_or(String::new(), number),
-                reset_cell(
-                    counted,
-                    format_duration(Duration::from_secs(window.reset_seconds)),
-                ),
-                mode,
-                nodes.join(", "),
-            ]
-            .map(|cell| sanitize(&cell).into_owned()),
-        );
+        let key = distinct_key(view, counted).map_or_else(String::new, |key| format!(" ({key})"));
+        let reset = format_duration(Duration::from_secs(window.reset_seconds));
+        let cells = [
+            counted.rule.clone().unwrap_or_default() + &key,
+            format_usage(counted, units),
+            counted.remaining.map_or(String::new(), number),
+            reset_cell(counted, reset),
+            mode,
+            nodes.join(", "),
+        ];
+        table.add_row(cells.map(|cell| sanitize(&cell).into_owned()));
     }
     out.push_str(&table_text(&table));
     out
