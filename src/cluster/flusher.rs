@@ -33,11 +33,8 @@ impl Flusher {
         let state = Arc::clone(&self.state);
         async move {
             // An error means that the gossip thread has stopped, so there is nothing to wait for.
-            let _ = state
-                .flushed_ticket
-                .subscribe()
-                .wait_for(|flushed| *flushed >= ticket)
-                .await;
+            let mut tickets = state.flushed_ticket.subscribe();
+            let _ = tickets.wait_for(|flushed| *flushed >= ticket).await;
         }
     }
 

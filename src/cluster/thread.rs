@@ -224,10 +224,8 @@ impl GossipThread {
                 error!(%reason, "the gossip thread has stopped");
             }
         };
-        std::thread::Builder::new()
-            .name("weir-gossip".to_owned())
-            .spawn(body)
-            .map_err(ClusterError::Thread)?;
+        let builder = std::thread::Builder::new().name("weir-gossip".to_owned());
+        builder.spawn(body).map_err(ClusterError::Thread)?;
         Ok(handle)
     }
 
@@ -266,13 +264,8 @@ impl GossipThread {
         let seed = rand::rngs::StdRng::from_os_rng().next_u64();
         let receiver = Receiver::new(Arc::clone(&transport), &me);
         let message_bytes = self.datagram_bytes.saturating_sub(Envelope::OVERHEAD_BYTES);
-        let clients = ClientDriver::new(
-            &me,
-            Arc::clone(&limiter),
-            message_bytes,
-            channels.older,
-            channels.inquiries,
-        );
+        let (older, inquiries) = (channels.older, channels.inquiries);
+        let clients = ClientDriver::new(&me, Arc::clone(&limiter), message_bytes, older, inquiries);
         let mut replication = Replication::new(me, Arc::clone(limiter.counters()), self.replication, seed);
         replication.set_bounded(Arc::clone(escrow.shares()));
         replication.set_confirmation_patience(self.confirmation_wait);
@@ -338,13 +331,10 @@ fn restore_rows(
 fn replication_config(config: &Config) -> ReplicationConfig {
     let overhead = Envelope::OVERHEAD_BYTES + fragment::FRAME_HEADER.len();
     let default = ReplicationConfig::default();
+    let payload_bytes = config.sync.datagram_bytes.saturating_sub(overhead);
     ReplicationConfig {
         tick: config.sync.tick,
-        frame_bytes_max: config
-            .sync
-            .datagram_bytes
-            .saturating_sub(overhead)
-            .min(FRAME_BYTES_SENT_MAX),
+        frame_bytes_max: payload_bytes.min(FRAME_BYTES_SENT_MAX),
         significance: config.sync.significance,
         min_replicas: config.sync.min_replicas,
         max_clock_skew: config.sync.max_clock_skew,

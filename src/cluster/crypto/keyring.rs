@@ -89,9 +89,8 @@ impl Keyring {
         if keys.is_empty() {
             return Err(KeyringError::Empty);
         }
-        Ok(Self {
-            keys: keys.into_iter().map(|(_, key)| key).collect(),
-        })
+        let keys = keys.into_iter().map(|(_, key)| key).collect();
+        Ok(Self { keys })
     }
 
     /// Returns the keys, starting with the one that encrypts.
@@ -102,9 +101,8 @@ impl Keyring {
 }
 
 fn parse_key(content: &str, line: usize) -> Result<GossipKey, KeyringError> {
-    let bytes = STANDARD
-        .decode(content)
-        .map_err(|_| KeyringError::NotBase64 { line })?;
+    let decoded = STANDARD.decode(content);
+    let bytes = decoded.map_err(|_| KeyringError::NotBase64 { line })?;
     let length = bytes.len();
     match bytes.try_into() {
         Ok(key) => Ok(GossipKey(key)),

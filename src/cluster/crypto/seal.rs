@@ -170,11 +170,8 @@ impl Envelope {
                 let (id, nonce) = header
                     .split_at_checked(KEY_ID_BYTES)
                     .ok_or(DecryptError::TooShort)?;
-                let key = keys
-                    .iter()
-                    .find(|key| key.id == id)
-                    .ok_or(DecryptError::UnknownKey)?;
-                key.decrypt(nonce, sealed)
+                let key = keys.iter().find(|key| key.id == id);
+                key.ok_or(DecryptError::UnknownKey)?.decrypt(nonce, sealed)
             }
             (Protection::Plain { .. }, VERSION_ENCRYPTED) | (Protection::Encrypted(_), VERSION_PLAIN) => {
                 Err(DecryptError::ProtectionMismatch)

@@ -70,9 +70,8 @@ impl PeerResolver {
             let result = resolve(&resolver, &query, &mut targets);
             let result = timeout(limit, result).await;
             let timed_out = || {
-                Err(ResolveError::Failed(format!(
-                    "DNS query timed out after {limit:?}"
-                )))
+                let message = format!("DNS query timed out after {limit:?}");
+                Err(ResolveError::Failed(message))
             };
             (index, result.unwrap_or_else(|_| timed_out()))
         }
@@ -121,12 +120,9 @@ async fn resolve(
             let failed = failed.filter(|error| *error != ResolveError::NoRecords);
             if !targets.is_empty() {
                 *known = targets;
+                let addresses = known.iter().flat_map(|target| &target.addresses);
                 return Ok(ResolvedPeers {
-                    addresses: known
-                        .iter()
-                        .flat_map(|target| &target.addresses)
-                        .copied()
-                        .collect(),
+                    addresses: addresses.copied().collect(),
                     partial_error: failed.map(|error| error.to_string()),
                 });
             }
@@ -158,12 +154,9 @@ async fn host_addresses(
 ) -> Result<ResolvedPeers, ResolveError> {
     let known: Vec<IpAddr> = known.iter().map(SocketAddr::ip).collect();
     let found = look_up(resolver, host, &known).await?;
+    let ips = found.addresses.into_iter();
     Ok(ResolvedPeers {
-        addresses: found
-            .addresses
-            .into_iter()
-            .map(|ip| SocketAddr::new(ip, port))
-            .collect(),
+        addresses: ips.map(|ip| SocketAddr::new(ip, port)).collect(),
         partial_error: found.error,
     })
 }

@@ -136,8 +136,7 @@ impl Scheduler {
     pub(super) fn handle_live_peers(&mut self, live: impl IntoIterator<Item = SocketAddr>, now: Duration) {
         let had_peers = !self.live_peers.is_empty();
         self.live_peers = live.into_iter().map(canonical).collect();
-        self.to_contact
-            .retain(|address| !self.live_peers.contains(address));
+        self.to_contact.retain(|it| !self.live_peers.contains(it));
         let has_peers = !self.live_peers.is_empty();
         if had_peers == has_peers {
             return;
@@ -203,18 +202,14 @@ impl Scheduler {
             return;
         };
         let outcome = match answer {
-            Ok(ResolvedPeers {
-                addresses,
-                partial_error: failed,
-            }) if !addresses.is_empty() => {
-                let mut addresses: Vec<_> = addresses.into_iter().map(canonical).collect();
+            Ok(found) if !found.addresses.is_empty() => {
+                let failed = found.partial_error;
+                let mut addresses: Vec<_> = found.addresses.into_iter().map(canonical).collect();
                 addresses.sort_unstable();
                 addresses.dedup();
                 addresses.truncate(ADDRESSES_MAX);
-                let is_alone = failed.is_none()
-                    && addresses
-                        .iter()
-                        .all(|address| self.local_addresses.contains(address));
+                let is_alone =
+                    failed.is_none() && addresses.iter().all(|it| self.local_addresses.contains(it));
                 source.alone_answers = if is_alone {
                     source.alone_answers.saturating_add(1)
                 } else {
@@ -296,10 +291,8 @@ impl Scheduler {
     }
 
     fn lists_only_self(&self, source: &PeerSource) -> bool {
-        let is_own = source
-            .addresses
-            .iter()
-            .all(|address| self.local_addresses.contains(address));
+        let mut addresses = source.addresses.iter();
+        let is_own = addresses.all(|address| self.local_addresses.contains(address));
         is_own && (source.is_address || source.alone_answers >= ALONE_ANSWERS)
     }
 
@@ -337,9 +330,8 @@ impl Scheduler {
 
     fn queue_contacts(&mut self, index: usize) {
         let addresses = self.sources.get(index).map(|source| &source.addresses);
+        let addresses = addresses.into_iter().flatten();
         let unknown = addresses
-            .into_iter()
-            .flatten()
             .filter(|address| !self.local_addresses.contains(address) && !self.live_peers.contains(address));
         self.to_contact.extend(unknown);
     }
@@ -353,9 +345,8 @@ impl Scheduler {
         };
         let pause = if nodes == 1 {
             let (first, longest) = SEARCH_BACKOFF;
-            let full = first
-                .saturating_mul(1 << source.lookup_count.min(10))
-                .min(longest);
+            let factor = 1 << source.lookup_count.min(10);
+            let full = first.saturating_mul(factor).min(longest);
             full.mul_f64(rng.random_range(0.75..=1.0))
         } else {
             let (shortest, longest) = REFRESH_INTERVAL;
@@ -372,10 +363,8 @@ impl PeerSource {
     fn query_variant(&self) -> (CacheBypassFlags, bool) {
         let lookup = self.lookup_count % VARIANT_CYCLE;
         let current = QUERY_VARIANTS.iter().rev().find(|(begins, ..)| *begins <= lookup);
-        current.map_or(
-            (CacheBypassFlags::default(), true),
-            |(_, cache_flags, always_query_srv)| (*cache_flags, *always_query_srv),
-        )
+        let default = (CacheBypassFlags::default(), true);
+        current.map_or(default, |&(_, flags, query_srv)| (flags, query_srv))
     }
 
     fn status(&self) -> DnsNameStatus {

@@ -103,10 +103,8 @@ impl Discovery {
             }
             self.publish();
             let longest = now.saturating_add(SLEEP_MAX);
-            let deadline = self
-                .scheduler
-                .poll_timeout()
-                .map_or(longest, |deadline| deadline.min(longest));
+            let next_lookup = self.scheduler.poll_timeout();
+            let deadline = next_lookup.map_or(longest, |deadline| deadline.min(longest));
             tokio::select! {
                 () = clock.sleep_until(deadline) => {}
                 Ok(()) = view.changed() => {

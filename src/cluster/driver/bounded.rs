@@ -134,11 +134,8 @@ impl EscrowDriver {
     fn publish(&mut self) {
         let membership = &self.membership;
         let send = |published: &mut u64, version, key, text: &dyn Fn() -> String| {
-            let is_sent = version != *published
-                && membership
-                    .try_send(MembershipCommand::Publish(key, text()))
-                    .is_ok();
-            if is_sent {
+            let command = || MembershipCommand::Publish(key, text());
+            if version != *published && membership.try_send(command()).is_ok() {
                 *published = version;
             }
         };

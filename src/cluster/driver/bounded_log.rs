@@ -44,11 +44,8 @@ pub(crate) enum ShareNotice {
 impl ShareLog {
     /// Returns notices for the conditions in `status` that have not been logged yet.
     pub(crate) fn update(&mut self, status: &EscrowStatus) -> Vec<ShareNotice> {
-        let mut notices: Vec<_> = status
-            .periods
-            .iter()
-            .filter_map(|period| self.update_period(period))
-            .collect();
+        let periods = status.periods.iter();
+        let mut notices: Vec<_> = periods.filter_map(|it| self.update_period(it)).collect();
         let in_use =
             |logged: &LoggedPeriod| status.periods.iter().any(|status| status.period == logged.period);
         self.without_share.retain(in_use);
@@ -63,10 +60,7 @@ impl ShareLog {
     /// is logged again only for a later window with a different reason.
     fn update_period(&mut self, status: &PeriodStatus) -> Option<ShareNotice> {
         let period = status.period;
-        let logged = self
-            .without_share
-            .iter()
-            .position(|logged| logged.period == period);
+        let logged = self.without_share.iter().position(|it| it.period == period);
         if let Some(members) = status.divisor {
             self.without_share.remove(logged?);
             return Some(ShareNotice::ShareRestored { period, members });

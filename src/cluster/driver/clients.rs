@@ -103,16 +103,11 @@ impl ClientDriver {
         replication: &mut Replication,
         now: Now,
     ) {
-        let Some(SurveyMessage {
-            peer,
-            id,
-            is_reply: is_answer,
-            bytes,
-        }) = self.sync.handle_message(from, bytes, now)
-        else {
+        let Some(message) = self.sync.handle_message(from, bytes, now) else {
             return;
         };
-        if !is_answer && bytes.is_empty() {
+        let (peer, id, bytes) = (message.peer, message.id, message.bytes);
+        if !message.is_reply && bytes.is_empty() {
             if let Some(versions) = replication.push_all(now) {
                 let frame = Frame {
                     sender: replication.me().clone(),
@@ -122,26 +117,21 @@ impl ClientDriver {
                 let question = SurveyQuery::default();
                 self.send_answer(&PeerQuery { question, peer, id }, codec::encode(&frame));
             }
-        } else if !is_answer {
+        } else if !message.is_reply {
             if let Some(question) = SurveyQuery::decode(&bytes) {
                 let _ = self.queries.try_send(PeerQuery { question, peer, id });
             }
         } else if let Some(survey) = self.surveys.get_mut(&id)
-            && let Some(at) = survey
-                .unanswered
-                .iter()
-                .position(|(replica, _)| peer.is_replica(replica))
+            && let Some(at) = survey.unanswered.iter().position(|it| peer.is_replica(&it.0))
         {
             if survey.question.is_empty() {
                 if let Ok(Body::Digest(versions)) = codec::decode(&bytes).map(|frame| frame.body) {
-                    survey
-                        .pending_barriers
-                        .push((survey.unanswered.swap_remove(at).0, versions));
+                    let replica = survey.unanswered.swap_remove(at).0;
+                    survey.pending_barriers.push((replica, versions));
                 }
             } else if let Some(answer) = PeerReply::decode(&bytes) {
-                survey
-                    .replies
-                    .push((survey.unanswered.swap_remove(at).0, SurveyReply::Answered(answer)));
+                let replica = survey.unanswered.swap_remove(at).0;
+                survey.replies.push((replica, SurveyReply::Answered(answer)));
             }
         }
     }
@@ -153,9 +143,8 @@ impl ClientDriver {
             let held = survey
                 .pending_barriers
                 .extract_if(.., |(_, versions)| versions.entries.iter().all(is_held));
-            survey
-                .replies
-                .extend(held.map(|(replica, _)| (replica, SurveyReply::Answered(PeerReply::default()))));
+            let replies = held.map(|(replica, _)| (replica, SurveyReply::Answered(PeerReply::default())));
+            survey.replies.extend(replies);
         }
     }
 
@@ -213,16 +202,11 @@ impl ClientDriver {
         for (_, mut survey) in self.surveys.extract_if(is_over) {
             let silent = survey.unanswered.into_iter().map(|(replica, _)| replica);
             let silent = silent.chain(survey.pending_barriers.into_iter().map(|(replica, _)| replica));
-            survey
-                .replies
-                .extend(silent.map(|replica| (replica, SurveyReply::TimedOut)));
+            let timed_out = silent.map(|replica| (replica, SurveyReply::TimedOut));
+            survey.replies.extend(timed_out);
             let _ = survey.done.send(survey.replies);
         }
-        for (id, survey) in self
-            .surveys
-            .iter_mut()
-            .filter(|(_, survey)| survey.retry_at <= now)
-        {
+        for (id, survey) in self.surveys.iter_mut().filter(|(_, it)| it.retry_at <= now) {
             survey.retry_at = now + RETRY_INTERVAL;
             for (_, peer) in &survey.unanswered {
                 self.sync.send_survey(SurveyMessage {

@@ -320,11 +320,10 @@ impl Driver {
             }
             DriverCommand::SnapshotRows(from, reply) => {
                 let now = self.clock.now().wall;
-                let _ =
-                    reply.send(
-                        self.replication
-                            .kept_rows(from, SNAPSHOT_BATCH, SNAPSHOT_WINDOW_MIN, now),
-                    );
+                let rows = self
+                    .replication
+                    .kept_rows(from, SNAPSHOT_BATCH, SNAPSHOT_WINDOW_MIN, now);
+                let _ = reply.send(rows);
             }
             DriverCommand::Leave(acknowledged) => {
                 let now = self.clock.now();

@@ -39,10 +39,8 @@ impl ClusterHandle {
     pub async fn exchange_history(&self, for_report: bool) -> Result<Vec<ReplicaId>, ClusterError> {
         let texts = self.query(&self.membership, MembershipCommand::Histories).await?;
         let (members, now) = (self.members(), wall_clock());
-        let me = members
-            .iter()
-            .find(|member| member.is_self)
-            .map(|member| &member.replica);
+        let me = members.iter().find(|member| member.is_self);
+        let me = me.map(|member| &member.replica);
         let (own, others): (Vec<_>, Vec<_>) = texts.into_iter().partition(|(replica, _)| Some(replica) == me);
         let published = own.into_iter().find_map(|(_, text)| text);
         let others = others
@@ -55,26 +53,19 @@ impl ClusterHandle {
             for (_, other) in others.iter().filter(|(replica, _)| synced.contains(replica)) {
                 history.merge_coverage(other);
             }
-            synced
-                .iter()
-                .copied()
-                .chain(me)
-                .for_each(|replica| history.record_synced(replica, now));
+            let replicas = synced.iter().copied().chain(me);
+            replicas.for_each(|replica| history.record_synced(replica, now));
             history.compact(now);
         };
         let has_changes = {
             let mut history = self.history();
-            others
-                .iter()
-                .for_each(|(_, other)| history.merge_losses(other, now));
+            others.iter().for_each(|it| history.merge_losses(&it.1, now));
             self.record_losses(&mut history, &members, now);
             merge(&mut history, &[]);
             let live = members.iter().filter(|member| member.live);
             let mut best_case = history.clone();
-            merge(
-                &mut best_case,
-                &live.map(|member| &member.replica).collect::<Vec<_>>(),
-            );
+            let live = live.map(|member| &member.replica).collect::<Vec<_>>();
+            merge(&mut best_case, &live);
             best_case != *history && !history.meters.is_empty()
         };
         let mut replies = Vec::new();
@@ -82,9 +73,8 @@ impl ClusterHandle {
             let command = |reply| DriverCommand::Survey(None, reply);
             replies = self.query(&self.driver, command).await?;
         }
-        let (synced, missing): (Vec<_>, Vec<_>) = replies
-            .iter()
-            .partition(|it| matches!(it.1, SurveyReply::Answered(_)));
+        let is_answered = |(_, reply): &&(_, _)| matches!(reply, SurveyReply::Answered(_));
+        let (synced, missing): (Vec<_>, Vec<_>) = replies.iter().partition(is_answered);
         let text = {
             let mut history = self.history();
             merge(&mut history, &synced.iter().map(|it| &it.0).collect::<Vec<_>>());

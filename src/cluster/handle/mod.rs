@@ -368,10 +368,8 @@ impl ClusterHandle {
             Err(_) => LeaveOutcome::TimedOut,
         };
         let status = self.status();
-        let is_handed_over = status
-            .peers
-            .iter()
-            .any(|peer| peer.live && peer.unacknowledged == 0);
+        let mut peers = status.peers.iter();
+        let is_handed_over = peers.any(|peer| peer.live && peer.unacknowledged == 0);
         if outcome == LeaveOutcome::TimedOut && !is_handed_over {
             self.publish_unflushed().await?;
         }
@@ -406,10 +404,8 @@ impl ClusterHandle {
     /// Publishes `value` under `key` of this node's membership state.
     async fn publish(&self, key: &'static str, value: String) -> Result<(), ClusterError> {
         let command = MembershipCommand::Publish(key, value);
-        self.membership
-            .send(command)
-            .await
-            .map_err(|_| self.stopped_error())
+        let sent = self.membership.send(command).await;
+        sent.map_err(|_| self.stopped_error())
     }
 
     /// Sends a command to a `task` of the gossip thread, and waits for its reply.
@@ -419,9 +415,8 @@ impl ClusterHandle {
         command: impl FnOnce(oneshot::Sender<T>) -> C,
     ) -> Result<T, ClusterError> {
         let (reply, answer) = oneshot::channel();
-        task.send(command(reply))
-            .await
-            .map_err(|_| self.stopped_error())?;
+        let sent = task.send(command(reply)).await;
+        sent.map_err(|_| self.stopped_error())?;
         answer.await.map_err(|_| self.stopped_error())
     }
 

@@ -163,11 +163,8 @@ impl History {
 
     /// Records that `replica` was alive at `time`, and that its counts have arrived.
     pub(crate) fn record_synced(&mut self, replica: &ReplicaId, time: UnixMillis) {
-        if let Some(run) = self
-            .runs
-            .get_mut(&replica.to_string())
-            .filter(|run| run.has_gap())
-        {
+        let run = self.runs.get_mut(&replica.to_string());
+        if let Some(run) = run.filter(|run| run.has_gap()) {
             run.held = run.held.max(time);
         }
     }
@@ -260,11 +257,9 @@ impl History {
                 ));
             }
         }
+        let table_full = "a counter table was full; raise `limits.max_keys`";
         let losses = [
-            (
-                self.evicted_at,
-                "a counter table was full; raise `limits.max_keys`",
-            ),
+            (self.evicted_at, table_full),
             (self.unflushed_at, "a node stopped before a peer had its counts"),
         ];
         let losses = losses.into_iter().filter(|(at, _)| *at > window.start);

@@ -53,6 +53,7 @@ const LISTENERS_MAX: usize = 16;
 
 /// Encodes `attributes` as chitchat key-values.
 pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
+    let frame_version = attributes.frame_version.map(|it| it.to_string());
     let values = [
         (SEQUENCED, Some("yes".to_owned())),
         (CLIENTS, Some("1".to_owned())),
@@ -62,16 +63,12 @@ pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
         (MODE, attributes.mode.map(|mode| mode.to_string())),
         (ADMIN, attributes.admin.map(|address| address.to_string())),
         (LISTEN, Some(listen_value(&attributes.listen))),
-        (
-            FRAME_VERSION,
-            attributes.frame_version.map(|version| version.to_string()),
-        ),
+        (FRAME_VERSION, frame_version),
         (PRESENCE, Some(presence_value(attributes.presence))),
     ];
-    values
-        .into_iter()
-        .filter_map(|(key, value)| Some((key.to_owned(), value?)))
-        .collect()
+    let values = values.into_iter();
+    let present = values.filter_map(|(key, value)| Some((key.to_owned(), value?)));
+    present.collect()
 }
 
 /// Decodes attributes, except for the records, which [`super::record_cache`] parses. A missing or invalid value counts as not
@@ -82,15 +79,13 @@ pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> At
         short.unwrap_or_default().to_owned()
     };
     let listen = value(LISTEN).unwrap_or_default().split(',');
+    let listen = listen.take(LISTENERS_MAX);
     Attributes {
         version: text(VERSION),
         config_digest: text(CONFIG_DIGEST),
         mode: value(MODE).and_then(|text| text.parse().ok()),
         admin: value(ADMIN).and_then(|text| text.parse().ok()),
-        listen: listen
-            .take(LISTENERS_MAX)
-            .filter_map(|text| text.parse().ok())
-            .collect(),
+        listen: listen.filter_map(|text| text.parse().ok()).collect(),
         frame_version: value(FRAME_VERSION).and_then(|text| text.parse().ok()),
         presence: match value(PRESENCE) {
             Some("leaving") => Presence::Leaving,
@@ -103,9 +98,8 @@ pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> At
 
 /// Decodes the [`CREDENTIALS`] value.
 pub(crate) fn read_credentials(value: &str) -> Option<String> {
-    (1..=TEXT_BYTES_MAX)
-        .contains(&value.len())
-        .then(|| value.to_owned())
+    let is_valid = (1..=TEXT_BYTES_MAX).contains(&value.len());
+    is_valid.then(|| value.to_owned())
 }
 
 /// Encodes the [`LISTEN`] value, with at most as many addresses as peers accept.

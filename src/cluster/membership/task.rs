@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use chitchat::{
-    ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ListenerHandle, spawn_chitchat,
+    Chitchat, ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ListenerHandle,
+    spawn_chitchat,
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use weir_config::identity_keys_differ;
@@ -131,27 +132,25 @@ impl Membership {
         (clock, bypass): (Clock, FilterBypass),
     ) -> Result<Self, MembershipStopped> {
         let published = attributes::to_key_values(&config.attributes);
-        let handle = spawn_chitchat(chitchat_config(&config), published, &transport)
-            .await
-            .map_err(MembershipStopped)?;
+        let spawned = spawn_chitchat(chitchat_config(&config), published, &transport).await;
+        let handle = spawned.map_err(MembershipStopped)?;
         transport.limit_members(handle.chitchat());
         let changed = Arc::new(Notify::new());
         let wake = Arc::clone(&changed);
-        let _listeners = handle
-            .with_chitchat(|chitchat| {
-                // Changes of these keys must not wait for the next periodic refresh.
-                let urgent = [
-                    attributes::MODE,
-                    attributes::ROSTER,
-                    attributes::HANDOFF,
-                    attributes::LIMITS,
-                ];
-                urgent.map(|key| {
-                    let wake = Arc::clone(&wake);
-                    chitchat.subscribe_event(key, move |_| wake.notify_one())
-                })
+        let subscribe = |chitchat: &mut Chitchat| {
+            // Changes of these keys must not wait for the next periodic refresh.
+            let urgent = [
+                attributes::MODE,
+                attributes::ROSTER,
+                attributes::HANDOFF,
+                attributes::LIMITS,
+            ];
+            urgent.map(|key| {
+                let wake = Arc::clone(&wake);
+                chitchat.subscribe_event(key, move |_| wake.notify_one())
             })
-            .await;
+        };
+        let _listeners = handle.with_chitchat(subscribe).await;
         let announced = ModeAnnouncement::of(*channels.mode.borrow());
         let restored = LimitChanges::clone(&channels.limits.borrow());
         let mut membership = Self {
@@ -183,10 +182,7 @@ impl Membership {
 
     /// Handles commands and membership changes until this node has departed.
     pub(crate) async fn run(mut self) -> Result<(), MembershipStopped> {
-        let mut live_nodes = self
-            .chitchat
-            .with_chitchat(|chitchat| chitchat.live_nodes_watcher())
-            .await;
+        let mut live_nodes = self.chitchat.with_chitchat(|it| it.live_nodes_watcher()).await;
         let mut interval = tokio::time::interval(REFRESH_INTERVAL);
         let stopped = self.chitchat.termination_watcher();
         tokio::pin!(stopped);
@@ -245,26 +241,22 @@ impl Membership {
 
     async fn refresh(&mut self) {
         let records = &mut self.records;
-        let (sightings, unready) = self
-            .chitchat
-            .with_chitchat(|chitchat| {
-                let bounded =
-                    |text: &str| (text.len() <= attributes::PROBLEMS_BYTES_MAX).then(|| text.to_owned());
-                self.channels
-                    .problems
-                    .send_replace(live_values(chitchat, attributes::PROBLEMS, bounded));
-                let digests = live_values(chitchat, attributes::CREDENTIALS, attributes::read_credentials);
-                self.channels.credentials.send_replace(digests);
-                let current = live_values(chitchat, attributes::CLIENTS, |_| Some(()));
-                let all = live_values(chitchat, attributes::VERSION, |_| Some(())).into_keys();
-                let legacy = all.filter(|replica| !current.contains_key(replica));
-                self.channels.legacy_replicas.store(Arc::new(legacy.collect()));
-                (
-                    read_members(chitchat, records),
-                    live_values(chitchat, attributes::READY, attributes::read_ready),
-                )
-            })
-            .await;
+        let read = |chitchat: &mut Chitchat| {
+            let bounded =
+                |text: &str| (text.len() <= attributes::PROBLEMS_BYTES_MAX).then(|| text.to_owned());
+            let problems = live_values(chitchat, attributes::PROBLEMS, bounded);
+            self.channels.problems.send_replace(problems);
+            let digests = live_values(chitchat, attributes::CREDENTIALS, attributes::read_credentials);
+            self.channels.credentials.send_replace(digests);
+            let current = live_values(chitchat, attributes::CLIENTS, |_| Some(()));
+            let all = live_values(chitchat, attributes::VERSION, |_| Some(())).into_keys();
+            let legacy = all.filter(|replica| !current.contains_key(replica));
+            self.channels.legacy_replicas.store(Arc::new(legacy.collect()));
+            let members = read_members(chitchat, records);
+            let unready = live_values(chitchat, attributes::READY, attributes::read_ready);
+            (members, unready)
+        };
+        let (sightings, unready) = self.chitchat.with_chitchat(read).await;
         let mut view = self.table.view(sightings, self.clock.monotonic());
         view.lacking = unready;
         view.malformed_records = self.records.malformed();
@@ -344,10 +336,7 @@ impl Membership {
         let previous = self.channels.limits.send_replace(Arc::new(changes));
         let changes = Arc::clone(&self.channels.limits.borrow());
         self.limiter.amend(changes.amendments(self.clock.now().wall));
-        for (rule, change) in changes
-            .iter()
-            .filter(|(rule, change)| !previous.knows(rule, change))
-        {
+        for (rule, change) in changes.iter().filter(|(rule, it)| !previous.knows(rule, it)) {
             let windows = change.windows.as_ref();
             let windows = windows.map(|windows| windows.iter().map(ToString::to_string).collect::<Vec<_>>());
             let windows = windows.map_or_else(|| "as configured".to_owned(), |windows| windows.join(", "));
@@ -427,11 +416,8 @@ impl Membership {
         let view = self.channels.view.borrow();
         // Behind NAT, a receipt can come from an address that no member advertises.
         let stays = |address| {
-            let mut members = view
-                .members
-                .iter()
-                .filter(|member| member.address == address)
-                .peekable();
+            let members = view.members.iter();
+            let mut members = members.filter(|member| member.address == address).peekable();
             members.peek().is_none() || members.any(Member::is_staying_peer)
         };
         !view.members.iter().any(Member::is_staying_peer) || self.receipts.any(stays)

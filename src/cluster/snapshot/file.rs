@@ -131,10 +131,8 @@ impl SnapshotFile {
     /// Returns the existing files whose names begin with the name of this one, sorted.
     pub(super) fn with_any_suffix(&self) -> Vec<Self> {
         let start = self.path.file_name().unwrap_or_default().to_string_lossy();
-        let entries = fs::read_dir(parent_dir(&self.path))
-            .into_iter()
-            .flatten()
-            .flatten();
+        let directory = fs::read_dir(parent_dir(&self.path));
+        let entries = directory.into_iter().flatten().flatten();
         let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
         let suffixes: BTreeSet<_> = names
             .filter_map(|name| Some(name.strip_prefix(&*start)?.to_owned()))
@@ -156,11 +154,8 @@ impl SnapshotFile {
         let path = self.temp_path();
         remove_if_present(&path)?;
         // Create a new file, so that no link can redirect the write.
-        OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(path)
+        let mut options = OpenOptions::new();
+        options.write(true).create_new(true).mode(0o600).open(path)
     }
 
     /// Syncs the temporary file, and renames it.
@@ -249,9 +244,7 @@ pub(super) fn remove_if_present(path: &Path) -> io::Result<()> {
 }
 
 fn parent_dir(path: &Path) -> &Path {
-    let parent_dir = path
-        .parent()
-        .filter(|parent_dir| !parent_dir.as_os_str().is_empty());
+    let parent_dir = path.parent().filter(|it| !it.as_os_str().is_empty());
     parent_dir.unwrap_or(Path::new("."))
 }
 

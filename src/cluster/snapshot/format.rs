@@ -120,9 +120,8 @@ pub(super) fn verify_checksum(
     length: u64,
     key: &hmac::Key,
 ) -> Result<(), SnapshotError> {
-    let mut remaining = length
-        .checked_sub(CHECKSUM_BYTES as u64)
-        .ok_or(SnapshotError::Strange)?;
+    let signed = length.checked_sub(CHECKSUM_BYTES as u64);
+    let mut remaining = signed.ok_or(SnapshotError::Strange)?;
     let mut checksum = hmac::Context::with_key(key);
     let mut buffer = vec![0; 1 << 16];
     while remaining > 0 {

@@ -120,13 +120,10 @@ impl SnapshotStore {
 
     pub(crate) fn problems(&self, now: UnixMillis) -> Vec<Problem> {
         let state = self.state().clone();
-        let hung = state
-            .writing_since
-            .filter(|since| now.since(*since) > WRITE_TIME_MAX);
+        let hung = state.writing_since.filter(|at| now.since(*at) > WRITE_TIME_MAX);
         let hung = hung.map(|since| format!("the write that began at {since} has not finished"));
-        let failed = hung
-            .or(state.write_error)
-            .map(|why| Problem::SnapshotWriteFailed { why });
+        let failed = hung.or(state.write_error);
+        let failed = failed.map(|why| Problem::SnapshotWriteFailed { why });
         let unreadable = state.unreadable.into_iter().next();
         let unreadable = unreadable.map(|file| Problem::SnapshotUnreadable {
             file: file.path.display().to_string(),

@@ -55,10 +55,8 @@ impl SnapshotWriter {
     /// Writes a snapshot every `interval`. Never returns.
     pub async fn run(&self, interval: Duration, clock: impl Fn() -> UnixMillis) {
         loop {
-            if tokio::time::timeout(interval, self.requested.notified())
-                .await
-                .is_ok()
-            {
+            let requested = tokio::time::timeout(interval, self.requested.notified());
+            if requested.await.is_ok() {
                 tokio::time::sleep(REQUEST_DELAY).await;
             }
             self.write(clock()).await;
@@ -122,11 +120,8 @@ impl SnapshotWriter {
         let mut drafts = run_blocking(move || Drafts::new(&store, &head)).await?;
         let mut next = Some(0);
         while let Some(from) = next {
-            let (rows, next_slot) = self
-                .cluster
-                .snapshot_rows(from)
-                .await
-                .map_err(|error| SnapshotError::Stopped(error.to_string()))?;
+            let batch = self.cluster.snapshot_rows(from).await;
+            let (rows, next_slot) = batch.map_err(|error| SnapshotError::Stopped(error.to_string()))?;
             next = next_slot;
             if !rows.is_empty() {
                 drafts = run_blocking(move || drafts.add(rows).map(|()| drafts)).await?;
@@ -138,9 +133,8 @@ impl SnapshotWriter {
             let written = drafts.all.commit()?;
             store.write_clients(&limiter)?;
             if written.is_full {
-                return Err(io::Error::other(
-                    "the snapshot reached its maximum size, so some counters were omitted",
-                ));
+                let problem = "the snapshot reached its maximum size, so some counters were omitted";
+                return Err(io::Error::other(problem));
             }
             store.write_history(&history, now).map(|()| written)
         })

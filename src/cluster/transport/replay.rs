@@ -187,9 +187,7 @@ impl ReplayGuard {
             return ReplayDecision::skip(self.handle_handshake(stamp.incarnation, from, handshake, now, rng));
         }
         let window = self.senders.get_mut(&stamp.incarnation);
-        let proof_age = window
-            .as_ref()
-            .map_or(Duration::MAX, |window| window.proof_age(now));
+        let proof_age = window.as_ref().map_or(Duration::MAX, |it| it.proof_age(now));
         let is_accepted = if let Some(window) = window.filter(|_| proof_age <= PROOF_AGE_MAX) {
             if !window.accept(stamp.sequence) {
                 self.rejected.replayed += 1;
@@ -203,10 +201,8 @@ impl ReplayGuard {
         // To prevent amplification, a datagram shorter than a handshake triggers none. Every real peer soon sends a longer
         // one.
         let may_challenge = proof_age >= PROOF_RENEW_AGE && plaintext.len() >= ReplayHandshake::BYTES;
-        let challenge = may_challenge
-            .then(|| self.challenge(stamp.incarnation, from, now, rng))
-            .flatten();
-        let reply = challenge.map(|challenge| ReplayHandshake {
+        let challenge = may_challenge.then(|| self.challenge(stamp.incarnation, from, now, rng));
+        let reply = challenge.flatten().map(|challenge| ReplayHandshake {
             response: 0,
             recent_after: 0,
             challenge,
@@ -288,13 +284,11 @@ impl ReplayGuard {
         }
         let window = self.senders.get(&incarnation);
         let is_known = window.is_some_and(|window| window.proof_age(now) < PROOF_RENEW_AGE);
-        let challenge = (!is_known)
-            .then(|| self.challenge(incarnation, from, now, rng))
-            .flatten();
+        let challenge = (!is_known).then(|| self.challenge(incarnation, from, now, rng));
         Some(ReplayHandshake {
             response: handshake.challenge,
             recent_after: self.sent.delayed,
-            challenge: challenge.unwrap_or(0),
+            challenge: challenge.flatten().unwrap_or(0),
         })
     }
 

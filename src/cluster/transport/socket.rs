@@ -296,13 +296,8 @@ impl Receiver {
         if let Some(pending) = self.guard.next_verified() {
             let plaintext = self.datagram.get_mut(..pending.plaintext.len())?;
             plaintext.copy_from_slice(&pending.plaintext);
-            return Some(decode(
-                plaintext,
-                pending.from,
-                &mut self.reassembly,
-                counters,
-                now,
-            ));
+            let received = decode(plaintext, pending.from, &mut self.reassembly, counters, now);
+            return Some(received);
         }
         let socket = &self.transport.socket;
         let received = socket.try_io(Interest::READABLE, |socket| socket.recv_from(&mut self.datagram));
