@@ -15,15 +15,9 @@ pub(crate) fn listening_line(config: &Config, addresses: &Addresses) -> String {
     });
     let urls = urls.collect::<Vec<_>>().join(", ");
     let urls = if urls.is_empty() { "no address yet" } else { &urls };
-    let (node, mode, admin, gossip) = (
-        &config.node_id,
-        config.sync.mode,
-        addresses.admin,
-        addresses.gossip,
-    );
-    let ratelimit = addresses
-        .ratelimit
-        .map(|address| format!(", ratelimit {address}"));
+    let (node, mode) = (&config.node_id, config.sync.mode);
+    let (admin, gossip) = (addresses.admin, addresses.gossip);
+    let ratelimit = addresses.ratelimit.map(|it| format!(", ratelimit {it}"));
     let ratelimit = ratelimit.unwrap_or_default();
     format!(
         "weir: node {node} listening on {urls}, admin http://{admin}, gossip {gossip}{ratelimit}, mode {mode}\n"
@@ -44,10 +38,8 @@ pub(super) fn first_steps(config: &Config, admin: SocketAddr) -> String {
         none if none.is_empty() => "no rate limit configured; add one with `--limit 5/minute`".to_owned(),
         limits => format!("rate limit: {}", limits.join(", ")),
     };
-    let listen = config
-        .listen
-        .first()
-        .map_or(String::new(), |one| one.address.to_string());
+    let listener = config.listen.first();
+    let listen = listener.map_or(String::new(), |one| one.address.to_string());
     // The CLI uses this address by default.
     let admin_flag = match admin.to_string() {
         usual if usual == "127.0.0.1:8001" => String::new(),

@@ -178,11 +178,8 @@ impl Gateway {
         let on_urgent = Arc::clone(startup.gossip_waker());
         let ratelimit = RatelimitService::start(&config, Arc::clone(&limiter), on_urgent, is_ready);
         let ratelimit = ratelimit.with_context(|| {
-            let address = config
-                .ratelimit
-                .listen
-                .map(|it| it.to_string())
-                .unwrap_or_default();
+            let address = config.ratelimit.listen.map(|it| it.to_string());
+            let address = address.unwrap_or_default();
             format!("cannot listen on {address} for the rate limit service")
         })?;
 
@@ -194,9 +191,7 @@ impl Gateway {
         }
         let attached = attachment.as_ref().map(|attachment| attachment.address);
         config.ratelimit.listen = ratelimit.as_ref().map(RatelimitService::address).or(attached);
-        let (standalone, seeds) = attachment
-            .map(|attachment| (attachment.service, attachment.seeds))
-            .unzip();
+        let (standalone, seeds) = attachment.map(|it| (it.service, it.seeds)).unzip();
         let ratelimit_metrics = match &standalone {
             Some(service) => Some(Arc::clone(&service.metrics)),
             None => ratelimit.as_ref().map(RatelimitService::metrics),
@@ -214,9 +209,8 @@ impl Gateway {
         let cluster = Arc::clone(node.cluster());
         // With Kubernetes, the consumers are complete only after the first reload, which publishes them.
         if objects.is_none() {
-            cluster
-                .set_credentials_digest(config.credentials_digest())
-                .await?;
+            let digest = config.credentials_digest();
+            cluster.set_credentials_digest(digest).await?;
         }
 
         let config = Arc::new(ArcSwap::from_pointee(BoundConfig::from(config)));
@@ -375,12 +369,8 @@ fn start_proxy(
     objects: Option<&KubernetesWatcher>,
 ) -> anyhow::Result<(Proxy, Arc<ProxyMetrics>)> {
     let hasher = IdentityHasher::new(config.identity_key());
-    let shared = ProxyShared::new(
-        Arc::new(config.clone()),
-        Arc::clone(startup.limiter()),
-        hasher,
-        Arc::clone(startup.gossip_waker()),
-    );
+    let (limiter, waker) = (Arc::clone(startup.limiter()), Arc::clone(startup.gossip_waker()));
+    let shared = ProxyShared::new(Arc::new(config.clone()), limiter, hasher, waker);
     let shared = match objects {
         Some(objects) => shared.with_services(objects.addresses()),
         None => shared,

@@ -171,11 +171,8 @@ fn check_addresses(config: &Config) -> Vec<FileFinding> {
 
 fn bind_warning(key: String, address: SocketAddr, error: &io::Error) -> FileFinding {
     if error.kind() != io::ErrorKind::AddrInUse {
-        return warning(
-            key,
-            format!("cannot listen on `{address}` on this host: {error}"),
-            "",
-        );
+        let problem = format!("cannot listen on `{address}` on this host: {error}");
+        return warning(key, problem, "");
     }
     let problem = format!("address `{address}` is already in use, so a new node would fail to start");
     let remedy = "stop the process that uses it, unless it is the node you are about to reload";

@@ -15,9 +15,8 @@ use crate::kubernetes::KubernetesStatus;
 /// Returns the problems that follow from `config` alone.
 pub(super) fn config_problems(config: &Config) -> Arc<Vec<Problem>> {
     let evasion = config.evasion_warning().map(|why| Problem::RuleEvadable { why });
-    let gap = config
-        .forward_auth_gap()
-        .map(|why| Problem::ForwardAuthIncomplete { why });
+    let gap = config.forward_auth_gap();
+    let gap = gap.map(|why| Problem::ForwardAuthIncomplete { why });
     Arc::new(evasion.into_iter().chain(gap).collect())
 }
 
@@ -37,13 +36,11 @@ impl ProblemSources {
     ) -> MonitorSources {
         let mut sources = MonitorSources::default();
         sources.decisions.push(Arc::clone(self.proxy.decisions()));
-        sources
-            .decisions
-            .extend(service.iter().map(|service| Arc::clone(service.decisions())));
+        let decisions = service.iter().map(|service| Arc::clone(service.decisions()));
+        sources.decisions.extend(decisions);
         sources.problem_sets.push(Arc::clone(self.proxy.problems()));
-        sources
-            .problem_sets
-            .extend(standalone.map(|standalone| standalone.problems.shared()));
+        let shared = standalone.map(|standalone| standalone.problems.shared());
+        sources.problem_sets.extend(shared);
         if let Some(service) = service {
             sources.problem_sets.push(Arc::clone(service.problems()));
             sources.service_lease_wait = Some(Box::new(move || service.envoy_lease_wait()));
@@ -61,16 +58,10 @@ impl ProblemSources {
             proxy.problems().raise_event(Problem::ProxyNotTrusted { address });
         }
         let mut problems = Vec::clone(&self.reloads.problems.load());
-        problems.extend(
-            self.reloads
-                .last_error()
-                .map(|why| Problem::ReloadRefused { why }),
-        );
-        problems.extend(
-            proxy
-                .refuses_certificates()
-                .then_some(Problem::CertificateRefused),
-        );
+        let reload_error = self.reloads.last_error();
+        problems.extend(reload_error.map(|why| Problem::ReloadRefused { why }));
+        let is_refused = proxy.refuses_certificates();
+        problems.extend(is_refused.then_some(Problem::CertificateRefused));
         problems.extend(self.kubernetes.iter().flat_map(KubernetesStatus::problems));
         let unreadable = proxy.rules_with_unreadable_costs();
         if !unreadable.is_empty() {

@@ -101,9 +101,8 @@ impl Gateway {
                     }
                     // The file is not read again, so an invalid one cannot block changes of the objects.
                     let Some(objects) = &objects else { continue };
-                    must_retry = !self
-                        .reload_with(Some(objects), &objects.cached_file_loader())
-                        .await;
+                    let cached = objects.cached_file_loader();
+                    must_retry = !self.reload_with(Some(objects), &cached).await;
                     if !must_retry {
                         self.parts.reloads.last_error.store(file_error.clone());
                     }
@@ -133,12 +132,8 @@ impl Gateway {
 
     /// Returns a watcher for the files of the last load. `before` has digests from before that load.
     async fn watch_files(&self, source: &ConfigSource, before: FileDigests) -> FileWatcher {
-        let paths = source
-            .file
-            .paths()
-            .chain(&self.referenced_files)
-            .cloned()
-            .collect();
+        let paths = source.file.paths().chain(&self.referenced_files);
+        let paths = paths.cloned().collect();
         run_blocking(move || FileWatcher::new(&before, paths)).await
     }
 
@@ -165,11 +160,8 @@ impl Gateway {
             }
         };
         count.fetch_add(1, Relaxed);
-        let reasons = outcome
-            .as_ref()
-            .err()
-            .into_iter()
-            .flat_map(ReloadFailure::reasons);
+        let failure = outcome.as_ref().err();
+        let reasons = failure.into_iter().flat_map(ReloadFailure::reasons);
         self.parts.reloads.last_error.store(reasons.map(Arc::new).next());
     }
 

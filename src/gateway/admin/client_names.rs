@@ -41,10 +41,8 @@ pub(crate) fn for_each_identity(
             .as_ref()
             .map_or_else(Vec::new, |text| candidates(config, rule, part, text));
         let longer = |start: &Vec<_>| {
-            candidates
-                .iter()
-                .map(|it| [&start[..], &[*it]].concat())
-                .collect::<Vec<_>>()
+            let extended = candidates.iter().map(|it| [&start[..], &[*it]].concat());
+            extended.collect::<Vec<_>>()
         };
         combinations = combinations.iter().flat_map(longer).collect();
     }
@@ -84,10 +82,7 @@ fn candidates<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str
         CountBy::Ip => return by_address.into_iter().collect(),
         CountBy::Header(_) => vec![Identity::Header(text.as_bytes())],
         CountBy::Cookie(_) => vec![Identity::Cookie(text.as_bytes())],
-        CountBy::Query(_) => FormEncoded::parameter(text, "q")
-            .map(Identity::Query)
-            .into_iter()
-            .collect(),
+        CountBy::Query(_) => Vec::from_iter(FormEncoded::parameter(text, "q").map(Identity::Query)),
         CountBy::Path => vec![Identity::Path(text)],
         CountBy::Method => vec![Identity::Method(text)],
         CountBy::Route => vec![Identity::Route(without("route "))],
@@ -103,12 +98,8 @@ fn candidates<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str
         CountBy::Combination(_) | CountBy::Descriptor => Vec::new(),
     };
     let by_address = by_address.filter(|_| part.may_be_missing());
-    with_fallback(
-        rule,
-        primary,
-        by_address,
-        matches!(part, CountBy::Consumer | CountBy::Claim(_)),
-    )
+    let is_likely = matches!(part, CountBy::Consumer | CountBy::Claim(_));
+    with_fallback(rule, primary, by_address, is_likely)
 }
 
 /// Adds the fallback `address`, by which a request is counted if it lacks the key. It comes first if `is_likely`.
@@ -130,11 +121,8 @@ fn parse_address(text: &str) -> Option<IpAddr> {
 }
 
 fn find_consumer<'c>(config: &'c Config, text: &str) -> Option<&'c Consumer> {
-    let name = text
-        .strip_prefix("consumer ")
-        .unwrap_or(text)
-        .split(", credential ")
-        .next()?;
+    let name = text.strip_prefix("consumer ").unwrap_or(text);
+    let name = name.split(", credential ").next()?;
     config.consumers.iter().find(|consumer| consumer.name == name)
 }
 
@@ -143,28 +131,19 @@ pub(crate) fn group_of<'c>(config: &'c Config, rule: &Rule, name: &str) -> Optio
     let consumer = find_consumer(config, name).filter(|_| rule.count_by.key_parts() == [KeyPart::Group])?;
     let is_listed = |group: &&String| rule.only.contains(&Selector::Group((*group).clone()));
     let groups = &consumer.groups;
-    groups
-        .iter()
-        .find(is_listed)
-        .or(groups.first())
-        .map(String::as_str)
+    let listed = groups.iter().find(is_listed);
+    listed.or(groups.first()).map(String::as_str)
 }
 
 fn credentials(consumer: &Consumer) -> impl Iterator<Item = Identity<'_>> {
-    consumer
-        .credentials
-        .iter()
-        .map(|it| Identity::Credential(it.hash.bytes(), &consumer.name))
+    let credentials = consumer.credentials.iter();
+    credentials.map(|it| Identity::Credential(it.hash.bytes(), &consumer.name))
 }
 
 /// Returns the names of those `keys` that stand for a consumer, credential, group, route or upstream of `config`.
 pub(crate) fn configured_names(config: &Config, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {
-    let counted: HashSet<_> = config
-        .limits
-        .rules
-        .iter()
-        .map(|rule| rule.count_by.key_parts())
-        .collect();
+    let rules = config.limits.rules.iter();
+    let counted: HashSet<_> = rules.map(|rule| rule.count_by.key_parts()).collect();
     let counts = |part: KeyPart| counted.contains(&vec![part]);
     let of_consumers = |part| if counts(part) { &config.consumers[..] } else { &[] }.iter();
     let names = &config.counter_names;
@@ -173,24 +152,14 @@ pub(crate) fn configured_names(config: &Config, keys: &HashSet<KeyHash>) -> Hash
     let groups = of_consumers(KeyPart::Group)
         .flat_map(|it| &it.groups)
         .map(|it| Identity::Header(it.as_bytes()));
-    let routes = config
-        .routes
-        .iter()
-        .map(|it| Identity::Route(names.route_key(&it.name)));
-    let upstreams = config
-        .upstreams
-        .iter()
-        .map(|it| Identity::Upstream(names.upstream_key(&it.name)));
-    let all = consumers
-        .chain(credentials)
-        .chain(groups)
-        .chain(routes)
-        .chain(upstreams)
-        .chain([Identity::All]);
-    let (hasher, bytes_max) = (
-        IdentityHasher::new(config.identity_key()),
-        config.limits.name_bytes,
-    );
+    let routes = config.routes.iter();
+    let routes = routes.map(|it| Identity::Route(names.route_key(&it.name)));
+    let upstreams = config.upstreams.iter();
+    let upstreams = upstreams.map(|it| Identity::Upstream(names.upstream_key(&it.name)));
+    let all = consumers.chain(credentials).chain(groups);
+    let all = all.chain(routes).chain(upstreams).chain([Identity::All]);
+    let hasher = IdentityHasher::new(config.identity_key());
+    let bytes_max = config.limits.name_bytes;
     let wanted = all
         .map(|it| (hasher.hash(&it), it))
         .filter(|(key, _)| bytes_max > 0 && keys.contains(key));
@@ -206,14 +175,11 @@ pub(crate) fn select(config: &Config, rule: &Rule, name: &str) -> TierSelection 
     let is_shared = has_service_key(rule);
     let by_consumer = has(CountBy::Consumer) || has(CountBy::Credential) || is_shared;
     let mut texts = name.split(SEPARATOR);
+    let address = texts.clone().find_map(|text| text.parse().ok());
+    let consumer = by_consumer.then(|| texts.find_map(|text| find_consumer(config, text)));
     let client = KnownClient {
-        address: texts
-            .clone()
-            .find_map(|text| text.parse().ok())
-            .filter(|_| has(CountBy::Ip) || is_shared),
-        consumer: by_consumer
-            .then(|| texts.find_map(|text| find_consumer(config, text)))
-            .flatten(),
+        address: address.filter(|_| has(CountBy::Ip) || is_shared),
+        consumer: consumer.flatten(),
     };
     // The rate limit service counts any name.
     let is_checked = config.ratelimit.listen.is_none() && parse_address(name).is_none();
@@ -228,12 +194,10 @@ pub(crate) fn select(config: &Config, rule: &Rule, name: &str) -> TierSelection 
         rejected_by: selected.rejected_by.map(str::to_owned),
         is_configured: match parts.as_slice() {
             [KeyPart::Basic(CountBy::Consumer)] => Some(client.consumer.is_some()),
-            [KeyPart::Group] => Some(
-                config
-                    .consumers
-                    .iter()
-                    .any(|it| it.groups.iter().any(|group| group == name)),
-            ),
+            [KeyPart::Group] => {
+                let mut groups = config.consumers.iter().flat_map(|it| &it.groups);
+                Some(groups.any(|group| group == name))
+            }
             _ => None,
         }
         .filter(|is_configured| *is_configured || is_checked),

@@ -59,13 +59,10 @@ impl ClientAdmin for NodeParts {
 
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)> {
         let config = self.config.load();
-        let costs = config
-            .rule(&rule.name)
-            .into_iter()
-            .flat_map(|it| &it.hits_by_route);
-        costs
-            .map(|(route, hits)| (route.clone(), hits.get().into()))
-            .collect()
+        let configured = config.rule(&rule.name).into_iter();
+        let costs = configured.flat_map(|it| &it.hits_by_route);
+        let costs = costs.map(|(route, hits)| (route.clone(), hits.get().into()));
+        costs.collect()
     }
 
     fn money_rules(&self) -> Vec<String> {
@@ -124,24 +121,17 @@ impl NodeParts {
         let (clients, now, members) = (self.limiter.clients(), self.now(), self.with_tiers(rule));
         let is_known = |key: &KeyHash| {
             let client = ClientId::new(family_id(rule), *key);
-            [OverrideKind::Limits, OverrideKind::Ban]
-                .iter()
-                .any(|kind| clients.get(*kind, client, now).is_some())
-                || members
-                    .iter()
-                    .any(|(index, _)| clients.has_usage(*index, *key, now))
+            let has_override = |kind| clients.get(kind, client, now).is_some();
+            has_override(OverrideKind::Limits)
+                || has_override(OverrideKind::Ban)
+                || members.iter().any(|it| clients.has_usage(it.0, *key, now))
         };
         let derived = self.candidate_keys(rule, name);
         let mut known: Vec<_> = derived.iter().copied().filter(is_known).collect();
         if known.is_empty() {
             // `weir limits top` shows long names truncated.
-            known = self
-                .limiter
-                .names()
-                .keys(name)
-                .into_iter()
-                .filter(is_known)
-                .collect();
+            let named = self.limiter.names().keys(name);
+            known = named.into_iter().filter(is_known).collect();
         }
         let is_ambiguous = derived.len() > 1 && rule.count_by.parts().contains(&CountBy::Credential);
         match (known.as_slice(), derived.first()) {
@@ -154,9 +144,8 @@ impl NodeParts {
             ([], None) => self.key_from_service(rule, Some(name)),
             _ => {
                 let (name, count) = (name.to_owned(), known.len().max(derived.len()));
-                Err(AdminError::Conflict(
-                    ClientLookupError::Ambiguous { name, count }.to_string(),
-                ))
+                let error = ClientLookupError::Ambiguous { name, count };
+                Err(AdminError::Conflict(error.to_string()))
             }
         }
     }
@@ -186,17 +175,11 @@ impl NodeParts {
         request: ResetRequest,
     ) -> Result<ResetView, AdminError> {
         let (rule_index, rule) = self.find_rule(name)?;
-        let (key, now, clients) = (
-            self.resolve_key(&rule, &request)?,
-            self.now(),
-            self.limiter.clients(),
-        );
+        let key = self.resolve_key(&rule, &request)?;
+        let (now, clients) = (self.now(), self.limiter.clients());
         let members = self.with_tiers(&rule);
-        let counted: Vec<_> = members
-            .iter()
-            .map(|it| it.0)
-            .filter(|it| clients.has_usage(*it, key, now))
-            .collect();
+        let indices = members.iter().map(|it| it.0);
+        let counted: Vec<_> = indices.filter(|it| clients.has_usage(*it, key, now)).collect();
         let mut windows = Vec::new();
         // Even without known usage, a peer may have a small count that it has not sent yet.
         for index in if counted.is_empty() {
@@ -257,10 +240,8 @@ impl NodeParts {
         }
         let (key, now) = (self.resolve_key(&rule, &request)?, self.now());
         let indices = || members.iter().map(|(index, _)| *index);
-        let was_banned = indices()
-            .filter(|it| self.limiter.lift_ban(*it, key, now))
-            .count()
-            > 0;
+        let lifted = indices().filter(|it| self.limiter.lift_ban(*it, key, now));
+        let was_banned = lifted.count() > 0;
         if indices().any(|index| self.limiter.banned_until(index, key, now).is_some()) {
             let problem =
                 "the ban was not lifted because the counter table is full; increase `limits.max_keys`";

@@ -122,18 +122,14 @@ impl NodeParts {
             Ok((_, rule)) => rule,
             Err(_) if change == LimitsChange::TakeBack && has_override() => {
                 let set = self.cluster.set_limits(name.to_owned(), None).await;
-                return set
-                    .map(|()| self.unconfigured_view(name, None))
-                    .map_err(unavailable);
+                set.map_err(unavailable)?;
+                return Ok(self.unconfigured_view(name, None));
             }
             Err(not_found) => return Err(not_found),
         };
         let windows = self.override_windows(&rule, change)?;
-        match self
-            .cluster
-            .set_limits_until(name.to_owned(), windows, until)
-            .await
-        {
+        let set = self.cluster.set_limits_until(name.to_owned(), windows, until);
+        match set.await {
             Ok(()) => self.find_rule(name).map(|(_, rule)| self.rule_view(&rule)),
             Err(error @ ClusterError::NotChanged(_)) => Err(AdminError::Conflict(error.to_string())),
             Err(error) => Err(unavailable(error)),
@@ -184,9 +180,8 @@ impl NodeParts {
 
     /// Returns the rules with a runtime override, as a JSON array.
     pub(crate) fn live_limits(&self) -> serde_json::Value {
-        self.changed_rule_views()
-            .map(|rule| serde_json::json!(rule))
-            .collect()
+        let views = self.changed_rule_views();
+        views.map(|rule| serde_json::json!(rule)).collect()
     }
 
     /// Returns a view of each rule with a runtime override.

@@ -28,10 +28,11 @@ pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     let outcomes = ReloadOutcome::ALL.map(ReloadOutcome::label);
     metrics.certificate_reloads = labeled(outcomes, proxy.certificate_reloads);
     metrics.certificates_refused = proxy.certificates_refused;
-    let certificates = proxy.certificates.iter();
-    metrics.certificate_ends = certificates
-        .map(|one| (one.file.clone(), one.not_after))
-        .collect();
+    let ends = proxy
+        .certificates
+        .iter()
+        .map(|it| (it.file.clone(), it.not_after));
+    metrics.certificate_ends = ends.collect();
     metrics.waits = TokenWaitStats {
         started: proxy.waits_started,
         turned_away: proxy.turned_away,
@@ -92,19 +93,17 @@ pub(super) fn read_rules(metrics: &mut Metrics, rule_stats: BTreeMap<String, Rul
     for (rule, stats) in rule_stats {
         if let Some(admitted) = stats.admitted {
             let outcomes = [("admitted", admitted), ("denied", stats.denied.values().sum())];
-            metrics
-                .decisions
-                .extend(outcomes.map(|(outcome, count)| DecisionCount {
-                    rule: Some(rule.clone()),
-                    mode: modes.get(&rule).copied(),
-                    outcome,
-                    count,
-                }));
+            let decision = |(outcome, count)| DecisionCount {
+                rule: Some(rule.clone()),
+                mode: modes.get(&rule).copied(),
+                outcome,
+                count,
+            };
+            metrics.decisions.extend(outcomes.map(decision));
         }
         let denials = stats.denied.into_iter();
-        metrics
-            .denials
-            .extend(denials.map(|(reason, count)| (rule.clone(), reason, count)));
+        let denials = denials.map(|(reason, count)| (rule.clone(), reason, count));
+        metrics.denials.extend(denials);
         if stats.shadowed > 0 {
             metrics.shadow_denials.push((rule, stats.shadowed));
         }

@@ -134,10 +134,8 @@ impl Node for NodeParts {
     fn metrics(&self) -> Metrics {
         let counters = self.limiter.counters().stats();
         let peers = self.peers().peers;
-        let live: Vec<_> = peers
-            .iter()
-            .filter(|peer| peer.state == NodeState::Live)
-            .collect();
+        let live = peers.iter().filter(|peer| peer.state == NodeState::Live);
+        let live: Vec<_> = live.collect();
         let offsets = live
             .iter()
             .filter_map(|peer| Some((peer.node_id.clone(), peer.clock_offset_ms?)));
@@ -214,11 +212,8 @@ impl Node for NodeParts {
         if let Some(conflict) = config.mode_conflict(mode).or_else(live) {
             return Err(AdminError::Conflict(conflict));
         }
-        self.cluster
-            .set_mode(mode)
-            .await
-            .map(mode_view)
-            .map_err(unavailable)
+        let set = self.cluster.set_mode(mode).await;
+        set.map(mode_view).map_err(unavailable)
     }
 
     fn rules(&self) -> Vec<RuleView> {
@@ -268,11 +263,8 @@ impl NodeParts {
         let joining = !self.cluster.ready();
         let superseded = self.cluster.superseded();
         let lacks_rules = !self.has_rules();
-        let lacks_keys = !joining
-            && !lacks_rules
-            && self
-                .key_wait
-                .must_wait(&self.proxy_metrics, &self.cluster, &self.monitor);
+        let (proxy, cluster) = (&self.proxy_metrics, &self.cluster);
+        let lacks_keys = !joining && !lacks_rules && self.key_wait.must_wait(proxy, cluster, &self.monitor);
         [
             joining.then_some("waiting for the initial counter sync with peers"),
             superseded.then_some("a newer process is running with the same node ID"),

@@ -106,9 +106,8 @@ fn zero_counts(limiter: &Limiter, is_wanted: fn(LimitKind) -> bool) -> HashMap<u
     let wanted = rules
         .iter()
         .filter(|(_, rule)| rule.windows.iter().any(|limit| is_wanted(limit.kind())));
-    wanted
-        .map(|(index, rule)| (index, (rule.name.clone(), 0)))
-        .collect()
+    let counts = wanted.map(|(index, rule)| (index, (rule.name.clone(), 0)));
+    counts.collect()
 }
 
 fn sorted_by_name(sums: HashMap<usize, (String, u64)>) -> Arc<RuleCounts> {

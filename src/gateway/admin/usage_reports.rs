@@ -44,13 +44,11 @@ impl NodeParts {
     /// Records the IDs of the windows for which the current rules report usage.
     pub(crate) fn record_meters(&self) {
         let (rules, clients) = (self.limiter.rules(), self.limiter.clients());
-        let meters = rules
-            .iter()
-            .filter(|(_, rule)| rule.overrides.is_none())
-            .flat_map(|(_, rule)| {
-                let periods = clients.reported_periods(rule).into_iter();
-                periods.map(move |period| meter_id(rule, period))
-            });
+        let reported = rules.iter().filter(|(_, rule)| rule.overrides.is_none());
+        let meters = reported.flat_map(|(_, rule)| {
+            let periods = clients.reported_periods(rule).into_iter();
+            periods.map(move |period| meter_id(rule, period))
+        });
         if self.has_rules() {
             self.cluster.set_meters(meters.collect());
         }
@@ -80,15 +78,10 @@ impl NodeParts {
             let recorded = self.cluster.gaps(&meter_id(rule, period), window);
             gaps.iter().cloned().chain(recorded).map(move |gap| (period, gap))
         });
-        Completeness {
-            gaps: by_window.collect(),
-            warnings: self
-                .cluster
-                .snapshot_problems(wall_clock())
-                .into_iter()
-                .map(describe)
-                .collect(),
-        }
+        let gaps = by_window.collect();
+        let problems = self.cluster.snapshot_problems(wall_clock());
+        let warnings = problems.into_iter().map(describe).collect();
+        Completeness { gaps, warnings }
     }
 
     /// Exchanges the history with the peers. Returns those whose counts have not arrived, or `None` if this node is not a full

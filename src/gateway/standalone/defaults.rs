@@ -49,9 +49,7 @@ impl ExplicitSettings {
         }
         let conventional = environment.service_name();
         let has_seeds = !config.cluster.seeds.is_empty() || !config.cluster.dns.is_empty();
-        let grpc = sockets
-            .grpc_address()
-            .filter(|address| !address.ip().is_loopback());
+        let grpc = sockets.grpc_address().filter(|it| !it.ip().is_loopback());
         let search = match (self.peer_service.as_deref(), grpc) {
             (Some("off"), _) => None,
             (Some(address), _) => Some(PeerSearch::fixed(address.to_owned())),
@@ -97,9 +95,8 @@ async fn choose_gossip_address(config: &mut Config, ip: IpAddr) {
         // The port only selects a route, and cannot be 0.
         let mut probe = config.clone();
         probe.cluster.gossip.set_port(1);
-        local = weir_cluster::advertise_address(&probe)
-            .await
-            .map(|address| address.ip());
+        let advertised = weir_cluster::advertise_address(&probe).await;
+        local = advertised.map(|address| address.ip());
     }
     let local: IpAddr = local.unwrap_or(Ipv4Addr::LOCALHOST.into());
     if local.is_ipv4() {
@@ -115,10 +112,8 @@ fn cluster_id(pod: &Pod, name: &str) -> String {
     if id.len() <= ID_BYTES_MAX {
         return id;
     }
-    let digits: Vec<_> = Sha256::digest(id)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let digest = Sha256::digest(id);
+    let digits: Vec<_> = digest.iter().map(|byte| format!("{byte:02x}")).collect();
     digits.concat()
 }
 

@@ -72,10 +72,8 @@ impl PeerServices {
             false => self.verified.clone(),
         };
         let mut accepted = Vec::new();
-        for (candidate, replies) in peer_service::call_candidates(service, &candidates, CALLS_PER_ROUND)
-            .join_all()
-            .await
-        {
+        let calls = peer_service::call_candidates(service, &candidates, CALLS_PER_ROUND);
+        for (candidate, replies) in calls.join_all().await {
             if self.verified.contains(&candidate) {
                 accepted.extend(replies);
             } else if self.search.accepts(&candidate, &replies, Some(local)) {
@@ -100,10 +98,8 @@ impl PeerServices {
             ),
         };
         let is_alone = is_silent && live_peers(cluster).is_empty();
-        service
-            .problems
-            .shared()
-            .set(PeerServiceNotFound { why }, is_alone);
+        let problem = PeerServiceNotFound { why };
+        service.problems.shared().set(problem, is_alone);
         accepted
     }
 }
@@ -142,9 +138,8 @@ pub(super) async fn update_seeds(
         match non_members().find(|reply| reply.fingerprint != local) {
             Some(_) => {
                 rounds_to_report = MISMATCH_ROUNDS;
-                service
-                    .problems
-                    .set(Problem::GossipKeyDiffers, Some(format!("found through {name}")));
+                let detail = Some(format!("found through {name}"));
+                service.problems.set(Problem::GossipKeyDiffers, detail);
             }
             None if rounds_to_report > 0 => rounds_to_report -= 1,
             None => service.problems.set(Problem::GossipKeyDiffers, None),
@@ -153,18 +148,13 @@ pub(super) async fn update_seeds(
 }
 
 pub(super) fn peer_list(cluster: &ClusterHandle) -> PeerList {
-    PeerList::new(
-        cluster.gossip_address(),
-        live_peers(cluster).into_iter(),
-        fingerprint(cluster),
-    )
+    let peers = live_peers(cluster).into_iter();
+    PeerList::new(cluster.gossip_address(), peers, fingerprint(cluster))
 }
 
 pub(super) fn live_peers(cluster: &ClusterHandle) -> Vec<SocketAddr> {
-    let peers = cluster
-        .members()
-        .into_iter()
-        .filter(|member| member.is_staying_peer());
+    let members = cluster.members().into_iter();
+    let peers = members.filter(|member| member.is_staying_peer());
     peers.map(|member| member.address).collect()
 }
 

@@ -96,19 +96,12 @@ async fn run(
     let cluster = Arc::clone(&gateway.cluster);
     if let Some(search) = search {
         let cluster = Arc::clone(&cluster);
-        tasks.spawn(discovery::update_seeds(
-            Arc::clone(&service),
-            cluster,
-            search,
-            seeds,
-        ));
+        let service = Arc::clone(&service);
+        tasks.spawn(discovery::update_seeds(service, cluster, search, seeds));
     }
     if let Some(key) = derived_key {
-        tasks.spawn(key_rotation::rotate_keys(
-            Arc::clone(&service),
-            Arc::clone(&cluster),
-            key,
-        ));
+        let (service, cluster) = (Arc::clone(&service), Arc::clone(&cluster));
+        tasks.spawn(key_rotation::rotate_keys(service, cluster, key));
     }
     let (stopped, is_stopped) = oneshot::channel::<()>();
     let statistics = tokio::spawn(Arc::clone(&service).push_statistics(is_stopped));
@@ -143,10 +136,8 @@ fn choose_key(
             cluster.insecure_gossip,
             "unencrypted gossip is disallowed, but there is no key: set WEIR_GOSSIP_KEY"
         );
-        service.problems.set(
-            Problem::GossipUnencrypted,
-            Some("no gossip key and no TLS key".to_owned()),
-        );
+        let detail = Some("no gossip key and no TLS key".to_owned());
+        service.problems.set(Problem::GossipUnencrypted, detail);
     }
     Ok(key)
 }
@@ -165,18 +156,11 @@ impl Gateway {
             "weir: node {node} listening on {sockets}, admin http://{}, gossip {}\n",
             addresses.admin, addresses.gossip
         );
-        let (limiter, on_urgent) = (
-            Arc::clone(self.node.limiter()),
-            Arc::clone(self.node.gossip_waker()),
-        );
+        let limiter = Arc::clone(self.node.limiter());
+        let on_urgent = Arc::clone(self.node.gossip_waker());
         let node = Arc::clone(&self.parts);
-        let running = service.listen(
-            sockets,
-            &config,
-            limiter,
-            on_urgent,
-            Arc::new(Replica { node, workload }),
-        );
+        let replica = Arc::new(Replica { node, workload });
+        let running = service.listen(sockets, &config, limiter, on_urgent, replica);
         self.ratelimit = Some(running.context("failed to start the rate limit service")?);
         weir_telemetry::output::print(line).context("failed to write to standard output")
     }
@@ -222,12 +206,8 @@ impl weir_ratelimit_service::standalone::Replica for Replica {
     }
 
     fn problem_codes(&self) -> Vec<&'static str> {
-        let findings = self
-            .node
-            .monitor
-            .problems()
-            .into_iter()
-            .map(|problem| problem.finding(""));
+        let problems = self.node.monitor.problems().into_iter();
+        let findings = problems.map(|problem| problem.finding(""));
         findings
             .filter(|finding| finding.urgency > Urgency::Note)
             .map(|finding| finding.code)

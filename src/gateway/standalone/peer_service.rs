@@ -100,9 +100,8 @@ impl PeerSearch {
             other => workload.as_deref() == Some(other),
         };
         let is_self = |reply: &PeerList| local.is_some() && reply.addresses().next() == local;
-        replies
-            .iter()
-            .any(|reply| self.is_verified || is_self(reply) || is_related(reply))
+        let is_accepted = |reply: &PeerList| self.is_verified || is_self(reply) || is_related(reply);
+        replies.iter().any(is_accepted)
     }
 }
 

@@ -99,9 +99,8 @@ impl Pod {
     /// Returns the address of `service` for rate limit calls, or `None` if its link shows that it has no such port.
     pub(super) fn address(&self, service: &str, grpc_port: u16) -> Option<String> {
         let prefix = link_prefix(service);
-        let has_port = self
-            .variables
-            .contains_key(&format!("{prefix}_PORT_{grpc_port}_TCP"));
+        let port_variable = format!("{prefix}_PORT_{grpc_port}_TCP");
+        let has_port = self.variables.contains_key(&port_variable);
         if has_port || !self.has_service_link(service) {
             return Some(format!("{service}:{grpc_port}"));
         }
