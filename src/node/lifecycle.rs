@@ -47,12 +47,8 @@ impl Startup {
     #[must_use]
     pub fn new(config: &Config, rules: Vec<Rule>) -> Self {
         let (limits, sync) = (&config.limits, &config.sync);
-        let limiter = Limiter::new(
-            rules,
-            sync.mode,
-            sync.significance,
-            config.table_size(memory_budget(config)),
-        );
+        let table_size = config.table_size(memory_budget(config));
+        let limiter = Limiter::new(rules, sync.mode, sync.significance, table_size);
         let traits = config.rule_traits();
         if !traits.is_empty() {
             let rules = limiter.rules().iter().map(|(_, rule)| rule.clone()).collect();
@@ -131,18 +127,12 @@ impl Startup {
         let (replica, limiter) = (self.replica, self.limiter);
         let cluster = start_gossip(replica.clone(), Arc::clone(&limiter), self.signals)?;
         let cluster = Arc::new(cluster);
-        let monitor = Monitor::new(
-            config,
-            replica.clone(),
-            Arc::clone(&limiter),
-            Arc::clone(&cluster),
-            sources,
-        );
+        let (this, handle) = (replica.clone(), Arc::clone(&cluster));
+        let monitor = Monitor::new(config, this, Arc::clone(&limiter), handle, sources);
         if let Some(fitting) = config.smaller_table_size(memory_budget(config)) {
             let max_keys = config.limits.max_keys;
-            monitor
-                .problem_set()
-                .set(Problem::TableExceedsMemory { max_keys, fitting }, true);
+            let problem = Problem::TableExceedsMemory { max_keys, fitting };
+            monitor.problem_set().set(problem, true);
         }
         let monitor = Arc::new(monitor);
         let mut monitoring = JoinSet::new();

@@ -85,9 +85,8 @@ pub fn views(this: &ReplicaId, members: &[Member], status: &ClusterStatus) -> Ve
 /// Returns the `members` that have left in an orderly shutdown.
 #[must_use]
 pub fn departed(members: &[Member]) -> Vec<Incarnation> {
-    let left = members
-        .iter()
-        .filter(|member| member.attributes.presence == Presence::Left);
+    let has_left = |member: &&Member| member.attributes.presence == Presence::Left;
+    let left = members.iter().filter(has_left);
     left.map(|member| incarnation(&member.replica)).collect()
 }
 
@@ -103,10 +102,8 @@ pub fn current(this: &Incarnation, peers: &[NodeView], departed: &[Incarnation])
     let is_gone = |peer: &NodeView| {
         newest[peer.node_id.as_str()] > peer.generation || departed.contains(&peer.incarnation())
     };
-    let current = peers
-        .iter()
-        .filter(|peer| peer.state != NodeState::Dead || !is_gone(peer));
-    let mut current: Vec<_> = current.cloned().collect();
+    let is_current = |peer: &&NodeView| peer.state != NodeState::Dead || !is_gone(peer);
+    let mut current: Vec<_> = peers.iter().filter(is_current).cloned().collect();
     current.sort_by_cached_key(NodeView::incarnation);
     current
 }
@@ -130,9 +127,7 @@ fn node_view(member: &Member, link: Option<&PeerStatus>, local_digest: Option<&s
         last_row_age_ms: silence.map(|silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)),
         clock_offset_ms: link.and_then(|link| link.clock_offset_ms),
         config_digest: digest.cloned(),
-        config_matches: digest
-            .zip(local_digest)
-            .is_none_or(|(digest, local)| digest == local),
+        config_matches: digest.zip(local_digest).is_none_or(|(peer, own)| peer == own),
         version: Some(attributes.version.clone()).filter(|version| !version.is_empty()),
         mode: attributes.mode.map(|announced| announced.set.mode),
     }

@@ -99,9 +99,7 @@ impl DenialCounters {
                 reason,
                 count,
             };
-            all.filter(|(_, count)| *count > 0)
-                .map(to_stats)
-                .collect::<Vec<_>>()
+            Vec::from_iter(all.filter(|(_, count)| *count > 0).map(to_stats))
         };
         rules.iter().flat_map(of_rule).collect()
     }

@@ -99,10 +99,8 @@ impl DecisionCounts {
     #[must_use]
     pub fn totals(&self) -> DecisionTotals {
         let sum = |count: fn(&OutcomeCounts) -> &AtomicU64| {
-            self.outcomes
-                .shards()
-                .map(|shard| count(shard).load(Relaxed))
-                .sum()
+            let shards = self.outcomes.shards();
+            shards.map(|shard| count(shard).load(Relaxed)).sum()
         };
         DecisionTotals {
             admitted: sum(|shard| &shard.admitted),

@@ -37,11 +37,8 @@ impl<K: Ord + Clone + Default, T: Default> ShardedMap<K, T> {
         let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
         let has_room = by_name.len() < NAMES_MAX || by_name.contains_key(name);
         let name = if has_room { name.clone() } else { K::default() };
-        Arc::clone(
-            by_name
-                .entry(name)
-                .or_insert_with(|| Arc::new(Sharded::new(self.workers))),
-        )
+        let entry = by_name.entry(name);
+        Arc::clone(entry.or_insert_with(|| Arc::new(Sharded::new(self.workers))))
     }
 
     /// Removes the names that are not current, other than the empty one, and returns their counters. Call it before [`ShardedMap::get_or_create`]
@@ -55,8 +52,8 @@ impl<K: Ord + Clone + Default, T: Default> ShardedMap<K, T> {
     /// Passes the shards of each name to `read`, and returns the results.
     pub fn read<R>(&self, read: impl Fn(&K, &mut dyn Iterator<Item = &T>) -> R) -> Vec<R> {
         let by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
-        by_name
-            .iter()
+        let tallies = by_name.iter();
+        tallies
             .map(|(name, tally)| read(name, &mut tally.shards()))
             .collect()
     }

@@ -185,10 +185,8 @@ impl DurationHistogram {
     }
 
     fn read(&self) -> ([u64; LATENCY_BUCKETS.len() + 1], u64) {
-        (
-            self.buckets.each_ref().map(|count| count.load(Relaxed)),
-            self.sum_micros.load(Relaxed),
-        )
+        let counts = self.buckets.each_ref().map(|count| count.load(Relaxed));
+        (counts, self.sum_micros.load(Relaxed))
     }
 
     fn histogram(&self) -> HistogramSnapshot {

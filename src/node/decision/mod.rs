@@ -175,10 +175,8 @@ impl Decider {
                 self.check(charges, wall_clock())
             }
             PendingStage::Waiting(admission) => {
-                return self
-                    .driver(budget)
-                    .drive(self.counts.waits(), charges, *admission)
-                    .await;
+                let driver = self.driver(budget);
+                return driver.drive(self.counts.waits(), charges, *admission).await;
             }
         };
         if decision.short.is_empty() {

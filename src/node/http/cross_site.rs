@@ -95,9 +95,8 @@ fn is_proxied(version: Version, headers: &HeaderMap) -> bool {
 
 /// Returns whether the request comes directly from a browser. Proxies drop or replace `Connection` (RFC 9110 §7.6.1).
 fn is_browser(headers: &HeaderMap) -> bool {
-    let keeps_alive = headers
-        .get(CONNECTION)
-        .is_some_and(|value| value.as_bytes() == b"keep-alive");
+    let connection = headers.get(CONNECTION);
+    let keeps_alive = connection.is_some_and(|value| value.as_bytes() == b"keep-alive");
     let agent = headers.get(USER_AGENT).map(|value| value.as_bytes());
     keeps_alive && agent.is_some_and(|agent| agent.starts_with(b"Mozilla/"))
 }

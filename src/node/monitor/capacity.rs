@@ -114,10 +114,8 @@ pub(super) fn detect(
     }
     events.track(Problem::BansDropped, limiter.ban_stats().dropped);
     events.track(Problem::BucketsDropped, counters.bucket_levels_dropped());
-    let rules: BTreeSet<_> = decisions
-        .iter()
-        .flat_map(|counts| counts.overflowing_rules(now))
-        .collect();
+    let overflowing = decisions.iter().flat_map(|counts| counts.overflowing_rules(now));
+    let rules: BTreeSet<_> = overflowing.collect();
     (!rules.is_empty()).then(|| Problem::KeysOverflow {
         rules: join_names(rules.into_iter()),
     })

@@ -118,10 +118,8 @@ impl ClusterState {
     /// Compares the configuration, clock and sync mode of the `live` peers with those of this node.
     fn mismatches(&self, live: &[&NodeView]) -> Vec<Problem> {
         let names = |differs: &dyn Fn(&NodeView) -> bool| -> Vec<_> {
-            live.iter()
-                .filter(|peer| differs(peer))
-                .map(|peer| peer.node_id.clone())
-                .collect()
+            let differing = live.iter().filter(|peer| differs(peer));
+            differing.map(|peer| peer.node_id.clone()).collect()
         };
         let mut problems = Vec::new();
         let peers = names(&|peer| !peer.config_matches);
@@ -130,27 +128,22 @@ impl ClusterState {
         }
         let peers = names(&|peer| self.credential_mismatches.contains(&peer.incarnation()));
         if !peers.is_empty() {
-            problems.push(Problem::CredentialsDiffer {
-                peers: join_names(peers.into_iter()),
-            });
+            let peers = join_names(peers.into_iter());
+            problems.push(Problem::CredentialsDiffer { peers });
         }
         for peer in live {
             let offset_ms = peer.clock_offset_ms.unwrap_or(0);
             if Duration::from_millis(offset_ms.unsigned_abs()) > CLOCK_OFFSET_MAX {
-                problems.push(Problem::ClocksDiffer {
-                    peer: peer.node_id.clone(),
-                    offset_ms,
-                });
+                let peer = peer.node_id.clone();
+                problems.push(Problem::ClocksDiffer { peer, offset_ms });
             }
         }
         if let Some(mode) = self.mode {
             let peers =
                 names(&|peer| peer.state == NodeState::Live && peer.mode.is_some_and(|other| other != mode));
             if !peers.is_empty() {
-                problems.push(Problem::ModesDiffer {
-                    peers: join_names(peers.into_iter()),
-                    mode,
-                });
+                let peers = join_names(peers.into_iter());
+                problems.push(Problem::ModesDiffer { peers, mode });
             }
         }
         problems
@@ -174,21 +167,16 @@ impl AuditedLimit {
 pub fn periods_by_id(rules: &Rules) -> HashMap<RuleId, (&Rule, Period)> {
     let mut periods = HashMap::new();
     for (_, rule) in rules.iter() {
-        periods.extend(
-            rule.counted_windows()
-                .map(|window| (rule.id(window.period), (rule, window.period))),
-        );
+        let windows = rule.counted_windows();
+        periods.extend(windows.map(|window| (rule.id(window.period), (rule, window.period))));
     }
     periods
 }
 
 /// Returns the windows of `audit` in which a key exceeded its limit.
 fn exceeded_limits(audit: &AuditReport, limiter: &Limiter) -> Vec<AuditedLimit> {
-    let mut windows = audit
-        .windows
-        .iter()
-        .filter(|window| window.most > window.limit)
-        .peekable();
+    let exceeded = audit.windows.iter().filter(|window| window.most > window.limit);
+    let mut windows = exceeded.peekable();
     if windows.peek().is_none() {
         return Vec::new();
     }
@@ -214,9 +202,7 @@ fn credential_mismatches(members: &[Member], digests: &BTreeMap<ReplicaId, Strin
         return BTreeSet::new();
     };
     let others = members.iter().filter(|member| {
-        digests
-            .get(&member.replica)
-            .is_some_and(|digest| digest != local_digest)
+        digests.get(&member.replica).is_some_and(|it| it != local_digest)
             && !identity_keys_differ(&this.attributes.config_digest, &member.attributes.config_digest)
     });
     others.map(|member| peers::incarnation(&member.replica)).collect()

@@ -115,11 +115,8 @@ impl Monitor {
     /// Returns the problems that each live peer has published.
     #[must_use]
     pub fn peer_problems(&self) -> BTreeMap<ReplicaId, Vec<Problem>> {
-        let published = self
-            .cluster
-            .troubles()
-            .into_iter()
-            .filter(|(replica, _)| *replica != self.replica);
+        let troubles = self.cluster.troubles().into_iter();
+        let published = troubles.filter(|(replica, _)| *replica != self.replica);
         published
             .map(|(replica, text)| (replica, problem::decode(&text)))
             .collect()
@@ -147,13 +144,8 @@ impl Monitor {
         let service_wait = self.sources.service_lease_wait.as_ref().and_then(|wait| wait());
         let waits = (self.lease_wait, service_wait);
         let old_peers = self.cluster.peers_without_client_records();
-        LeaseStats::new(
-            self.cluster.lease_health(),
-            &old_peers,
-            waits,
-            &self.limiter,
-            wall_clock(),
-        )
+        let health = self.cluster.lease_health();
+        LeaseStats::new(health, &old_peers, waits, &self.limiter, wall_clock())
     }
 
     /// Returns the statistics of losses for lack of capacity.
@@ -191,22 +183,15 @@ impl Monitor {
     fn detect(&self) -> Vec<Problem> {
         let (rules, now) = (self.limiter.rules(), wall_clock());
         let mut problems = self.lease_stats().problems();
-        problems.extend(capacity::detect(
-            &self.limiter,
-            &self.sources.decisions,
-            &self.problem_set,
-            now,
-        ));
-        let unenforced = self
-            .sources
-            .decisions
+        let decisions = &self.sources.decisions;
+        problems.extend(capacity::detect(&self.limiter, decisions, &self.problem_set, now));
+        let unenforced = decisions
             .iter()
             .flat_map(|counts| counts.unenforced_rules(&rules, now));
         let unenforced: BTreeSet<_> = unenforced.collect();
         if !unenforced.is_empty() {
-            problems.push(Problem::ConcurrencyNotEnforced {
-                rules: join_names(unenforced.into_iter()),
-            });
+            let rules = join_names(unenforced.into_iter());
+            problems.push(Problem::ConcurrencyNotEnforced { rules });
         }
         problems.extend(self.client_problems(now));
         problems.extend(self.cluster.snapshot_problems(now));
@@ -219,12 +204,8 @@ impl Monitor {
         let (status, members) = (self.cluster.status(), self.cluster.members());
         let live_peers = members.iter().filter(|member| member.is_staying_peer()).count();
         let mut rejections = self.rejections.lock().unwrap_or_else(PoisonError::into_inner);
-        rejections.is_split(
-            SplitDetector::rejected_total(&status),
-            status.discovery.addresses,
-            live_peers,
-            now,
-        )
+        let rejected = SplitDetector::rejected_total(&status);
+        rejections.is_split(rejected, status.discovery.addresses, live_peers, now)
     }
 
     fn with_raised(&self, mut problems: Vec<Problem>) -> Vec<Problem> {
@@ -240,9 +221,7 @@ impl Monitor {
             return Vec::new();
         }
         let (rules, mode) = (self.limiter.rules(), self.limiter.mode());
-        let shares_counts = rules
-            .iter()
-            .any(|(_, rule)| rule.mode_in(mode) != SyncMode::Local);
+        let shares_counts = rules.iter().any(|(_, it)| it.mode_in(mode) != SyncMode::Local);
         let mut problems = self.cluster_problems();
         problems.retain(|problem| shares_counts || matches!(problem, Problem::CredentialsDiffer { .. }));
         problems
