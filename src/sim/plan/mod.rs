@@ -203,10 +203,8 @@ impl Plan {
     fn simulate(&self, upstream_delay: Duration) -> Result<PlanOutcome, PlanError> {
         let most = RosterRecord::ENTRIES_MAX;
         if self.mode == SyncMode::Bounded && usize::from(self.nodes) > most {
-            return Err(PlanError::Members {
-                nodes: self.nodes,
-                most,
-            });
+            let nodes = self.nodes;
+            return Err(PlanError::Members { nodes, most });
         }
         let clients = self.clients()?;
         let duration = self.duration()?;
@@ -224,22 +222,19 @@ impl Plan {
         run.world.set_confirmation_patience(WaitLimits::CAP);
         run.world.waits.measures_convergence = self.mode == SyncMode::Gossip;
         run.world.run_until(self.warm_up())?;
-        let before = (run.world.bytes_sent(), run.world.datagrams_sent());
+        let (bytes, datagrams) = (run.world.bytes_sent(), run.world.datagrams_sent());
         run.offer_all()?;
-        let sent = (
-            run.world.bytes_sent() - before.0,
-            run.world.datagrams_sent() - before.1,
-        );
+        let bytes = run.world.bytes_sent() - bytes;
+        let sent = (bytes, run.world.datagrams_sent() - datagrams);
         let end = run.world.now() + DRAIN_TIME;
         while (run.world.is_following() || run.world.waiting() > 0) && run.world.now() < end {
             run.world.run_until(run.world.now() + CHECK_INTERVAL)?;
         }
+        let peak = run.world.waits.exchanges.in_flight_peak;
         Ok(PlanOutcome {
             report: run.report(clients, sent),
             burst: self.limit.cost_max().filter(|_| !self.limit.is_window()),
-            upstream_peak: self
-                .is_concurrency()
-                .then_some(run.world.waits.exchanges.in_flight_peak),
+            upstream_peak: self.is_concurrency().then_some(peak),
         })
     }
 
@@ -257,11 +252,10 @@ impl Plan {
 
     fn duration(&self) -> Result<Duration, PlanError> {
         let window = self.limit.period.nominal().min(Duration::from_secs(60));
-        let duration = self.duration.unwrap_or(if self.limit.is_window() {
-            window
-        } else {
-            POOL_DURATION
-        });
+        let is_window = self.limit.is_window();
+        let duration = self
+            .duration
+            .unwrap_or(if is_window { window } else { POOL_DURATION });
         let most = Duration::from_secs_f64(REQUESTS_MAX / f64::from(self.rate.max(1)));
         if duration > most {
             return Err(PlanError::Requests {
@@ -320,9 +314,7 @@ impl Plan {
             ..WorldConfig::quiet(usize::from(self.nodes), vec![rule], self.mode)
         }
     }
-}
 
-impl Plan {
     fn bounded_config(&self) -> Option<BoundedWorld> {
         let roster = RosterConfig {
             skew: SKEW,
@@ -424,11 +416,8 @@ impl PlanRun<'_> {
         }
         let limit = self.plan.limit.limit.hits();
         let ideal = self.offered.values().map(|offered| (*offered).min(limit)).sum();
-        let most = self
-            .offered
-            .keys()
-            .map(|row| self.world.oracle.admitted(row))
-            .max();
+        let oracle = &self.world.oracle;
+        let most = self.offered.keys().map(|row| oracle.admitted(row)).max();
         (ideal, most.unwrap_or(0) as f64 / limit as f64)
     }
 
@@ -506,10 +495,7 @@ impl RequestGenerator {
         let client = self.client_cdf.partition_point(|sum| *sum < share);
         let client = client.min(self.client_cdf.len().saturating_sub(1)) as u128;
         let key = KeyHash(client.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1);
-        (
-            Duration::from_secs_f64(at),
-            key,
-            self.rng.random_range(0..self.nodes),
-        )
+        let node = self.rng.random_range(0..self.nodes);
+        (Duration::from_secs_f64(at), key, node)
     }
 }

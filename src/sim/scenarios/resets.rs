@@ -161,12 +161,8 @@ impl ResetRun {
         if decision.outcome == Outcome::Admitted {
             self.report.admitted += 1;
             let replica = self.world.node(node).replica.clone();
-            *history
-                .admitted
-                .entry(known)
-                .or_default()
-                .entry(replica)
-                .or_default() += 1;
+            let by_replica = history.admitted.entry(known).or_default();
+            *by_replica.entry(replica).or_default() += 1;
         }
         self.check_client(node, client)
     }
@@ -221,12 +217,8 @@ impl ResetRun {
                 .iter()
                 .map(|node| known_resets(self.world.node(*node), self.rule_and_window(), *client));
             let resets: Vec<u64> = resets.collect();
-            let least: u64 = history
-                .resets
-                .iter()
-                .filter(|(by, _)| living(by))
-                .map(|(_, n)| n)
-                .sum();
+            let surviving = history.resets.iter().filter(|(by, _)| living(by));
+            let least: u64 = surviving.map(|(_, n)| n).sum();
             let all: u64 = history.resets.values().sum();
             if resets
                 .iter()

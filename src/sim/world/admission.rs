@@ -148,10 +148,7 @@ impl World {
         if let Poll::Ready(end) = progress {
             self.finish_waiter(waiter, end)?;
         } else {
-            let deadline = waiter
-                .admission
-                .deadline()
-                .map(|deadline| at.virtual_time(deadline));
+            let deadline = waiter.admission.deadline().map(|due| at.virtual_time(due));
             if let Some(at) = deadline.filter(|_| deadline != waiter.timer) {
                 self.schedule(
                     at,

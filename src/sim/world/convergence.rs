@@ -34,10 +34,8 @@ impl World {
                     .map(|c| c.get(replica).copied().unwrap_or(0))
                     .collect();
                 let most = held.iter().copied().max().unwrap_or(0);
-                let relayed = alive
-                    .iter()
-                    .zip(&held)
-                    .filter(|(node, _)| self.relays_all(**node, replica));
+                let holders = alive.iter().zip(&held);
+                let relayed = holders.filter(|(node, _)| self.relays_all(**node, replica));
                 let relayed = relayed.map(|(_, count)| *count).max().unwrap_or(0);
                 let expected = released.map_or(relayed..=most, |released| released..=released);
                 let differs =
@@ -91,10 +89,8 @@ impl World {
     /// The first log that a node lags behind on.
     pub fn check_claimed(&self) -> Result<(), Violation> {
         let alive = self.alive();
-        let claims: Vec<_> = alive
-            .iter()
-            .map(|node| self.nodes[*node].replication.claims())
-            .collect();
+        let claims = alive.iter().map(|node| self.nodes[*node].replication.claims());
+        let claims: Vec<_> = claims.collect();
         for (source, given) in alive.iter().zip(&claims) {
             for (target, taken) in alive.iter().zip(&claims).filter(|(target, _)| *target != source) {
                 for claim in given.iter().filter(|claim| self.can_relay(*source, claim)) {

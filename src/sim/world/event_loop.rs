@@ -189,10 +189,8 @@ impl World {
             }
         }
         let wake = self.nodes[node].replication.poll_timeout();
-        let escrow = self.nodes[node]
-            .bounded
-            .as_ref()
-            .and_then(|s| s.escrow.poll_timeout());
+        let bounded = self.nodes[node].bounded.as_ref();
+        let escrow = bounded.and_then(|state| state.escrow.poll_timeout());
         let escrow = escrow.and_then(|at| self.nodes[node].virtual_time_of_wall(at, self.now));
         // A node that asks to be woken at once still yields to the events of this instant.
         let wake = self.nodes[node]

@@ -55,11 +55,8 @@ impl World {
     pub(crate) fn switch_mode(&mut self, node: usize, mode: SyncMode) -> bool {
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
-        let Some(state) = at
-            .bounded
-            .as_mut()
-            .filter(|s| s.mode().mode != mode || s.mode().version == 0)
-        else {
+        let bounded = at.bounded.as_mut();
+        let Some(state) = bounded.filter(|s| s.mode().mode != mode || s.mode().version == 0) else {
             return false;
         };
         state.set_mode(mode, &at.limiter, now);

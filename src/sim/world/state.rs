@@ -111,12 +111,8 @@ impl World {
     /// Returns the number of nodes that are running, or stopped within the last `since`.
     pub(crate) fn recently_alive(&self, since: Duration) -> usize {
         let up = self.nodes.iter().filter(|node| node.alive).count();
-        let just_gone = self
-            .stop_times
-            .iter()
-            .filter(|at| **at + since > self.now)
-            .count();
-        up + just_gone
+        let just_gone = self.stop_times.iter().filter(|at| **at + since > self.now);
+        up + just_gone.count()
     }
 
     /// The replication core of a node.
@@ -227,13 +223,8 @@ impl World {
             }
         }
         let due = decision.due.is_due();
-        self.add_trace(|| {
-            format!(
-                "n{node} {:?} key {:x} due {due}",
-                decision.outcome,
-                key.0 & 0xffff
-            )
-        });
+        let short_key = key.0 & 0xffff;
+        self.add_trace(|| format!("n{node} {:?} key {short_key:x} due {due}", decision.outcome));
         if due {
             let now = self.nodes[node].now(self.now);
             self.nodes[node].replication.handle_local_change(now);
@@ -359,10 +350,8 @@ impl World {
             self.update_view(node);
             return self.flush(node);
         }
-        let live: Vec<_> = live
-            .into_iter()
-            .map(|peer| (self.nodes[peer].replica.clone(), address(peer)))
-            .collect();
+        let member = |peer: usize| (self.nodes[peer].replica.clone(), address(peer));
+        let live: Vec<_> = live.into_iter().map(member).collect();
         self.add_trace(|| format!("n{node} sees {live:?}"));
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];

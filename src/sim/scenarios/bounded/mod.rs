@@ -137,6 +137,7 @@ fn drive(world: &mut World, schedule: &BoundedSchedule, seed: u64) -> Result<Bou
     let alive = world.serving();
     let bounded = |node: &usize| world.nodes[*node].bounded.as_ref();
     let shares = alive.iter().filter_map(bounded);
+    let granted = |node: &usize| world.replication(*node).transfer_stats().granted;
     Ok(BoundedReport {
         offered: world.oracle.offered,
         admitted: world.oracle.total,
@@ -145,10 +146,7 @@ fn drive(world: &mut World, schedule: &BoundedSchedule, seed: u64) -> Result<Bou
         waits: world.waits().clone(),
         faults: world.faults(),
         shares: shares.map(|s| s.escrow.reading().shares_decided).sum(),
-        granted: alive
-            .iter()
-            .map(|node| world.replication(*node).transfer_stats().granted)
-            .sum(),
+        granted: alive.iter().map(granted).sum(),
         last,
         unjudged,
     })
@@ -205,11 +203,7 @@ fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violatio
         world.run_until(world.now() + Duration::from_millis(500))?;
     }
     let longest = periods(world).map(Period::nominal).max().unwrap_or_default();
-    let skew = schedule
-        .world
-        .bounded
-        .as_ref()
-        .map_or(Duration::ZERO, |b| b.roster.skew);
+    let skew = roster_skew(schedule);
     world.run_until(world.now() + longest * WINDOWS_TO_HEAL + skew)?;
     // Check in the middle of a window, not at its start.
     let shortest = periods(world).min_by_key(|period| period.nominal());
@@ -222,11 +216,13 @@ fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violatio
 }
 
 fn gossip_delay(schedule: &BoundedSchedule) -> Duration {
-    schedule
-        .world
-        .bounded
-        .as_ref()
-        .map_or(Duration::ZERO, |b| b.news_delay)
+    let bounded = schedule.world.bounded.as_ref();
+    bounded.map_or(Duration::ZERO, |bounded| bounded.news_delay)
+}
+
+fn roster_skew(schedule: &BoundedSchedule) -> Duration {
+    let bounded = schedule.world.bounded.as_ref();
+    bounded.map_or(Duration::ZERO, |bounded| bounded.roster.skew)
 }
 
 /// Offers ten times the limit to a new key within one window, on a healthy network, and checks that the whole limit is
@@ -237,29 +233,14 @@ fn exhaust_limit(
     rng: &mut SmallRng,
 ) -> Result<((u64, u64), bool), Violation> {
     world.reset_links();
-    let Some(shortest) = world
-        .rule(0)
-        .windows
-        .iter()
-        .copied()
-        .min_by_key(|w| w.period.nominal())
-    else {
+    let Some(period) = periods(world).min_by_key(|period| period.nominal()) else {
         return Ok(((0, 0), true));
     };
-    let limit = world
-        .rule(0)
-        .windows
-        .iter()
-        .map(|w| w.limit.hits())
-        .min()
-        .unwrap_or(0);
-    let period = shortest.period;
+    let limits = world.rule(0).windows.iter().map(|window| window.limit.hits());
+    let limit = limits.min().unwrap_or(0);
+
     let window = period.window_at(period.window_at(world.true_wall()).end);
-    let skew = schedule
-        .world
-        .bounded
-        .as_ref()
-        .map_or(Duration::ZERO, |b| b.roster.skew);
+    let skew = roster_skew(schedule);
     let begins = world.now() + window.start.since(world.true_wall()) + skew / 2;
     let span = period
         .nominal()
@@ -328,10 +309,8 @@ impl World {
 
     /// Returns whether the roster of a serving node has a member that has stopped.
     fn roster_has_stopped(&self) -> bool {
-        let mut states = self
-            .serving()
-            .into_iter()
-            .filter_map(|node| self.nodes[node].bounded.as_ref());
+        let serving = self.serving().into_iter();
+        let mut states = serving.filter_map(|node| self.nodes[node].bounded.as_ref());
         states.any(|bounded| {
             let members = bounded.escrow.status().members;
             let is_stopped = |id| !self.nodes.iter().any(|node| node.alive && node.replica == id);
@@ -342,10 +321,8 @@ impl World {
     }
 
     fn has_unbounded_node(&self) -> bool {
-        let mut modes = self
-            .serving()
-            .into_iter()
-            .filter_map(|node| self.nodes[node].bounded.as_ref());
+        let serving = self.serving().into_iter();
+        let mut modes = serving.filter_map(|node| self.nodes[node].bounded.as_ref());
         modes.any(|bounded| bounded.mode().mode != SyncMode::Bounded)
     }
 
@@ -376,11 +353,8 @@ impl World {
                 {
                     continue;
                 }
-                let modes: Vec<_> = self
-                    .serving()
-                    .into_iter()
-                    .map(|node| (node, self.nodes[node].bounded.as_ref().map(|s| s.mode())))
-                    .collect();
+                let mode = |node: usize| (node, self.nodes[node].bounded.as_ref().map(|s| s.mode()));
+                let modes: Vec<_> = self.serving().into_iter().map(mode).collect();
                 return Err(self.violation(format!(
                     "n{node} has no share: {period:?}; {:?}; modes {modes:?}",
                     status.members

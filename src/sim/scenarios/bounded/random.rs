@@ -23,16 +23,9 @@ impl BoundedSchedule {
         let nodes = rng.random_range(2..=6_usize);
         let joins = rng.random_range(0..nodes);
         let windows = random_windows(rng);
-        let shortest = windows
-            .iter()
-            .map(|w| w.period.nominal())
-            .min()
-            .unwrap_or_default();
-        let longest = windows
-            .iter()
-            .map(|w| w.period.nominal())
-            .max()
-            .unwrap_or_default();
+        let lengths = windows.iter().map(|window| window.period.nominal());
+        let shortest = lengths.clone().min().unwrap_or_default();
+        let longest = lengths.max().unwrap_or_default();
         let heals_at = Duration::from_millis(rng.random_range(4_000..=7_000)) + longest / 2;
         let wait = match rng.random_range(0..5) {
             0 => Duration::ZERO,
@@ -140,11 +133,8 @@ fn random_world(
     (nodes, joins): (usize, usize),
     windows: Vec<WindowLimit>,
 ) -> WorldConfig {
-    let shortest = windows
-        .iter()
-        .map(|w| w.period.nominal())
-        .min()
-        .unwrap_or_default();
+    let lengths = windows.iter().map(|window| window.period.nominal());
+    let shortest = lengths.min().unwrap_or_default();
     // All nodes are in the same window for most of its length.
     let skew = shortest.mul_f64(rng.random_range(0.02..0.3));
     let skew =
