@@ -41,10 +41,8 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// `listen` cannot be bound, signal handlers cannot be installed, or stdout is closed.
 pub async fn run(listen: SocketAddr, delay: Duration) -> io::Result<()> {
     let listener = TcpListener::bind(listen).await.map_err(|error| {
-        io::Error::new(
-            error.kind(),
-            format!("failed to listen on {listen}: {error}; choose another address with --listen"),
-        )
+        let message = format!("failed to listen on {listen}: {error}; choose another address with --listen");
+        io::Error::new(error.kind(), message)
     })?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -194,18 +192,15 @@ fn headers_as_json(headers: &HeaderMap) -> Value {
             .collect();
         Value::String(texts.join(", "))
     };
-    headers
-        .keys()
-        .map(|name| (name.to_string(), joined(name)))
-        .collect()
+    let fields = headers.keys().map(|name| (name.to_string(), joined(name)));
+    fields.collect()
 }
 
 fn json_response(status: StatusCode, body: &Value) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::from(format!("{body}\n")));
     *response.status_mut() = status;
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    let json = HeaderValue::from_static("application/json");
+    response.headers_mut().insert(CONTENT_TYPE, json);
     response
 }
 

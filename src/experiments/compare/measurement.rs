@@ -19,7 +19,7 @@ use super::load_generator::{LoadGenerator, RequestOutcome, RequestRecord};
 use super::plan::{Arrival, ComparedMode, Pattern, Traffic, first_window, measured_windows};
 use super::probes::{Latencies, convergence, latencies};
 use super::progress::ProgressLine;
-use super::relay::{Relay, RelayStats};
+use super::relay::Relay;
 use super::statistics::{AdmissionStats, Percentiles};
 use super::testbed::Testbed;
 use crate::local_cluster::{Processes, Upstream};
@@ -191,12 +191,8 @@ async fn measure(
     let end = begin + args.duration;
     let arrivals = traffic(args, testbed.addresses.len()).arrivals(first, period);
     let in_flight = usize::try_from(super::args::in_flight_max(args))?;
-    let nodes = LoadGenerator::new(
-        testbed.addresses.clone(),
-        args.limit_by.clone(),
-        period,
-        in_flight,
-    );
+    let addresses = testbed.addresses.clone();
+    let nodes = LoadGenerator::new(addresses, args.limit_by.clone(), period, in_flight);
     nodes.connect(largest_burst(&arrivals)).await?;
     let before = upstream_requests(testbed.upstream.as_ref()).await?;
     ensure!(
@@ -243,15 +239,13 @@ async fn measure(
         convergence,
         gossip: gossip?,
     };
+    let seconds = args.limit.period.nominal().as_secs_f64();
     Ok(Some(ModeResult {
         mode: contestant,
         pattern: args.pattern,
         nodes: testbed.addresses.len(),
         limit,
-        window_s: args
-            .response_time()
-            .is_none()
-            .then(|| args.limit.period.nominal().as_secs_f64()),
+        window_s: args.response_time().is_none().then_some(seconds),
         windows: windows.len(),
         clients: args.clients,
         tally,
@@ -345,10 +339,8 @@ async fn inject_faults(
     // Without a relay, the nodes count in Redis and do not gossip.
     if relay.is_some() {
         for times in fault::partitions(&args.faults) {
-            steps.extend([
-                (times.start, Step::Partition(true)),
-                (times.end, Step::Partition(false)),
-            ]);
+            steps.push((times.start, Step::Partition(true)));
+            steps.push((times.end, Step::Partition(false)));
         }
     }
     for fault in &args.faults {
@@ -372,23 +364,20 @@ async fn inject_faults(
     }
     sleep_until(begin + args.duration).await;
     if let Some(relay) = relay {
-        let RelayStats {
-            forwarded: carried,
-            lost,
-            blocked: cut,
-        } = relay.stats();
+        let stats = relay.stats();
+        let (lost, blocked) = (stats.lost, stats.blocked);
         let wants = |wanted: fn(&Fault) -> bool| args.faults.iter().any(wanted);
         ensure!(
-            cut > 0 || !wants(|fault| matches!(fault, Fault::Partition(_))),
+            blocked > 0 || !wants(|fault| matches!(fault, Fault::Partition(_))),
             "the partition fault blocked no datagrams"
         );
         ensure!(
             lost > 0 || !wants(|fault| matches!(fault, Fault::Loss(_))),
             "the loss fault dropped no datagrams"
         );
+        let total = stats.forwarded + lost + blocked;
         observed.push(format!(
-            "of {} datagrams, {cut} were blocked by the partition and {lost} were dropped",
-            carried + lost + cut
+            "of {total} datagrams, {blocked} were blocked by the partition and {lost} were dropped"
         ));
     }
     Ok(observed)

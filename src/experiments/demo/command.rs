@@ -126,27 +126,19 @@ impl Scenario {
             let responses = match self.pattern {
                 Pattern::Sequential => self.send_sequentially(&identity, &cluster.nodes, report).await?,
                 Pattern::Burst => {
-                    DemoClient::new(
-                        &identity,
-                        &cluster.nodes,
-                        &self.name(),
-                        usize::try_from(self.requests)?,
-                    )?
-                    .burst()
-                    .await?
+                    let requests = usize::try_from(self.requests)?;
+                    DemoClient::new(&identity, &cluster.nodes, &self.name(), requests)?
+                        .burst()
+                        .await?
                 }
             };
             let received = upstream.requests().await? - before;
-            if responses
-                .iter()
-                .any(|response| response.window_start != responses[0].window_start)
-            {
+            let is_in_other_window = |one: &NodeResponse| one.window_start != responses[0].window_start;
+            if responses.iter().any(is_in_other_window) {
                 report.print_retry()?;
                 continue;
             }
-            let admitted = responses
-                .iter()
-                .filter(|response| response.status == StatusCode::OK);
+            let admitted = responses.iter().filter(|one| one.status == StatusCode::OK);
             let admitted = u64::try_from(admitted.count())?;
             ensure!(
                 received == admitted,

@@ -75,10 +75,8 @@ impl GossipPorts {
     pub(crate) fn reserve(nodes: u16) -> anyhow::Result<Self> {
         let bind = |_| UdpSocket::bind("127.0.0.1:0");
         let sockets: Vec<_> = (0..nodes).map(bind).collect::<Result<_, _>>()?;
-        let advertised = sockets
-            .iter()
-            .map(UdpSocket::local_addr)
-            .collect::<Result<_, _>>()?;
+        let addresses = sockets.iter().map(UdpSocket::local_addr);
+        let advertised = addresses.collect::<Result<_, _>>()?;
         Ok(Self { sockets, advertised })
     }
 }
@@ -98,9 +96,8 @@ impl Upstream {
         let delay = humantime::format_duration(delay).to_string();
         let echo = ["echo", "--listen", "127.0.0.1:0", "--delay", &delay];
         let address = processes.start(name, &echo, "listening on ").await?;
-        Ok(Self {
-            address: authority(&address).to_owned(),
-        })
+        let address = authority(&address).to_owned();
+        Ok(Self { address })
     }
 
     /// Returns the number of requests that the upstream has received.
@@ -172,10 +169,8 @@ impl Cluster {
             while !condition(node).await? {
                 processes.check_running()?;
                 if Instant::now() >= deadline {
-                    bail!(
-                        "timed out after {WAIT_TIMEOUT:?} waiting for node {} to {goal}",
-                        node.id
-                    );
+                    let id = &node.id;
+                    bail!("timed out after {WAIT_TIMEOUT:?} waiting for node {id} to {goal}");
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }

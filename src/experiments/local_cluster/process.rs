@@ -105,11 +105,8 @@ impl Processes {
     pub(crate) fn check_running(&mut self) -> anyhow::Result<()> {
         for process in &mut self.children {
             if let Some(status) = process.child.try_wait()? {
-                bail!(
-                    "{} exited ({status}):\n{}",
-                    process.name,
-                    format_log(&process.log)
-                );
+                let log = format_log(&process.log);
+                bail!("{} exited ({status}):\n{log}", process.name);
             }
         }
         Ok(())
@@ -147,10 +144,8 @@ impl Processes {
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "std has no way to ask the kernel for it")]
 fn kill_on_parent_exit(command: &mut Command) {
-    let (parent, signal) = (
-        std::process::id(),
-        libc::c_ulong::from(libc::SIGKILL.unsigned_abs()),
-    );
+    let parent = std::process::id();
+    let signal = libc::c_ulong::from(libc::SIGKILL.unsigned_abs());
     let set_signal = move || {
         // SAFETY: this `prctl` call takes an integer and accesses no memory.
         let status = unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, signal) };

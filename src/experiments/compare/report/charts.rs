@@ -151,12 +151,8 @@ pub(crate) fn y_max(runs: &[ModeResult], duration: Duration) -> f64 {
 
 /// Returns one curve per node: its admitted count plus the counts of all earlier nodes. Counts reset with each window.
 fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> {
-    let mut requests: Vec<_> = run
-        .details
-        .exchanges
-        .iter()
-        .filter(|one| one.outcome == RequestOutcome::Admitted)
-        .collect();
+    let mut requests: Vec<_> = run.details.exchanges.iter().collect();
+    requests.retain(|one| one.outcome == RequestOutcome::Admitted);
     requests.sort_by_key(|one| one.sent_at);
     let mut requests = requests.into_iter().peekable();
     let mut counts = vec![0u32; run.nodes];
@@ -183,14 +179,10 @@ fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> 
 pub(crate) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
     let last = times.len().saturating_sub(1);
     let rank = |step: u32| last * step as usize / CURVE_STEPS as usize;
-    let steps = if times.is_empty() {
-        0..0
-    } else {
-        0..CURVE_STEPS + 1
-    };
+    let steps = if times.is_empty() { 0 } else { CURVE_STEPS + 1 };
     let percentile = |step: u32| f64::from(step) * 100.0 / f64::from(CURVE_STEPS);
     let point = |step| (millis(times[rank(step)]), percentile(step));
-    steps.map(point).collect()
+    (0..steps).map(point).collect()
 }
 
 /// Draws cumulative distributions, with milliseconds on a logarithmic x axis.
@@ -259,10 +251,10 @@ where
     Ok(())
 }
 
-fn draw_lines<X>(chart: &mut Chart<'_, '_, X>, lines: &[ChartLine]) -> anyhow::Result<()>
-where
-    X: Ranged<ValueType = f64>,
-{
+fn draw_lines<X: Ranged<ValueType = f64>>(
+    chart: &mut Chart<'_, '_, X>,
+    lines: &[ChartLine],
+) -> anyhow::Result<()> {
     for line in lines {
         let colour = line.colour.map_or(FOREGROUND, series_colour);
         let width = if line.colour.is_some() { 2 } else { 1 };

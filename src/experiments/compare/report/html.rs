@@ -120,10 +120,8 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
         admitted.push((html! { (run.mode) ": " (run.tally.admitted) " admitted, ratio " (format!("{:.3}", run.tally.ratio)) }, svg));
     }
     let names: Vec<_> = (1..=runs[0].nodes).map(|node| format!("node {node}")).collect();
-    let nodes = names
-        .iter()
-        .enumerate()
-        .map(|(index, name)| (Some(index), name.as_str()));
+    let numbered = names.iter().enumerate();
+    let nodes = numbered.map(|(index, name)| (Some(index), name.as_str()));
     let loss = fault::loss_rate(&comparison.faults);
     let is_shaded = runs
         .iter()
@@ -190,10 +188,8 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
 fn bytes_over_time(samples: &[GossipSample]) -> Vec<(f64, f64)> {
     let pairs = samples.windows(2).map(|pair| {
         let time = (pair[1].at - pair[0].at).as_secs_f64();
-        (
-            pair[1].at.as_secs_f64(),
-            (pair[1].bytes - pair[0].bytes) / time.max(0.001) / 1_000.0,
-        )
+        let rate = (pair[1].bytes - pair[0].bytes) / time.max(0.001) / 1_000.0;
+        (pair[1].at.as_secs_f64(), rate)
     });
     pairs.collect()
 }
