@@ -55,24 +55,15 @@ impl<'a> Converter<'_, 'a> {
         } else {
             self.put_upstream(draft, all, &mut item);
         }
-        let (authenticators, acl) = (
-            self.auth_plugins(draft.route),
-            self.model.plugin_for("acl", draft.route),
-        );
-        if !authenticators
-            .iter()
-            .chain(&acl)
-            .all(|plugin| plugin.scope.is_global())
-            && let Some(auth) = auth(self.model, &effective(authenticators), acl, self.notes)
-        {
+        let authenticators = self.auth_plugins(draft.route);
+        let acl = self.model.plugin_for("acl", draft.route);
+        let is_global = authenticators.iter().chain(&acl).all(|one| one.scope.is_global());
+        if !is_global && let Some(auth) = auth(self.model, &effective(authenticators), acl, self.notes) {
             item.put("auth", auth);
         }
         for (kind, key, read) in ROUTE_PLUGINS {
-            let Some(plugin) = self
-                .model
-                .plugin_for(kind, draft.route)
-                .filter(|plugin| !plugin.scope.is_global())
-            else {
+            let plugin = self.model.plugin_for(kind, draft.route);
+            let Some(plugin) = plugin.filter(|plugin| !plugin.scope.is_global()) else {
                 continue;
             };
             match read(plugin) {
@@ -85,12 +76,9 @@ impl<'a> Converter<'_, 'a> {
 
     /// Returns the route's fixed response, or `None` if it forwards requests.
     pub(super) fn direct_response(&self, draft: &RouteDraft) -> Option<Item> {
-        if let Some(ClosedRoute {
-            origin, reason: why, ..
-        }) = self.closed_route(draft)
-        {
+        if let Some(ClosedRoute { origin, reason, .. }) = self.closed_route(draft) {
             let mut response = error_reply(origin, 503, "This route is closed");
-            response.comment(format!("Closed: {why}."));
+            response.comment(format!("Closed: {reason}."));
             return Some(response);
         }
         // Without authentication, no request belongs to a group.
@@ -117,9 +105,7 @@ impl<'a> Converter<'_, 'a> {
 
     fn put_upstream(&self, draft: &RouteDraft, all: &Item, item: &mut Item) {
         let route = &self.model.routes[draft.route];
-        let upstream = route
-            .service
-            .and_then(|service| self.services[service].upstream());
+        let upstream = route.service.and_then(|at| self.services[at].upstream());
         let Some(upstream) = upstream else { return };
         item.set("upstream", &upstream.name);
         let record = &route.entity.record;
@@ -143,12 +129,9 @@ impl<'a> Converter<'_, 'a> {
                 rewrite = Item::section(&record.location.origin);
                 rewrite.put("path", path.clone());
                 if upstream.has_path_prefix {
+                    let problem = "`replace.uri` replaces the whole path in Kong";
                     let instead = "Weir keeps the service path as a prefix";
-                    self.notes.warn(
-                        &record.location,
-                        "`replace.uri` replaces the whole path in Kong",
-                        instead,
-                    );
+                    self.notes.warn(&record.location, problem, instead);
                 }
             }
             if let Some(host) = changes.get("host") {
@@ -175,12 +158,9 @@ impl<'a> Converter<'_, 'a> {
         let functions = functions.filter(|plugin| lua::KINDS.contains(&plugin.kind));
         let fields: Vec<_> = functions.flat_map(lua::header_names).collect();
         if !fields.is_empty() {
-            let local = item
-                .get("request_headers")
-                .filter(|local| local.keys().next().is_some());
-            let common = all
-                .get("request_headers")
-                .filter(|_| item.get("request_headers").is_none());
+            let own = item.get("request_headers");
+            let local = own.filter(|local| local.keys().next().is_some());
+            let common = all.get("request_headers").filter(|_| own.is_none());
             let changes = local.or(common).cloned();
             let changes = changes.unwrap_or_else(|| Item::section(&record.location.origin));
             let changes = transformers::remove_headers(changes, &fields);
@@ -213,10 +193,8 @@ fn disable_global_plugins(item: &mut Item, all: &Item) {
 pub(super) fn fallback_route(origin: &Origin, all: &Item) -> Item {
     let mut item = Item::section(origin);
     item.set("name", "none");
-    item.put(
-        "respond",
-        error_reply(origin, 404, "no Route matched with those values"),
-    );
+    let response = error_reply(origin, 404, "no Route matched with those values");
+    item.put("respond", response);
     disable_global_plugins(&mut item, all);
     item
 }

@@ -59,11 +59,8 @@ impl<'a> Converter<'_, 'a> {
     /// the rules are ordered by precedence.
     fn rules(&self, kind: &'static str, names: &mut UniqueNames) -> Vec<Rule> {
         let model = self.model;
-        let mut plugins: Vec<_> = model
-            .plugins
-            .iter()
-            .filter(|plugin| plugin.kind == kind)
-            .collect();
+        let of_kind = model.plugins.iter().filter(|plugin| plugin.kind == kind);
+        let mut plugins: Vec<_> = of_kind.collect();
         let competes = plugins.iter().any(|plugin| plugin.scope.is_consumer_scoped());
         if competes {
             // Kong tries a consumer's groups in name order.
@@ -74,10 +71,8 @@ impl<'a> Converter<'_, 'a> {
         let mut by_namespace = HashMap::new();
         for plugin in plugins {
             let rule = rate_limiting::rule(model, plugin, names, self.notes);
-            let first = rule
-                .namespace
-                .as_deref()
-                .map(|name| *by_namespace.entry(name.to_owned()).or_insert(shared.len()));
+            let namespace = rule.namespace.as_deref();
+            let first = namespace.map(|name| *by_namespace.entry(name.to_owned()).or_insert(shared.len()));
             match first.filter(|index| *index < shared.len()) {
                 Some(index) if shared[index].0.is_equivalent(&rule) => shared[index].1.push(plugin),
                 other => {

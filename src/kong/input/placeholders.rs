@@ -61,9 +61,8 @@ pub(crate) fn substitute(root: &mut Node, variables: Variables<'_>) -> Substitut
         let Some(expanded) = expand(text, variables) else {
             return;
         };
-        let is_alone = VARIABLE_PATTERN
-            .find(text)
-            .is_some_and(|found| found.len() == text.len());
+        let first = VARIABLE_PATTERN.find(text);
+        let is_alone = first.is_some_and(|found| found.len() == text.len());
         if let Some(list) = parse_list(&expanded).filter(|_| is_alone) {
             node.value = with_origin(&node.origin, list);
             let spans = spans(text, variables);
@@ -173,10 +172,8 @@ fn is_text(node: &Node) -> bool {
 fn parse_variable(found: &Captures<'_>) -> (String, &'static str) {
     let named = |kind| found.name(kind).map(|name| name.as_str());
     if let Some(name) = named("vault") {
-        return (
-            name.to_uppercase().replace('-', "_"),
-            "replace the reference with its value",
-        );
+        let variable = name.to_uppercase().replace('-', "_");
+        return (variable, "replace the reference with its value");
     }
     if let Some(name) = named("deck") {
         let render = "render the file first: `deck file render --populate-env-vars FILE`";
@@ -219,13 +216,9 @@ fn expand(text: &str, variables: Variables<'_>) -> Option<String> {
 /// Returns the problem and the remedy if `text` has an unresolved placeholder.
 pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
     if let Some(reference) = text.strip_prefix(FORBIDDEN_MARKER) {
-        return Some((
-            format!(
-                "the vault reference `{}` is not supported in Kubernetes resources",
-                shown(reference)
-            ),
-            "put the value in a Secret".to_owned(),
-        ));
+        let reference = shown(reference);
+        let problem = format!("the vault reference `{reference}` is not supported in Kubernetes resources");
+        return Some((problem, "put the value in a Secret".to_owned()));
     }
     let text = text.strip_prefix(UNRESOLVED_MARKER)?;
     let (mut placeholders, mut names) = (Vec::new(), Vec::new());
@@ -248,10 +241,8 @@ pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
             } else {
                 "render the template first"
             };
-            (
-                format!("unresolved placeholder `{}`", shown(template)),
-                remedy.to_owned(),
-            )
+            let problem = format!("unresolved placeholder `{}`", shown(template));
+            (problem, remedy.to_owned())
         }
         [name] => (
             format!("unresolved placeholder {}", placeholders.concat()),

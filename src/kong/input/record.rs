@@ -57,12 +57,9 @@ pub(crate) struct Defaults<'a> {
 impl Defaults<'_> {
     /// Returns the mapping under `key`.
     pub(crate) fn child(&self, key: &str) -> Option<Self> {
-        let at = self.location.child(key);
+        let location = self.location.child(key);
         match &find(self.entries, key)?.node.value {
-            Value::Map(entries) => Some(Self {
-                location: at,
-                entries,
-            }),
+            Value::Map(entries) => Some(Self { location, entries }),
             _ => None,
         }
     }
@@ -125,9 +122,8 @@ impl<'a> Record<'a> {
 
     /// Returns the location of `key`, with the record's origin if the key is absent.
     pub(crate) fn location_of(&self, key: &str) -> Location {
-        let origin = self
-            .entry(key)
-            .map_or(&self.location.origin, |entry| &entry.key_origin);
+        let entry = self.entry(key);
+        let origin = entry.map_or(&self.location.origin, |entry| &entry.key_origin);
         Location {
             origin: origin.clone(),
             key: self.location.child(key).key,
@@ -284,10 +280,8 @@ impl<'a> Record<'a> {
             self.error(key, problem, remedy);
             return Vec::new();
         };
-        let numbered = nodes.iter().enumerate();
-        numbered
-            .map(|(index, node)| Record::new(node, path.element(index), self.notes))
-            .collect()
+        let record = |(index, node)| Record::new(node, path.element(index), self.notes);
+        nodes.iter().enumerate().map(record).collect()
     }
 
     /// Returns each key of the mapping under `key`, with its scalar values.
@@ -366,10 +360,8 @@ impl<'a> Record<'a> {
             let is_known = known.iter().any(|known| **known == *entry.key);
             !is_known && !entry.node.is_empty_list()
         };
-        let defaults = self
-            .defaults
-            .iter()
-            .map(|defaults| (&defaults.location, defaults.entries));
+        let defaults = self.defaults.iter();
+        let defaults = defaults.map(|defaults| (&defaults.location, defaults.entries));
         let sources = [(&self.location, self.entries)].into_iter().chain(defaults);
         let unread = sources.flat_map(|(at, entries)| {
             entries.iter().filter(is_unread).map(move |entry| {

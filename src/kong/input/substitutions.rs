@@ -124,9 +124,7 @@ impl Substitutions {
         self.conceal(slice);
         let encoded = encoding.encode(slice);
         let found = self.find(slice);
-        let first = found
-            .as_ref()
-            .and_then(|(expanded, range)| expanded.spans_in(range).next());
+        let first = found.as_ref().and_then(|(text, at)| text.spans_in(at).next());
         let (Some((expanded, range)), Some(first)) = (&found, first) else {
             return Secret::literal(encoded);
         };
@@ -135,23 +133,16 @@ impl Substitutions {
             let part = span.range.start.max(range.start)..span.range.end.min(range.end);
             let value = &expanded.text[part.clone()];
             is_exact &= span.value.as_deref() == Some(value) && encoding.is_optional_for(value);
-            secret
-                .text
-                .push_str(&encoding.encode(&expanded.text[done..part.start]));
+            secret.text += &encoding.encode(&expanded.text[done..part.start]);
             secret.push_variable(&span.variable, &encoding.encode(value));
             done = part.end;
         }
-        secret
-            .text
-            .push_str(&encoding.encode(&expanded.text[done..range.end]));
+        secret.text += &encoding.encode(&expanded.text[done..range.end]);
         if is_exact && secret.text == encoded && secret.is_writable() {
             if encoding == Encoding::Regex {
                 let problem = format!("the output reads `{}` as a regular expression", first.variable);
-                self.report(
-                    expanded,
-                    problem,
-                    "escape any special characters in its value".to_owned(),
-                );
+                let remedy = "escape any special characters in its value";
+                self.report(expanded, problem, remedy.to_owned());
             }
             return secret;
         }
@@ -197,19 +188,16 @@ impl Substitutions {
 
     /// Returns the spans that the converter has read, each with its text and location.
     fn read_spans(&self) -> impl Iterator<Item = (&ExpandedText, Location, &VariableSpan)> {
-        let spans = self
-            .texts
-            .values()
-            .flat_map(|expanded| expanded.spans.iter().map(move |span| (expanded, span)));
+        let texts = self.texts.values();
+        let spans = texts.flat_map(|expanded| expanded.spans.iter().map(move |span| (expanded, span)));
         spans.filter_map(|(expanded, span)| Some((expanded, expanded.read_at.borrow().clone()?, span)))
     }
 
     /// Returns the variables whose value the output does not depend on.
     pub(crate) fn optional_variables(&self) -> HashSet<String> {
-        let (referenced, needed): (Vec<_>, Vec<_>) = self
-            .read_spans()
-            .map(|(.., span)| span)
-            .partition(|span| span.is_concealed.get() && !span.has_default);
+        let spans = self.read_spans().map(|(.., span)| span);
+        let (referenced, needed): (Vec<_>, Vec<_>) =
+            spans.partition(|span| span.is_concealed.get() && !span.has_default);
         let names = |spans: Vec<&VariableSpan>| -> HashSet<_> {
             spans.iter().map(|span| span.variable.clone()).collect()
         };
@@ -237,11 +225,9 @@ impl Substitutions {
                     "replace the reference with its value if it is not secret, or use `weir run --kong`",
                 );
             } else {
-                self.report(
-                    expanded,
-                    format!("the current value or default of `{name}` is written into the output"),
-                    "convert the file again if it changes".to_owned(),
-                );
+                let problem = format!("the current value or default of `{name}` is written into the output");
+                let remedy = "convert the file again if it changes";
+                self.report(expanded, problem, remedy.to_owned());
             }
         }
         let mut findings = self.findings.take();
@@ -256,10 +242,8 @@ impl ExpandedText {
     fn spans_in(&self, range: &Range<usize>) -> impl Iterator<Item = &VariableSpan> + use<'_> {
         let Range { start, end } = *range;
         let overlaps = move |span: &&VariableSpan| span.range.start.max(start) < span.range.end.min(end);
-        self.spans
-            .iter()
-            .filter(overlaps)
-            .filter(|span| span.value.is_some())
+        let overlapping = self.spans.iter().filter(overlaps);
+        overlapping.filter(|span| span.value.is_some())
     }
 }
 

@@ -145,10 +145,9 @@ impl<'a> Model<'a> {
         let others = [&model.services, &model.upstreams, &model.consumers, &model.groups];
         let entities = others.into_iter().flatten().chain(routes);
         entities.for_each(|entity| entity.record.reject_unknown());
-        model
-            .targets
-            .iter()
-            .for_each(|target| target.record.reject_unknown());
+        for target in &model.targets {
+            target.record.reject_unknown();
+        }
         model
     }
 
@@ -220,10 +219,8 @@ impl<'a> Model<'a> {
         for (index, Plugin { kind, scope, .. }) in plugins.iter().enumerate() {
             self.has_authentication |= AUTH_PLUGINS.contains(kind);
             if !scope.is_consumer_scoped() {
-                self.by_scope
-                    .entry((scope.route, scope.service))
-                    .or_default()
-                    .push(index);
+                let key = (scope.route, scope.service);
+                self.by_scope.entry(key).or_default().push(index);
             }
         }
         self.plugins = plugins;
@@ -232,9 +229,8 @@ impl<'a> Model<'a> {
     /// Reads a plugin that is nested in the scope `parent`. Returns `None` if it is disabled or has no name.
     fn read_plugin(&self, record: Record<'a>, parent: Scope, shared: &Defaults<'a>) -> Option<Plugin<'a>> {
         let Some(kind) = record.text("name") else {
-            record
-                .notes
-                .error(&record.location, "the plugin has no name", "set `name`");
+            let problem = "the plugin has no name";
+            record.notes.error(&record.location, problem, "set `name`");
             return None;
         };
         let route = self.routes.iter().map(|route| &route.entity);

@@ -11,11 +11,8 @@ use crate::section::OptionalKeys as _;
 /// Returns the authentication `plugins` that decide access. Those that allow anonymous clients count only if all do. A client
 /// must satisfy every returned plugin that does not allow anonymous clients.
 pub(crate) fn effective<'m, 'a>(plugins: Vec<&'m Plugin<'a>>) -> Vec<&'m Plugin<'a>> {
-    let strict: Vec<_> = plugins
-        .iter()
-        .copied()
-        .filter(|plugin| anonymous_ref(plugin).is_none())
-        .collect();
+    let mut strict = plugins.clone();
+    strict.retain(|plugin| anonymous_ref(plugin).is_none());
     if strict.is_empty() { plugins } else { strict }
 }
 
@@ -181,11 +178,7 @@ fn key_sources(config: &Record<'_>) -> Vec<String> {
 /// Returns the name of the anonymous consumer `reference`. Returns `None` if it is unknown or a plugin may deny it access, so
 /// that anonymous clients are rejected.
 fn anonymous_name<'a>(model: &Model<'a>, config: &Record<'_>, reference: &str) -> Option<&'a str> {
-    let Some(index) = model
-        .consumers
-        .iter()
-        .position(|consumer| consumer.matches(reference))
-    else {
+    let Some(index) = model.consumers.iter().position(|one| one.matches(reference)) else {
         let problem = "unknown consumer";
         config.error("anonymous", problem, "add the consumer, or remove the field");
         return None;

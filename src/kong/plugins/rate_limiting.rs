@@ -48,13 +48,9 @@ pub(crate) fn rule(
     let name = names.unique(&name(model, plugin));
     item.set("name", &name);
     let scope = plugin.scope;
-    let consumer = scope
-        .consumer
-        .map(|at| format!("consumer:{}", model.consumers[at].name));
-    let group = scope
-        .group
-        .map(|at| format!("group:{}", groups::consumer_group_name(model, at)));
-    item.set_some("for", consumer.or(group));
+    let consumer = |at: usize| format!("consumer:{}", model.consumers[at].name);
+    let group = |at| format!("group:{}", groups::consumer_group_name(model, at));
+    item.set_some("for", scope.consumer.map(consumer).or(scope.group.map(group)));
     let is_advanced = plugin.kind == "rate-limiting-advanced";
     let by = if is_advanced { "identifier" } else { "limit_by" };
     let path = put_identity(model, plugin, &mut item, by);
@@ -197,12 +193,8 @@ fn put_advanced(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) -> &'
     let config = &plugin.config;
     let (limits, sizes) = (config.texts("limit"), config.texts("window_size"));
     if limits.len() != sizes.len() || limits.is_empty() {
-        let remedy = "set one window size per limit";
-        notes.error(
-            &config.location,
-            "`limit` and `window_size` must be non-empty lists of equal length",
-            remedy,
-        );
+        let problem = "`limit` and `window_size` must be non-empty lists of equal length";
+        notes.error(&config.location, problem, "set one window size per limit");
     }
     let period = |size: &str| match trim_decimal(size) {
         "1" => "second".to_owned(),
@@ -226,9 +218,8 @@ fn put_advanced(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) -> &'
     put_throttling(plugin, item, notes);
     config.ignore(&["sync_rate", "redis", "dictionary_name", "lock_dictionary_name"]);
     config.ignore(&["retry_after_jitter_max", "enforce_consumer_groups"]);
-    let is_local = config
-        .parse::<f64>("sync_rate", "number")
-        .is_some_and(|rate| rate < 0.0);
+    let sync_rate = config.parse::<f64>("sync_rate", "number");
+    let is_local = sync_rate.is_some_and(|rate| rate < 0.0);
     let strategy = config.text("strategy").unwrap_or("local");
     sync_mode(if is_local { "local" } else { strategy })
 }

@@ -16,11 +16,8 @@ pub(crate) fn redirect(plugin: &Plugin<'_>) -> Option<Item> {
     config.reject_unknown();
     let item = redirect_to(location, status, keeps_path, &config.location.origin)?;
     if !keeps_path && location.contains(['?', '#']) {
-        config.warn(
-            "location",
-            "a query or fragment in the redirect location is not supported",
-            "the request's query is preserved",
-        );
+        let problem = "a query or fragment in the redirect location is not supported";
+        config.warn("location", problem, "the request's query is preserved");
     }
     Some(item)
 }
@@ -56,20 +53,14 @@ pub(crate) fn termination(plugin: &Plugin<'_>) -> Option<Item> {
     for key in ["trigger", "echo_trigger"] {
         if let Some(trigger) = config.text(key) {
             let problem = format!("termination on trigger `{}` is not supported", shown(trigger));
-            config.warn(
-                key,
-                problem,
-                "all requests are forwarded, add a separate route to match the trigger",
-            );
+            let instead = "all requests are forwarded, add a separate route to match the trigger";
+            config.warn(key, problem, instead);
             return None;
         }
     }
     if config.flag("echo", false) {
-        config.warn(
-            "echo",
-            "echoing the request is not supported",
-            "clients get the status without the echo",
-        );
+        let problem = "echoing the request is not supported";
+        config.warn("echo", problem, "clients get the status without the echo");
     }
     config.reject_unknown();
     let mut item = Item::section(&config.location.origin);

@@ -154,11 +154,8 @@ fn ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
     config.reject_unknown();
     if item.get("allow").is_none() && item.get("deny").is_none() {
         let remedy = "set `allow` or `deny`, or remove the plugin";
-        config.notes.error(
-            &config.location,
-            "the `ip-restriction` plugin has no addresses",
-            remedy,
-        );
+        let problem = "the `ip-restriction` plugin has no addresses";
+        config.notes.error(&config.location, problem, remedy);
     }
     Some(item)
 }
@@ -175,11 +172,8 @@ fn body_bytes_max(plugin: &Plugin<'_>) -> Option<Item> {
     };
     if config.flag("require_content_length", false) {
         let instead = "bodies of unknown length are accepted up to the size limit";
-        config.warn(
-            "require_content_length",
-            "requiring `Content-Length` is not supported",
-            instead,
-        );
+        let problem = "requiring `Content-Length` is not supported";
+        config.warn("require_content_length", problem, instead);
     }
     config.reject_unknown();
     Some(Item::text(&config.location.origin, size.saturating_mul(unit)))

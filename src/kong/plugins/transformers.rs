@@ -44,9 +44,8 @@ pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static
     let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
     let uri = parts.iter().find_map(|(part, _)| part.text("uri"));
     let headers = changes(&parts, "headers", Direction::Request, notes);
-    let (host, headers): (Vec<_>, Vec<_>) = headers
-        .into_iter()
-        .partition(|change| change.name.eq_ignore_ascii_case("host"));
+    let is_host = |change: &Change<'_>| change.name.eq_ignore_ascii_case("host");
+    let (host, headers): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_host);
     let mut rewrite = Item::section(&config.location.origin);
     if let Some(host) = host.iter().find(|change| change.kind == "replace") {
         if has_template(host.value) {
@@ -128,7 +127,7 @@ fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Diagnostics
 
 /// Whether `value` is a template that Weir can evaluate completely.
 fn is_supported(value: &str) -> bool {
-    matches!(Template::parse(value), Ok(Some(report_template)) if !report_template.has_unparsed_parts())
+    matches!(Template::parse(value), Ok(Some(template)) if !template.has_unparsed_parts())
 }
 
 /// Reads the changes under `key` from all `parts`. Each is written as `Name:value`.
@@ -214,10 +213,8 @@ fn section(
         let same_name: Vec<_> = changes.iter().filter(is_same).collect();
         let net = combine(&same_name);
         if net.is_lossy {
-            let problem = format!(
-                "unsupported combination of transformations for `{}`",
-                shown(change.name)
-            );
+            let name = shown(change.name);
+            let problem = format!("unsupported combination of transformations for `{name}`");
             notes.warn(&config.location, problem, "only the first is applied");
         }
         for (kind, values) in net.changes {
@@ -266,33 +263,25 @@ fn combine<'a>(same_name: &[&Change<'a>]) -> NetChanges<'a> {
     if !removed.is_empty() {
         // After a removal, the added value is the only one.
         let new = if default.is_empty() { &added } else { &default };
-        let change = if new.is_empty() {
-            ("remove", removed)
+        let changes = if new.is_empty() {
+            vec![("remove", removed)]
         } else {
-            ("set", first(new))
+            vec![("set", first(new))]
         };
         let is_lossy = if default.is_empty() {
             added.len() > 1
         } else {
             !added.is_empty()
         };
-        return NetChanges {
-            changes: vec![change],
-            is_lossy,
-        };
+        return NetChanges { changes, is_lossy };
     }
     if !renamed.is_empty() {
         let is_lossy = !default.is_empty() || !added.is_empty();
-        return NetChanges {
-            changes: vec![("rename", last(&renamed))],
-            is_lossy,
-        };
+        let changes = vec![("rename", last(&renamed))];
+        return NetChanges { changes, is_lossy };
     }
-    let retained = [("replace", last(&replaced)), ("default", first(&default))];
-    let mut changes: Vec<_> = retained
-        .into_iter()
-        .filter(|(_, values)| !values.is_empty())
-        .collect();
+    let mut changes = vec![("replace", last(&replaced)), ("default", first(&default))];
+    changes.retain(|(_, values)| !values.is_empty());
     let is_lossy = !changes.is_empty() && !added.is_empty();
     if changes.is_empty() {
         changes.push(("add", added));

@@ -53,11 +53,8 @@ pub(crate) fn drafts(model: &Model<'_>, notes: &Diagnostics) -> Vec<RouteDraft> 
     if matches.len() > MATCHES_MAX {
         if let Some(first) = drafts.first() {
             let problem = format!("too many route paths ({})", matches.len());
-            notes.error(
-                &first.location,
-                problem,
-                format!("split the file, the maximum is {MATCHES_MAX}"),
-            );
+            let remedy = format!("split the file, the maximum is {MATCHES_MAX}");
+            notes.error(&first.location, problem, remedy);
         }
         return drafts;
     }
@@ -85,15 +82,10 @@ fn split_route(
     let Some(conditions) = reader.conditions(record) else {
         return Vec::new();
     };
-    let service = model.routes[route]
-        .service
-        .map(|service| model.services[service].name);
+    let service = model.routes[route].service.map(|at| model.services[at].name);
     let fallback = format!("{}-route", service.unwrap_or("any"));
-    let name = names.unique(if record.has("name") {
-        entity.name
-    } else {
-        &fallback
-    });
+    let has_name = record.has("name");
+    let name = names.unique(if has_name { entity.name } else { &fallback });
     let strips = record.flag("strip_path", true);
     let protocols = record.texts("protocols");
     let status = record.parse("https_redirect_status_code", "status");
@@ -124,11 +116,8 @@ fn split_route(
             ..matcher.clone()
         };
         let matches = prefixes.iter().chain(&patterns).map(plain).collect();
-        add(
-            names.unique(&format!("{name}-http")),
-            Handling::ToHttps(status.unwrap_or(426)),
-            matches,
-        );
+        let http_name = names.unique(&format!("{name}-http"));
+        add(http_name, Handling::ToHttps(status.unwrap_or(426)), matches);
     }
     let transformer = model.plugin_for("request-transformer", route);
     if patterns.len() > 1 && transformer.is_some_and(has_path_template) {
@@ -142,32 +131,19 @@ fn split_route(
             return drafts;
         }
     }
-    let has_paths = prefixes
-        .iter()
-        .any(|matcher| matcher.path != Path::Prefix("/".to_owned()));
+    let root = Path::Prefix("/".to_owned());
+    let prefix_handling = if prefixes.iter().any(|matcher| matcher.path != root) {
+        Handling::StripPrefix
+    } else {
+        Handling::KeepPath
+    };
     match (strips, prefixes.is_empty(), patterns.is_empty()) {
         (false, _, _) => add(name, Handling::KeepPath, [prefixes, patterns].concat()),
-        (true, _, true) => add(
-            name,
-            if has_paths {
-                Handling::StripPrefix
-            } else {
-                Handling::KeepPath
-            },
-            prefixes,
-        ),
+        (true, _, true) => add(name, prefix_handling, prefixes),
         (true, true, false) => add(name, Handling::StripRegex(regexes(&patterns)), patterns),
         (true, false, false) => {
             let regex_name = names.unique(&format!("{name}-regex"));
-            add(
-                name,
-                if has_paths {
-                    Handling::StripPrefix
-                } else {
-                    Handling::KeepPath
-                },
-                prefixes,
-            );
+            add(name, prefix_handling, prefixes);
             add(regex_name, Handling::StripRegex(regexes(&patterns)), patterns);
         }
     }

@@ -111,10 +111,9 @@ impl Conditions {
             Path::Prefix(_) if !self.has_paths => 0,
             Path::Prefix(start) => start.len() as u64 & 0x7_ffff,
         };
+        let rank = self.kind_count << 61 | hosts | headers | path_rank;
         Matcher {
-            rank: self
-                .expression_rank
-                .unwrap_or(self.kind_count << 61 | hosts | headers | path_rank),
+            rank: self.expression_rank.unwrap_or(rank),
             hosts: self.hosts.clone(),
             path: path.clone(),
             methods: self.methods.clone(),
@@ -191,11 +190,8 @@ impl MatchReader<'_> {
         let has_methods = !methods.is_empty();
         methods.retain(|method| !matches!(method.as_str(), "TRACE" | "CONNECT"));
         if has_methods && methods.is_empty() {
-            record.warn(
-                "methods",
-                "TRACE and CONNECT are not supported",
-                "the route is skipped",
-            );
+            let problem = "TRACE and CONNECT are not supported";
+            record.warn("methods", problem, "the route is skipped");
             return None;
         }
         let headers = record.text_map("headers").into_iter();
@@ -261,10 +257,8 @@ impl MatchReader<'_> {
                 if text.starts_with('/') && text.contains(['?', '<', '[', '{', '\\', '|', '^']) {
                     let problem = format!("invalid path `{}`", shown(text));
                     let pattern = template_to_regex(text);
-                    let remedy = format!(
-                        "regular expressions must start with `~`: use `~{}`",
-                        shown(&pattern)
-                    );
+                    let pattern = shown(&pattern);
+                    let remedy = format!("regular expressions must start with `~`: use `~{pattern}`");
                     self.notes.error(at, problem, remedy);
                     continue;
                 }
@@ -323,11 +317,8 @@ fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
         let is_at_an_end = !text.trim_start_matches('*').trim_end_matches('*').contains('*');
         if !is_at_an_end {
             let problem = format!("host `{}` has a wildcard in the middle", shown(&text));
-            notes.error(
-                at,
-                problem,
-                "put the wildcard at the start or end, as Kong requires",
-            );
+            let remedy = "put the wildcard at the start or end, as Kong requires";
+            notes.error(at, problem, remedy);
         }
         let (host, port) = match text.split_once(':') {
             Some((host, port)) => (host.to_owned(), Some(port)),

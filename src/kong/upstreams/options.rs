@@ -51,10 +51,8 @@ pub(crate) fn format_millis(millis: u64) -> String {
 
 /// Converts `retries`, which excludes the first attempt, to `tries`, which includes it.
 pub(super) fn put_retries(record: &Record<'_>, item: &mut Item) {
-    let tries = record
-        .parse::<u64>("retries", "integer")
-        .unwrap_or(5)
-        .saturating_add(1);
+    let retries = record.parse::<u64>("retries", "integer");
+    let tries = retries.unwrap_or(5).saturating_add(1);
     if tries > TRIES_MAX {
         let problem = format!("{tries} attempts exceed the maximum");
         record.warn("retries", problem, format!("{TRIES_MAX} attempts are used"));
@@ -80,11 +78,8 @@ pub(super) fn put_tls(record: &Record<'_>, item: &mut Item, notes: &Diagnostics)
         None => {
             let instead = "Weir verifies it against the system CAs: set `tls_verify: false` to disable \
                  verification, or set `upstreams[].tls.ca_file`";
-            notes.warn(
-                &record.location,
-                "Kong does not verify this service's certificate",
-                instead,
-            );
+            let problem = "Kong does not verify this service's certificate";
+            notes.warn(&record.location, problem, instead);
         }
     }
 }

@@ -79,10 +79,7 @@ fn upstream(
     let record = &service.record;
     let protocol = protocol(record, notes)?;
     let address = address(record, protocol, notes)?;
-    let balanced = model
-        .upstreams
-        .iter()
-        .position(|upstream| upstream.name == address.host);
+    let balanced = model.upstreams.iter().position(|one| one.name == address.host);
     let targets = match balanced {
         Some(upstream) => targets(model, upstream, &address, notes)?,
         None => {
@@ -130,10 +127,8 @@ fn upstream(
 
 fn protocol<'a>(record: &Record<'a>, notes: &Diagnostics) -> Option<&'a str> {
     let url_parts = record.text("url").and_then(|url| url.split_once("://"));
-    let protocol = record
-        .text("protocol")
-        .or(url_parts.map(|(protocol, _)| protocol))
-        .unwrap_or("http");
+    let scheme = url_parts.map(|(scheme, _)| scheme);
+    let protocol = record.text("protocol").or(scheme).unwrap_or("http");
     if matches!(protocol, "http" | "https" | "grpc" | "grpcs" | "ws" | "wss") {
         return Some(protocol);
     }
@@ -151,9 +146,8 @@ fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Diagnostics) -> Opti
     let address = match record.text("url") {
         Some(url) => parse_url(record, scheme, url, notes),
         None => {
-            let port = record
-                .parse("port", "port")
-                .filter(|port| *port != if scheme == "https" { 443 } else { 80 });
+            let default_port = if scheme == "https" { 443 } else { 80 };
+            let port = record.parse("port", "port").filter(|port| *port != default_port);
             ServiceUrl {
                 scheme,
                 host: record.text("host").unwrap_or_default(),
@@ -172,11 +166,8 @@ fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Diagnostics) -> Opti
     }
     if address.host.starts_with('_') || address.host.ends_with(".consul") {
         let instead = "Weir uses A and AAAA records with the service's port, unless `dns.srv` is enabled";
-        notes.warn(
-            &record.location,
-            "SRV records are not resolved by default",
-            instead,
-        );
+        let problem = "SRV records are not resolved by default";
+        notes.warn(&record.location, problem, instead);
     }
     Some(address)
 }
@@ -191,11 +182,8 @@ fn parse_url<'a>(
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let (rest, query) = rest.split_at(rest.find(['?', '#']).unwrap_or(rest.len()));
     if !query.is_empty() {
-        notes.warn(
-            &at,
-            "the service URL contains a query",
-            "it is ignored, as in Kong",
-        );
+        let problem = "the service URL contains a query";
+        notes.warn(&at, problem, "it is ignored, as in Kong");
     }
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let authority = authority.rsplit_once('@').map_or(authority, |(_, host)| {
@@ -243,19 +231,13 @@ fn targets(
     notes: &Diagnostics,
 ) -> Option<Vec<(String, u64)>> {
     let mut targets = Vec::new();
-    for target in model
-        .targets
-        .iter()
-        .filter(|target| target.upstream == Some(upstream))
-    {
+    let all = model.targets.iter();
+    for target in all.filter(|target| target.upstream == Some(upstream)) {
         let record = &target.record;
         let weight = record.parse::<u64>("weight", "integer").unwrap_or(WEIGHT_MAX);
         let Some(target) = record.text("target").or(record.text("name")) else {
-            notes.error(
-                &record.location,
-                "the target has no address",
-                "set `target: HOST:PORT`",
-            );
+            let problem = "the target has no address";
+            notes.error(&record.location, problem, "set `target: HOST:PORT`");
             continue;
         };
         let has_port = target
