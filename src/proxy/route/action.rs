@@ -329,10 +329,8 @@ fn redirect_location(
         path
     } else {
         let scheme = redirect.scheme.unwrap_or(request.scheme);
-        let sent_port = request
-            .host
-            .get(sent_host.len()..)
-            .and_then(|port| port.strip_prefix(':'));
+        let after_host = request.host.get(sent_host.len()..);
+        let sent_port = after_host.and_then(|port| port.strip_prefix(':'));
         let sent_port = sent_port.and_then(|port| port.parse::<u16>().ok());
         // The client's port is kept only if the redirect does not set the scheme.
         let port = redirect.port.or(sent_port.filter(|_| redirect.scheme.is_none()));

@@ -37,10 +37,8 @@ impl LlmRoute {
 
     /// Returns the destination of `route` that serves `model`, if the model is listed.
     pub(crate) fn destination<'r>(&self, route: &'r RouteState, model: &str) -> Option<&'r Destination> {
-        let (_, upstream) = self
-            .models
-            .iter()
-            .find(|(pattern, _)| is_model_match(pattern, model))?;
+        let mut models = self.models.iter();
+        let (_, upstream) = models.find(|(pattern, _)| is_model_match(pattern, model))?;
         route.destinations().find(|to| to.upstream() == Some(*upstream))
     }
 }

@@ -120,16 +120,12 @@ impl RouteState {
 
     /// Whether its `ip_restriction` admits `client`.
     pub(crate) fn admits_address(&self, client: IpAddr) -> bool {
-        self.policies
-            .as_ref()
-            .is_none_or(|policies| policies.admits_address(client))
+        self.policies.as_ref().is_none_or(|it| it.admits_address(client))
     }
 
     /// Whether its `user_agents` admits a request with `headers`.
     pub(crate) fn admits_agent(&self, headers: &HeaderMap) -> bool {
-        self.policies
-            .as_ref()
-            .is_none_or(|policies| policies.admits_agent(headers))
+        self.policies.as_ref().is_none_or(|it| it.admits_agent(headers))
     }
 
     /// Returns the route's size limit for a request body, in bytes.

@@ -110,14 +110,12 @@ fn spawn_worker(
 ) -> io::Result<WorkerThread> {
     let (stop, stopped) = oneshot::channel();
     let (report, started) = mpsc::sync_channel(1);
-    let thread = std::thread::Builder::new()
-        .name(format!("weir-proxy-{index}"))
-        .spawn(move || {
-            let started = move |result| drop(report.send(result));
-            server::worker_thread::run(active, index, open, started, stopped)
-        })?;
-    started
-        .recv()
-        .map_err(|_| io::Error::other("a worker thread exited during startup"))??;
+    let builder = std::thread::Builder::new().name(format!("weir-proxy-{index}"));
+    let thread = builder.spawn(move || {
+        let started = move |result| drop(report.send(result));
+        server::worker_thread::run(active, index, open, started, stopped)
+    })?;
+    let exited = |_| io::Error::other("a worker thread exited during startup");
+    started.recv().map_err(exited)??;
     Ok(WorkerThread { stop, thread })
 }

@@ -115,10 +115,9 @@ impl Proxy {
     pub fn access_log_reopener(&self) -> impl Fn() + Send + use<> {
         let active = Arc::downgrade(&self.active);
         move || {
-            let log = active
-                .upgrade()
-                .and_then(|it| it.current().shared.access_log.clone());
-            if let Some(log) = log {
+            if let Some(active) = active.upgrade()
+                && let Some(log) = active.current().shared.access_log.clone()
+            {
                 log.output().reopen();
             }
         }
@@ -154,9 +153,10 @@ impl Reloader {
         if let Some(conflict) = config.override_conflict(&live, shared.limiter().mode()) {
             return Err(ReloadError::Live(conflict));
         }
+        let workers = config.proxy.workers;
         let upstreams = shared
             .upstreams
-            .reconfigured(&config.upstreams, &config.dns, config.proxy.workers);
+            .reconfigured(&config.upstreams, &config.dns, workers);
         upstreams.load_tls()?;
         let upstreams = Arc::new(upstreams);
         let access_log = open_log(shared, &config)?;
@@ -169,11 +169,8 @@ impl Reloader {
         let (current, metrics) = (Some(&*previous.certificates), shared.metrics());
         let certificates = TlsListeners::load(&config.listen, current, metrics)?;
         // Clients can connect once the listeners are bound, so no step that is likely to fail follows.
-        let workers = config.proxy.workers.max(1);
-        let listeners = self
-            .active
-            .listeners
-            .reconcile(&previous.listeners, &config.listen, workers)?;
+        let bound = &self.active.listeners;
+        let listeners = bound.reconcile(&previous.listeners, &config.listen, workers.max(1))?;
         // This comes last, because the watcher reports its certificates as active.
         let certificates = if shared.config.listen == config.listen {
             Arc::clone(&previous.certificates)
@@ -216,13 +213,9 @@ impl NextGeneration {
     /// call it on a thread that serves requests.
     pub fn publish(self) {
         let previous = self.active.current();
-        let shared =
-            previous
-                .shared
-                .next_generation(self.config, self.tables, self.upstreams, self.access_log);
-        shared
-            .metrics()
-            .track_upstreams(&shared.upstreams, shared.consumers.published());
+        let shared = &previous.shared;
+        let shared = shared.next_generation(self.config, self.tables, self.upstreams, self.access_log);
+        shared.track_upstreams();
         if let Some(log) = &shared.access_log {
             shared.metrics().track_log(log);
         }
@@ -258,11 +251,8 @@ fn open_log(previous: &ProxyShared, config: &Config) -> Result<Option<Arc<Access
     {
         // The file may have been rotated.
         current.output().reopen();
-        return Ok(Some(Arc::new(AccessLog::new(
-            Arc::clone(current.output()),
-            format,
-            log,
-        ))));
+        let output = Arc::clone(current.output());
+        return Ok(Some(Arc::new(AccessLog::new(output, format, log))));
     }
     let opened = AccessLog::open(log).map_err(|error| ReloadError::AccessLog {
         path: log.path.clone(),
@@ -284,9 +274,8 @@ impl ProxyShared {
         let limiter = self.limiter();
         let traits = config.rule_traits();
         if config.limits.rules != self.config.limits.rules || traits != self.config.rule_traits() {
-            limiter
-                .clients()
-                .set_rules(config.limiter_rules(), traits, wall_clock());
+            let clients = limiter.clients();
+            clients.set_rules(config.limiter_rules(), traits, wall_clock());
             // Rows may have become urgent.
             drop(self.on_due()());
         }

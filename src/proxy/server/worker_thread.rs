@@ -35,11 +35,9 @@ pub(crate) fn run(
     started: impl FnOnce(io::Result<()>),
     stop: oneshot::Receiver<Duration>,
 ) -> usize {
-    let runtime = match Builder::new_current_thread()
-        .enable_all()
-        .event_interval(EVENT_INTERVAL)
-        .build_local(LocalOptions::default())
-    {
+    let mut builder = Builder::new_current_thread();
+    builder.enable_all().event_interval(EVENT_INTERVAL);
+    let runtime = match builder.build_local(LocalOptions::default()) {
         Ok(runtime) => runtime,
         Err(error) => {
             started(Err(error));

@@ -20,12 +20,8 @@ pub(crate) struct ClientSlot {
 impl ClientSlots {
     /// Creates a limit of `max` connections per client. Returns `None` if there is no limit.
     pub(crate) fn new(max: Option<usize>) -> Option<Arc<Self>> {
-        max.map(|max| {
-            Arc::new(Self {
-                counts: Mutex::default(),
-                max,
-            })
-        })
+        let (max, counts) = (max?, Mutex::default());
+        Some(Arc::new(Self { counts, max }))
     }
 
     /// Counts a connection from `address`, or returns `None` if the client is at its limit. An IPv6 /64 counts as one client.

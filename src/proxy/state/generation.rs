@@ -34,11 +34,8 @@ pub(crate) struct ListenerOptions {
 impl ListenerOptions {
     /// Returns the options of each listener in `config`, with its TLS terminator from `certificates`.
     pub(crate) fn from_config(config: &Config, certificates: &TlsWatcher) -> Vec<Self> {
-        let passthrough: Vec<_> = config
-            .routes
-            .iter()
-            .filter(|route| route.terms.tls_passthrough)
-            .collect();
+        let routes = config.routes.iter();
+        let passthrough: Vec<_> = routes.filter(|route| route.terms.tls_passthrough).collect();
         let with_tls = config.listen.iter().zip(certificates.terminators());
         let is_auth = |index| config.downstream.forward_auth.contains(&index);
         let options = with_tls.enumerate().map(|(index, (listener, terminator))| Self {
@@ -46,11 +43,8 @@ impl ListenerOptions {
             proxy_protocol: listener.proxy_protocol,
             has_passthrough: !is_auth(index)
                 && passthrough.iter().any(|route| {
-                    route.listeners.is_empty()
-                        || listener
-                            .name
-                            .as_ref()
-                            .is_some_and(|name| route.listeners.contains(name))
+                    let name = listener.name.as_ref();
+                    route.listeners.is_empty() || name.is_some_and(|name| route.listeners.contains(name))
                 }),
         });
         options.collect()
@@ -160,10 +154,7 @@ impl WorkerConfig {
         let current = active.current();
         let shared = current.shared.clone();
         let workers = shared.config().proxy.workers;
-        let known: HashMap<_, _> = known
-            .iter()
-            .map(|upstream| (Arc::as_ptr(upstream.state()), upstream))
-            .collect();
+        let known: HashMap<_, _> = known.iter().map(|it| (Arc::as_ptr(it.state()), it)).collect();
         let upstreams = shared.upstreams.states().iter().map(|state| {
             let kept = known.get(&Arc::as_ptr(state)).copied();
             let new = || Rc::new(Upstream::new(state, (index, workers), ticks));

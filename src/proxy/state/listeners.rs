@@ -65,20 +65,16 @@ impl ListenerSet {
     ) -> Result<Vec<Arc<BoundListener>>, BindError> {
         let mut previous: Vec<_> = previous.iter().collect();
         let keep = |listener: &ListenerConfig| {
-            let index = previous
-                .iter()
-                .position(|known| known.configured == listener.address)?;
+            let address = listener.address;
+            let index = previous.iter().position(|known| known.configured == address)?;
             Some(Arc::clone(previous.remove(index)))
         };
         let kept: Vec<_> = listeners.iter().map(keep).collect();
-        let listeners = kept
-            .into_iter()
-            .zip(listeners)
-            .map(|(kept, listener)| match kept {
-                Some(kept) => Ok(kept),
-                None => self.bind(listener.address, workers),
-            });
-        listeners.collect()
+        let bind = |listener: &ListenerConfig| self.bind(listener.address, workers);
+        let listeners = kept.into_iter().zip(listeners);
+        listeners
+            .map(|(kept, new)| kept.map_or_else(|| bind(new), Ok))
+            .collect()
     }
 
     fn bind(&self, configured: SocketAddr, workers: usize) -> Result<Arc<BoundListener>, BindError> {

@@ -107,10 +107,14 @@ impl ProxyShared {
         };
         let tables = LookupTables::new(&config);
         let shared = Self::build(config, tables, process, Arc::new(upstreams), None);
+        shared.track_upstreams();
         shared
-            .metrics()
-            .track_upstreams(&shared.upstreams, shared.consumers.published());
-        shared
+    }
+
+    /// Points the metrics at the upstreams and issuer keys of this generation.
+    pub(crate) fn track_upstreams(&self) {
+        let keys = self.consumers.published();
+        self.metrics().track_upstreams(&self.upstreams, keys);
     }
 
     /// Builds the state from its parts, using the limiter's active rules.
@@ -141,15 +145,11 @@ impl ProxyShared {
         let unheld = config.limits.rules.iter().filter(|rule| !rule.holds_hits);
         let unheld: HashSet<_> = unheld.map(|rule| &rule.name).collect();
         let unheld = rules.iter().filter(|(_, rule)| unheld.contains(&rule.name));
+        let (decider, costs) = (process.decider.clone(), &process.metrics.costs);
         Self {
             deferred_rules: unheld.map(|(place, _)| place).collect(),
             counters: process.decider.rule_counters(),
-            metering: Arc::new(Metering::new(
-                &rules,
-                &config.limits.rules,
-                process.decider.clone(),
-                &process.metrics.costs,
-            )),
+            metering: Arc::new(Metering::new(&rules, &config.limits.rules, decider, costs)),
             routes: config.routes.iter().map(state).collect(),
             router,
             query_credentials: sources_in_queries(&config.routes),
@@ -207,9 +207,8 @@ impl ProxyShared {
 
     /// Applies this configuration's memory budget to the node.
     pub(crate) fn apply_memory_budget(&self) {
-        self.metrics()
-            .memory()
-            .configure(self.config.proxy.memory_bytes_max);
+        let memory = self.metrics().memory();
+        memory.configure(self.config.proxy.memory_bytes_max);
     }
 
     pub(crate) fn config(&self) -> &Config {

@@ -39,11 +39,7 @@ impl UntrustedProxies {
     /// certainly a proxy if `config` trusts none.
     pub(crate) fn record(&self, address: Option<IpAddr>, config: &Config) {
         if let Ok(mut state) = self.0.try_lock() {
-            let is_private = |address: IpAddr| {
-                Selector::Private
-                    .networks()
-                    .any(|network| network.contains(&address))
-            };
+            let is_private = |ip: IpAddr| Selector::Private.networks().any(|network| network.contains(&ip));
             let trusts_none = config.proxy.trusted_proxies.is_empty();
             state.suspect = address.map(|address| (address, trusts_none && is_private(address)));
         }
@@ -67,24 +63,16 @@ impl UntrustedProxies {
 
 /// Whether a limit or an access rule depends on the client's address.
 pub(crate) fn uses_client_address(config: &Config) -> bool {
-    let has_address = |clients: &[Selector]| {
-        clients
-            .iter()
-            .any(|who| matches!(who, Selector::Network(_) | Selector::Private))
-    };
+    let is_address = |who: &Selector| matches!(who, Selector::Network(_) | Selector::Private);
+    let has_address = |clients: &[Selector]| clients.iter().any(is_address);
     let limits = &config.limits;
     !config.downstream.forward_auth.is_empty()
         || has_address(&limits.exempt)
         || has_address(&limits.deny)
-        || config
-            .routes
-            .iter()
-            .any(|route| route.terms.ip_restriction.is_some())
+        || config.routes.iter().any(|it| it.terms.ip_restriction.is_some())
         || limits.rules.iter().any(|rule| {
-            rule.count_by.parts().contains(&CountBy::Ip)
-                || [&rule.rule.only, &rule.rule.exempt, &rule.rule.deny]
-                    .iter()
-                    .any(|clients| has_address(clients))
+            let lists = [&rule.rule.only, &rule.rule.exempt, &rule.rule.deny];
+            rule.count_by.parts().contains(&CountBy::Ip) || lists.iter().any(|clients| has_address(clients))
         })
 }
 

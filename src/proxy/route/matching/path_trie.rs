@@ -129,9 +129,7 @@ impl TrieNode {
     fn partial_mut(&mut self, part: &str) -> &mut Vec<usize> {
         let known = self.partial.iter().position(|(other, _)| **other == *part);
         let at = known.unwrap_or_else(|| {
-            let at = self
-                .partial
-                .partition_point(|(other, _)| other.len() > part.len());
+            let at = self.partial.partition_point(|(it, _)| it.len() > part.len());
             self.partial.insert(at, (part.into(), Vec::new()));
             at
         });

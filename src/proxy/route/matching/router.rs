@@ -113,11 +113,8 @@ impl Router {
     /// Returns whether the paths in `directory` may have different routes, for the listener and host of `request`.
     pub(crate) fn splits_directory(&self, request: &MatchInput<'_>, directory: &str) -> bool {
         let splits_directory = |table: &PathTrie| table.splits_directory(directory).then_some(0);
-        let mut ranks = self
-            .indexes
-            .get(request.listener)
-            .into_iter()
-            .flat_map(|index| &index.0);
+        let index = self.indexes.get(request.listener);
+        let mut ranks = index.into_iter().flat_map(|index| &index.0);
         ranks.any(|(_, hosts)| hosts.find_by_host(request.host, splits_directory).is_some())
     }
 }
@@ -171,13 +168,8 @@ impl HostIndex {
                 .then(|| host.split_once('.'))
                 .flatten();
             let child = parent.and_then(|(_, parent)| self.by_parent.get(parent));
-            let named = self
-                .exact
-                .get(host)
-                .into_iter()
-                .chain(child)
-                .chain(below)
-                .chain(above);
+            let exact = self.exact.get(host);
+            let named = exact.into_iter().chain(child).chain(below).chain(above);
             let found = named.into_iter().find_map(|table| find(table));
             if found.is_some() {
                 return found;

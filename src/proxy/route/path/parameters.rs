@@ -217,11 +217,8 @@ impl PathVariant<'_> {
             }
             None => path.to_owned(),
         };
-        Some(
-            normalize(&with_leading_slash(&changed), slashes)
-                .ok()?
-                .into_owned(),
-        )
+        let changed = with_leading_slash(&changed);
+        Some(normalize(&changed, slashes).ok()?.into_owned())
     }
 }
 

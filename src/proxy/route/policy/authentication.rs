@@ -32,10 +32,8 @@ impl RouteAuth {
         let mut challenges: Vec<_> = config.from.iter().map(CredentialSource::challenge).collect();
         challenges.sort_unstable();
         challenges.dedup();
-        let accepts_tokens = config
-            .from
-            .iter()
-            .any(|source| matches!(source, CredentialSource::Token(_)));
+        let is_token = |source: &CredentialSource| matches!(source, CredentialSource::Token(_));
+        let accepts_tokens = config.from.iter().any(is_token);
         let mut from = config.from.clone();
         if config.each_kind {
             from.sort_by_key(CredentialType::from_source);
@@ -47,10 +45,7 @@ impl RouteAuth {
             access: AccessList::new(&config.allow, &config.deny, directory),
             skips_options: config.options_pass,
             hides_credentials: config.hide_credentials,
-            anonymous: config
-                .anonymous
-                .as_ref()
-                .and_then(|name| directory.consumer(name)),
+            anonymous: config.anonymous.as_ref().and_then(|it| directory.consumer(it)),
             challenges: challenges.into_iter().map(HeaderValue::from_static).collect(),
         }
     }
@@ -208,10 +203,8 @@ pub(crate) fn without_credentials(
 
 /// Returns the query parameters from which any route reads credentials. The access log omits them for every request.
 pub(crate) fn sources_in_queries(routes: &[RouteConfig]) -> Box<[CredentialSource]> {
-    let all = routes
-        .iter()
-        .filter_map(|route| route.auth.as_ref())
-        .flat_map(|auth| &auth.from);
+    let auths = routes.iter().filter_map(|route| route.auth.as_ref());
+    let all = auths.flat_map(|auth| &auth.from);
     let mut sources = Vec::new();
     for source in all {
         if source.parameter().is_some() && !sources.contains(source) {

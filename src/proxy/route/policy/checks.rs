@@ -73,9 +73,7 @@ impl PolicyChecks {
     }
 
     pub(crate) fn admits_address(&self, client: IpAddr) -> bool {
-        self.ip_restriction
-            .as_ref()
-            .is_none_or(|restriction| restriction.admits(client))
+        self.ip_restriction.as_ref().is_none_or(|it| it.admits(client))
     }
 
     pub(crate) fn admits_agent(&self, headers: &HeaderMap) -> bool {
@@ -117,9 +115,7 @@ impl PolicyChecks {
                 default_message: restriction.message.as_str().into(),
             });
         }
-        let length = headers
-            .get(CONTENT_LENGTH)
-            .and_then(|length| length.to_str().ok());
+        let length = headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok());
         let length = length.and_then(|length| length.parse::<u64>().ok());
         if length > self.body_bytes_max && self.body_bytes_max.is_some() {
             return Err(Rejection::Protocol(Violation::BodyTooLarge));

@@ -51,18 +51,12 @@ impl Cors {
     pub(crate) fn preflight_headers(&self, request: &HeaderMap) -> HeaderMap {
         let mut response = HeaderMap::new();
         self.allow_origin(request.get(ORIGIN), &mut response);
-        let headers = self
-            .headers
-            .as_ref()
-            .or(request.get(ACCESS_CONTROL_REQUEST_HEADERS));
+        let requested_headers = request.get(ACCESS_CONTROL_REQUEST_HEADERS);
+        let headers = self.headers.as_ref().or(requested_headers);
         // Browsers take a literal `*` as a method name if the request has credentials.
-        let methods = self
-            .methods
-            .as_ref()
-            .or(request.get(ACCESS_CONTROL_REQUEST_METHOD));
-        let private = request
-            .get(REQUEST_PRIVATE_NETWORK)
-            .filter(|value| *value == TRUE);
+        let requested_method = request.get(ACCESS_CONTROL_REQUEST_METHOD);
+        let methods = self.methods.as_ref().or(requested_method);
+        let private = request.get(REQUEST_PRIVATE_NETWORK).filter(|it| *it == TRUE);
         let private = private.filter(|_| self.config.private_network);
         for (name, value) in [
             (ACCESS_CONTROL_ALLOW_METHODS, methods),

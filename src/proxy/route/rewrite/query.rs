@@ -12,10 +12,7 @@ struct Parameter<'q> {
 
 /// Applies `changes` to `query`. Returns `None` if no parameter remains.
 pub(crate) fn rewrite_query(changes: &QueryChanges, query: Option<&str>) -> Option<String> {
-    let raw = query
-        .unwrap_or_default()
-        .split('&')
-        .filter(|text| !text.is_empty());
+    let raw = query.unwrap_or_default().split('&').filter(|it| !it.is_empty());
     let mut parameters: Vec<Parameter<'_>> = raw.map(Parameter::parse).collect();
     let has = |parameters: &[Parameter<'_>], name: &str| parameters.iter().any(|one| one.name == name);
     parameters.retain(|one| !changes.remove.iter().any(|name| *name == one.name));

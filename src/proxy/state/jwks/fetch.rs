@@ -80,10 +80,8 @@ async fn get(url: &JwksUrl, keys: &JwksCache, connector: &Connector) -> Result<B
     let is_configured_host = url.tls && url.authority() == keys.url().authority();
     if let Some(path) = keys.options().bearer_token_file().filter(|_| is_configured_host) {
         let token = bearer_token(path).await;
-        headers.insert(
-            header::AUTHORIZATION,
-            token.map_err(|error| FetchError::Token(path.to_owned(), error))?,
-        );
+        let token = token.map_err(|error| FetchError::Token(path.to_owned(), error))?;
+        headers.insert(header::AUTHORIZATION, token);
     }
     let stream = if url.tls {
         let socket = Socket(connector.connect_tunneled(&url.host, url.port).await?);
@@ -101,19 +99,15 @@ async fn get(url: &JwksUrl, keys: &JwksCache, connector: &Connector) -> Result<B
     if response.status() != StatusCode::OK {
         return Err(FetchError::Status(response.status()));
     }
-    let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX)
-        .collect()
-        .await;
-    Ok(body.map_err(|_| FetchError::Body)?.to_bytes())
+    let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX);
+    Ok(body.collect().await.map_err(|_| FetchError::Body)?.to_bytes())
 }
 
 /// Reads the file for each fetch, because the kubelet rotates service account tokens.
 async fn bearer_token(path: &Path) -> io::Result<HeaderValue> {
     let mut token = String::new();
-    let file = tokio::fs::File::open(path).await?;
-    file.take(TOKEN_BYTES_MAX as u64)
-        .read_to_string(&mut token)
-        .await?;
+    let mut file = tokio::fs::File::open(path).await?.take(TOKEN_BYTES_MAX as u64);
+    file.read_to_string(&mut token).await?;
     let mut value = HeaderValue::try_from(format!("Bearer {}", token.trim())).map_err(io::Error::other)?;
     value.set_sensitive(true);
     Ok(value)
@@ -128,8 +122,7 @@ async fn client_tls(ca: Option<PathBuf>) -> Result<ClientTls, FetchError> {
         };
         ClientTls::load(&options, None)
     };
-    let loaded = tokio::task::spawn_blocking(load)
-        .await
-        .map_err(io::Error::other)??;
+    let joined = tokio::task::spawn_blocking(load).await;
+    let loaded = joined.map_err(io::Error::other)??;
     Ok(loaded.ok_or_else(|| io::Error::other("TLS is not initialized"))?)
 }

@@ -152,10 +152,8 @@ async fn refresh_loop(keys: Arc<JwksCache>, connector: Rc<Connector>, signals: A
             signals.wait_for_miss(&keys).await;
         };
         // Jitter spreads the fetches of nodes that started together.
-        if timeout(pause.mul_f64(rng.random_range(0.9..=1.0)), miss)
-            .await
-            .is_ok()
-        {
+        let pause = pause.mul_f64(rng.random_range(0.9..=1.0));
+        if timeout(pause, miss).await.is_ok() {
             misses_from = Instant::now() + MISS_INTERVAL;
         }
     }

@@ -29,10 +29,7 @@ pub(super) fn check(path: &Path) -> io::Result<()> {
         Ok(_) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             // Missing directories would be created in the nearest existing ancestor.
-            let mut folders = path
-                .ancestors()
-                .skip(1)
-                .filter(|folder| !folder.as_os_str().is_empty());
+            let mut folders = path.ancestors().skip(1).filter(|it| !it.as_os_str().is_empty());
             let folder = folders.find(|folder| folder.exists()).unwrap_or(Path::new("."));
             if !folder.is_dir() {
                 return Err(io::ErrorKind::NotADirectory.into());

@@ -88,13 +88,9 @@ impl LogLine<'_> {
         let (TextBuffers { line, date }, time) = (buffers, timestamp(self.time));
         line.clear();
         line.shrink_to(4 * LINE_BYTES);
-        date.take_if(|(second, _)| *second != time.as_second());
-        let new_date = || {
-            (
-                time.as_second(),
-                time.strftime(" [%d/%b/%Y:%T +0000]").to_string(),
-            )
-        };
+        let second = time.as_second();
+        date.take_if(|(cached, _)| *cached != second);
+        let new_date = || (second, time.strftime(" [%d/%b/%Y:%T +0000]").to_string());
         line.push_str(self.client);
         let consumer = self.consumer.map(|name| name.replace(' ', "%20"));
         push_field(line, " - ", consumer.as_deref());
@@ -112,10 +108,8 @@ impl LogLine<'_> {
         let shadowed = self.shadowed.join(",");
         let shadowed = Some(&*shadowed).filter(|names| !names.is_empty());
         let limits = [self.route, self.limit, self.rule, self.window, self.reason];
-        for field in limits
-            .into_iter()
-            .chain([shadowed, self.upstream, self.counted_by])
-        {
+        let others = [shadowed, self.upstream, self.counted_by];
+        for field in limits.into_iter().chain(others) {
             push_field(line, " ", field);
         }
         push_field(line, " \"", self.counted.as_deref());

@@ -107,18 +107,15 @@ impl AccessLog {
         if self.sample_permille < 1000 && rng.random_range(0..1000) >= self.sample_permille {
             return None;
         }
-        let headers = request.headers();
+        let (headers, authority) = (request.headers(), request.uri().authority());
+        let host = authority.and_then(|authority| HeaderValue::from_str(authority.as_str()).ok());
         Some(Box::new(AccessEntry {
             log: Arc::clone(self),
             time: SystemTime::now(),
             started,
             client: client.clone(),
             method: request.method().clone(),
-            host: request
-                .uri()
-                .authority()
-                .and_then(|authority| HeaderValue::from_str(authority.as_str()).ok())
-                .or_else(|| headers.get(header::HOST).cloned()),
+            host: host.or_else(|| headers.get(header::HOST).cloned()),
             target: request.uri().path_and_query().cloned(),
             version: request.version(),
             user_agent: headers.get(header::USER_AGENT).cloned(),
@@ -268,18 +265,14 @@ impl AccessEntry {
             bytes: self.bytes,
             complete: self.complete,
             duration_ms: format::millis(self.started.elapsed()),
-            upstream_ms: outcome
-                .and_then(|outcome| outcome.upstream_time)
-                .map(format::millis),
+            upstream_ms: outcome.and_then(|it| it.upstream_time).map(format::millis),
             consumer: outcome.and_then(|outcome| outcome.consumer.as_deref()),
             route: outcome.and_then(|outcome| outcome.route.as_deref()),
             upstream: outcome.and_then(|outcome| outcome.upstream.as_deref()),
             limit,
             rule: denial.map(|denial| denial.rule.as_str()),
             window: denial.and_then(|denial| denial.window.as_deref()),
-            reason: denial
-                .map(|denial| denial.reason)
-                .or_else(|| outcome?.token_rejection),
+            reason: denial.map(|it| it.reason).or_else(|| outcome?.token_rejection),
             counted_by: outcome.and_then(|outcome| Some(outcome.counted.as_ref()?.rule.as_str())),
             counted: outcome.and_then(|outcome| text(outcome.counted.as_ref()?.value.as_bytes())),
             shadowed: outcome.map_or(&[], |outcome| outcome.shadowed.as_slice()),

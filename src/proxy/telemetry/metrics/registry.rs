@@ -10,6 +10,7 @@ use weir_auth::{JwksCache, TokenRejection};
 use weir_config::RouteConfig;
 use weir_node::admission::{LATENCY_BUCKETS, WaitOutcome};
 use weir_node::{DecisionCounts, DenialStats, Sharded, ShardedMap};
+use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
 use weir_telemetry::problem::Problems;
 
@@ -162,12 +163,9 @@ impl ProxyMetrics {
             &["outcome"],
             "Requests that left a rule's queue: served, timed_out (denied) or client_gone",
             |it, to| {
+                use WaitOutcome::{ClientGone, Served, TimedOut};
                 let counts = it.decisions.waits().queues().outcomes();
-                for end in [
-                    WaitOutcome::Served,
-                    WaitOutcome::TimedOut,
-                    WaitOutcome::ClientGone,
-                ] {
+                for end in [Served, TimedOut, ClientGone] {
                     to.labeled([end.label()], counts[end as usize]);
                 }
             },
@@ -214,10 +212,8 @@ impl ProxyMetrics {
             "JWTs rejected, including those of requests that continued as anonymous",
             |it, to| {
                 for reason in TokenRejection::ALL {
-                    to.labeled(
-                        [reason.label()],
-                        it.sum(|shard| &shard.tokens_rejected[*reason as usize]),
-                    );
+                    let count = it.sum(|shard| &shard.tokens_rejected[*reason as usize]);
+                    to.labeled([reason.label()], count);
                 }
             },
         ),
@@ -331,17 +327,14 @@ impl ProxyMetrics {
     #[doc(hidden)]
     #[must_use]
     pub fn rules_with_unreadable_costs(&self) -> Vec<String> {
-        self.costs.unreadable_rules(weir_telemetry::clock::wall_clock())
+        self.costs.unreadable_rules(wall_clock())
     }
 
     /// Returns the LLM models that were recently charged a fallback price.
     #[doc(hidden)]
     #[must_use]
     pub fn unpriced_models(&self) -> Vec<String> {
-        self.costs
-            .unpriced_models(weir_telemetry::clock::wall_clock())
-            .into_iter()
-            .collect()
+        self.costs.unpriced_models(wall_clock()).into_iter().collect()
     }
 
     /// Returns the set in which the proxy raises problems.
@@ -359,8 +352,7 @@ impl ProxyMetrics {
             forwarded: self.sum(|shard| &shard.forwarded_untrusted),
             direct: self.sum(|shard| &shard.direct_connections),
         };
-        self.untrusted_proxies
-            .detect(totals, weir_telemetry::clock::wall_clock())
+        self.untrusted_proxies.detect(totals, wall_clock())
     }
 
     /// Returns the number of requests and connections that were shed to stay within the memory budget.
@@ -431,11 +423,8 @@ impl ProxyMetrics {
     /// Returns the name and the failure reason of each upstream whose latest requests have all failed.
     #[must_use]
     pub fn failing_upstreams(&self) -> Vec<(String, String)> {
-        self.upstreams
-            .load()
-            .iter()
-            .flat_map(|upstreams| upstreams.failing())
-            .collect()
+        let upstreams = self.upstreams.load();
+        upstreams.iter().flat_map(|it| it.failing()).collect()
     }
 
     /// The key sets of the token issuers in the active configuration.
@@ -461,6 +450,8 @@ impl ProxyMetrics {
     pub fn snapshot(&self) -> ProxySnapshot {
         let (totals, waits) = (self.decisions.totals(), self.decisions.waits());
         let (wait_time, wait_micros) = waits.tokens().times();
+        let past_dropped = self.past_logs_dropped.load(Relaxed);
+        let dropped = self.log_dropped.load().as_ref().map_or(0, |it| it.load(Relaxed));
         let mut sum = ProxySnapshot {
             admitted: totals.admitted,
             denied: totals.denied,
@@ -477,12 +468,7 @@ impl ProxyMetrics {
             connections_refused: self.sum(|shard| &shard.connections_rejected),
             tls_handshakes: self.sum(|shard| &shard.tls_handshakes),
             upstream_connections: self.sum(|shard| &shard.upstream_connections),
-            access_log_dropped: self.past_logs_dropped.load(Relaxed)
-                + self
-                    .log_dropped
-                    .load()
-                    .as_ref()
-                    .map_or(0, |dropped| dropped.load(Relaxed)),
+            access_log_dropped: past_dropped + dropped,
             certificates: self.certificates.load().to_vec(),
             denials: self.decisions.denials(),
             admitted_by_rule: self.decisions.admitted_by_rule(),
@@ -516,9 +502,7 @@ impl ProxyMetrics {
         }
         drop(removed);
         let upstreams = self.upstreams.load();
-        sum.upstreams = upstreams
-            .as_ref()
-            .map_or(Vec::new(), |upstreams| upstreams.stats());
+        sum.upstreams = upstreams.as_ref().map_or(Vec::new(), |it| it.stats());
         sum
     }
 

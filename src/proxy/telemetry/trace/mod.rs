@@ -59,13 +59,11 @@ impl RequestTracer {
             .with_service_name(service_name())
             .with_attributes(attributes)
             .build();
+        let is_failing = AtomicBool::new(false);
         let provider = SdkTracerProvider::builder()
             // Requests are sampled before their span is created.
             .with_sampler(Sampler::AlwaysOn)
-            .with_batch_exporter(LoggingExporter {
-                exporter,
-                is_failing: AtomicBool::new(false),
-            })
+            .with_batch_exporter(LoggingExporter { exporter, is_failing })
             .with_resource(resource)
             .build();
         Ok(Some(Self {
@@ -110,9 +108,8 @@ impl RequestTracer {
 
 /// The name in `OTEL_SERVICE_NAME` or `OTEL_RESOURCE_ATTRIBUTES`, or else `weir`.
 fn service_name() -> String {
-    let name = Resource::builder()
-        .build()
-        .get(&Key::from_static_str("service.name"));
+    let resource = Resource::builder().build();
+    let name = resource.get(&Key::from_static_str("service.name"));
     // The SDK's default, which the OpenTelemetry specification prescribes.
     let name = name.filter(|name| !name.as_str().starts_with("unknown_service"));
     name.map_or_else(|| "weir".to_owned(), |name| name.to_string())
@@ -170,26 +167,18 @@ impl RequestSpan {
         };
         let (limit, denial) = outcome.decision();
         let counted = outcome.counted.as_ref();
+        let code = i64::from(status.as_u16());
         let attributes = [
             Some(KeyValue::new("http.request.method", self.method)),
-            Some(KeyValue::new(
-                "http.response.status_code",
-                i64::from(status.as_u16()),
-            )),
+            Some(KeyValue::new("http.response.status_code", code)),
             text("weir.request_id", outcome.request_id.to_str().ok()),
             text("weir.route", outcome.route.as_deref()),
             text("weir.upstream", outcome.upstream.as_deref()),
             text("weir.consumer", outcome.consumer.as_deref()),
             text("weir.limit", limit),
             text("weir.limit.rule", counted.map(|counted| counted.rule.as_str())),
-            text(
-                "weir.limit.counted",
-                counted.map(|counted| counted.value.as_str()),
-            ),
-            text(
-                "weir.limit.window",
-                denial.and_then(|denial| denial.window.as_deref()),
-            ),
+            text("weir.limit.counted", counted.map(|it| it.value.as_str())),
+            text("weir.limit.window", denial.and_then(|it| it.window.as_deref())),
             text("weir.limit.reason", denial.map(|denial| denial.reason)),
             text("weir.refusal", outcome.rejection.as_deref()),
         ];
@@ -205,10 +194,7 @@ impl RequestSpan {
 /// Returns the name of a known method, or `_OTHER`. Clients can invent any number of methods, and a collector stores each.
 fn method_label(method: &Method) -> &'static str {
     const KNOWN: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
-    KNOWN
-        .into_iter()
-        .find(|known| method == known)
-        .unwrap_or("_OTHER")
+    KNOWN.into_iter().find(|it| method == it).unwrap_or("_OTHER")
 }
 
 struct HeaderExtractor<'h>(&'h HeaderMap);

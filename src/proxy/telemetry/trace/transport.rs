@@ -9,6 +9,7 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use opentelemetry_http::{HttpClient, HttpError};
+use tokio::runtime::Builder;
 use weir_io::connector::{Connector, HttpConnection};
 
 /// The default request timeout in the OTLP exporter specification.
@@ -26,9 +27,8 @@ pub(super) struct Transport {
 impl Transport {
     pub(super) fn new(name_servers: &[SocketAddr]) -> Self {
         let variables = ["OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "OTEL_EXPORTER_OTLP_TIMEOUT"];
-        let millis = variables
-            .iter()
-            .find_map(|name| std::env::var(name).ok()?.parse().ok());
+        let read = |name| std::env::var(name).ok()?.parse::<u64>().ok();
+        let millis = variables.into_iter().find_map(read);
         Self {
             name_servers: name_servers.to_vec(),
             timeout: millis.map_or(TIMEOUT, Duration::from_millis),
@@ -38,25 +38,19 @@ impl Transport {
     async fn send(&self, mut request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let uri = request.uri().clone();
         let authority = uri.authority().ok_or("the collector's URL has no host")?;
-        request
-            .headers_mut()
-            .insert(header::HOST, authority.as_str().try_into()?);
-        let (host, port) = (
-            authority.host().trim_matches(['[', ']']),
-            authority.port_u16().unwrap_or(80),
-        );
-        let stream = match Connector::new(&self.name_servers)
-            .connect_http(host, port)
-            .await?
-        {
+        let host_header = authority.as_str().try_into()?;
+        request.headers_mut().insert(header::HOST, host_header);
+        let host = authority.host().trim_matches(['[', ']']);
+        let port = authority.port_u16().unwrap_or(80);
+        let connector = Connector::new(&self.name_servers);
+        let stream = match connector.connect_http(host, port).await? {
             HttpConnection::Direct(stream) => {
                 *request.uri_mut() = uri.path().try_into()?;
                 stream
             }
             HttpConnection::Proxied(stream, credentials) => {
-                request
-                    .headers_mut()
-                    .extend(credentials.map(|value| (header::PROXY_AUTHORIZATION, value)));
+                let authorization = credentials.map(|value| (header::PROXY_AUTHORIZATION, value));
+                request.headers_mut().extend(authorization);
                 stream
             }
         };
@@ -72,9 +66,7 @@ impl Transport {
 impl HttpClient for Transport {
     /// Blocks the SDK's export thread, which has no runtime. The runtime ends with the request, and closes its sockets.
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
+        let runtime = Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async { tokio::time::timeout(self.timeout, self.send(request)).await? })
     }
 }

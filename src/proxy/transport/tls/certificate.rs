@@ -32,9 +32,8 @@ impl ServedCertificate {
     /// The certificate or the key is invalid, or they do not match.
     pub(super) fn new(cert: &PemFile, key: &PemFile, hosts: &[String]) -> Result<Self, TlsError> {
         let chain = cert.chain()?;
-        let leaf = chain
-            .first()
-            .ok_or_else(|| cert.invalid("no certificate found".to_owned()))?;
+        let missing = || cert.invalid("no certificate found".to_owned());
+        let leaf = chain.first().ok_or_else(missing)?;
         let parsed = parse(leaf).map_err(|reason| cert.invalid(reason))?;
         let validity = parsed.tbs_certificate().validity();
         let hosts = if hosts.is_empty() {
@@ -102,10 +101,8 @@ impl SniResolver {
     fn candidates(&self, host: Option<&str>) -> impl Iterator<Item = &Arc<CertifiedKey>> {
         let host = host.map(|host| host.trim_end_matches('.').to_ascii_lowercase());
         // A wildcard stands for exactly one label (RFC 6125 §6.4.3).
-        let wildcard = host
-            .as_deref()
-            .and_then(|host| host.split_once('.'))
-            .map(|(_, parent)| format!("*.{parent}"));
+        let labels = host.as_deref().and_then(|host| host.split_once('.'));
+        let wildcard = labels.map(|(_, parent)| format!("*.{parent}"));
         let lookup = |host: Option<String>| host.and_then(|host| self.by_host.get(&host));
         let named = lookup(host).into_iter().chain(lookup(wildcard)).flatten();
         named.chain(std::iter::once(&self.first))

@@ -96,10 +96,8 @@ impl ClientTls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        self.connector
-            .connect(name(host)?, stream)
-            .await
-            .map_err(explain_io)
+        let connecting = self.connector.connect(name(host)?, stream);
+        connecting.await.map_err(explain_io)
     }
 
     /// Like [`Self::connect`], but offers only HTTP/1.1.
@@ -161,9 +159,8 @@ fn verifier(trust: ServerTrust<'_>, ca: Option<&PemFile>) -> Result<Arc<ServerVe
         (_, Some(file)) => ServerVerifier::private(&file.ca_certs()?),
         (_, None) => ServerVerifier::public(&system_roots()?),
     };
-    verifier
-        .map(Arc::new)
-        .map_err(|error| TlsError::Setup(explain(&error)))
+    let verifier = verifier.map_err(|error| TlsError::Setup(explain(&error)))?;
+    Ok(Arc::new(verifier))
 }
 
 /// The certificates in `SSL_CERT_FILE` and `SSL_CERT_DIR`, or else in the system's store.

@@ -49,11 +49,8 @@ pub fn inspect_files(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     for (index, consumer) in config.consumers.iter().enumerate() {
         for (position, issuer) in consumer.issuers.iter().enumerate() {
             if let Some(ca) = issuer.fetch.ca() {
-                inspection.check_ca(
-                    format!("consumers[{index}].tokens[{position}].ca"),
-                    ca.to_owned(),
-                    Purpose::Server,
-                );
+                let key = format!("consumers[{index}].tokens[{position}].ca");
+                inspection.check_ca(key, ca.to_owned(), Purpose::Server);
             }
         }
     }
@@ -62,11 +59,9 @@ pub fn inspect_files(config: &Config, now: SystemTime) -> Vec<FileFinding> {
 
 /// Whether a rule or an upstream relies on the names in client certificates.
 fn uses_client_names(config: &Config) -> bool {
-    let mut listeners = config
-        .listen
-        .iter()
-        .filter_map(|listener| listener.tls.as_ref()?.client_auth.as_ref());
-    listeners.any(|auth| auth.forward)
+    let sections = config.listen.iter().filter_map(|it| it.tls.as_ref());
+    let mut client_auths = sections.filter_map(|tls| tls.client_auth.as_ref());
+    client_auths.any(|auth| auth.forward)
         || config.limits.rules.iter().any(|rule| {
             let mut selectors = rule.selectors();
             rule.count_by.key_parts().contains(&KeyPart::ClientCert)
@@ -140,9 +135,7 @@ impl Inspector {
     fn check_pair(&mut self, cert: &FileSetting, key: &FileSetting) {
         let cert_file = self.read(cert);
         let key_file = self.read(key);
-        let certificate = cert_file
-            .as_ref()
-            .and_then(|file| self.check_certificate(cert, file));
+        let certificate = cert_file.as_ref().and_then(|it| self.check_certificate(cert, it));
         let private = key_file.as_ref().and_then(|file| {
             let private = file.private_key();
             private.map_err(|error| self.error(key.key.clone(), &error)).ok()
@@ -162,9 +155,8 @@ impl Inspector {
             let first = first.unwrap_or_else(|| Err("no certificate found".to_owned()));
             first.map_err(|why| file.invalid(why))
         });
-        let certificate = chain
-            .map_err(|error| self.error(named.key.clone(), &error))
-            .ok()?;
+        let report = |error: TlsError| self.error(named.key.clone(), &error);
+        let certificate = chain.map_err(report).ok()?;
         let validity = certificate.tbs_certificate().validity();
         let begins = validity.not_before.to_unix_duration();
         let ends = validity.not_after.to_unix_duration();
@@ -174,11 +166,8 @@ impl Inspector {
             self.warn(named, problem, "renew the certificate");
         } else if begins > self.now {
             let problem = format!("{subject} is not valid before {}", validity.not_before);
-            self.warn(
-                named,
-                problem,
-                "check the system clock, or wait until the certificate is valid",
-            );
+            let remedy = "check the system clock, or wait until the certificate is valid";
+            self.warn(named, problem, remedy);
         } else if ends.saturating_sub(self.now) < WARN_BEFORE {
             let problem = format!("{subject} expires on {}", validity.not_after);
             self.warn(named, problem, "renew the certificate");
@@ -198,24 +187,15 @@ impl Inspector {
         let kinds: Option<Vec<_>> = certificates.iter().map(weir_tls::unsupported_key).collect();
         if let Some([kind, ..]) = kinds.as_deref() {
             let problem = format!("`{path}` cannot verify any peer: {kind} keys are not supported");
-            self.warn(
-                &named,
-                problem,
-                "use a CA with an RSA, ECDSA P-256 or P-384, or Ed25519 key",
-            );
+            let remedy = "use a CA with an RSA, ECDSA P-256 or P-384, or Ed25519 key";
+            self.warn(&named, problem, remedy);
         }
         let [now, soon] = [self.now, self.now + WARN_BEFORE].map(UnixTime::since_unix_epoch);
         let [current, upcoming] =
             [now, soon].map(|time| weir_tls::unusable_issuers(&certificates, purpose, time));
-        let upcoming = upcoming
-            .into_iter()
-            .filter(|text| !current.contains(text))
-            .collect();
-        let days = WARN_BEFORE.as_secs() / (24 * 3600);
-        for (when, unusable) in [
-            (String::new(), current),
-            (format!(" within {days} days"), upcoming),
-        ] {
+        let upcoming = upcoming.into_iter().filter(|it| !current.contains(it)).collect();
+        let within = format!(" within {} days", WARN_BEFORE.as_secs() / (24 * 3600));
+        for (when, unusable) in [(String::new(), current), (within, upcoming)] {
             let problem = match &unusable[..] {
                 [] => continue,
                 [only] => format!("in `{path}`{when}, {only}"),

@@ -61,10 +61,8 @@ impl PemFile {
         let path = match PemSource::from(path) {
             PemSource::File(path) => path.to_owned(),
             PemSource::Text(text) => {
-                return Ok(Self {
-                    path: key.into(),
-                    text: text.as_bytes().to_owned(),
-                });
+                let (path, text) = (key.into(), text.as_bytes().to_owned());
+                return Ok(Self { path, text });
             }
         };
         let mut text = Vec::new();
@@ -83,11 +81,9 @@ impl PemFile {
     /// Returns the certificate chain, leaf first.
     pub(super) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let chain = self.certificates()?;
-        if chain.len() > CHAIN_MAX {
-            let why = format!(
-                "the chain has {} certificates; the maximum is {CHAIN_MAX}",
-                chain.len()
-            );
+        let count = chain.len();
+        if count > CHAIN_MAX {
+            let why = format!("the chain has {count} certificates; the maximum is {CHAIN_MAX}");
             return Err(self.invalid(why));
         }
         Ok(chain)
@@ -105,9 +101,8 @@ impl PemFile {
     pub(super) fn ca_certs(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let (certificates, mut store) = (self.certificates()?, RootCertStore::empty());
         for certificate in &certificates {
-            store
-                .add(certificate.clone())
-                .map_err(|error| self.invalid(error.to_string()))?;
+            let added = store.add(certificate.clone());
+            added.map_err(|error| self.invalid(error.to_string()))?;
         }
         Ok(certificates)
     }
@@ -122,10 +117,8 @@ impl PemFile {
     }
 
     pub(super) fn invalid(&self, why: String) -> TlsError {
-        TlsError::Certificate {
-            path: self.path.clone(),
-            why,
-        }
+        let path = self.path.clone();
+        TlsError::Certificate { path, why }
     }
 
     fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
@@ -138,11 +131,9 @@ impl PemFile {
         Ok(all)
     }
 
-    fn missing(&self, item: &'static str) -> TlsError {
-        TlsError::Lacking {
-            path: self.path.clone(),
-            what: item,
-        }
+    fn missing(&self, what: &'static str) -> TlsError {
+        let path = self.path.clone();
+        TlsError::Lacking { path, what }
     }
 
     fn parse_error(&self, source: PemError) -> TlsError {

@@ -61,10 +61,8 @@ impl ReloadStatus {
 impl ReloadFailure {
     fn new(reason: String, metrics: &Arc<ProxyMetrics>) -> Self {
         metrics.certificate_errors().fetch_add(1, Relaxed);
-        Self {
-            reason,
-            metrics: Arc::clone(metrics),
-        }
+        let metrics = Arc::clone(metrics);
+        Self { reason, metrics }
     }
 }
 

@@ -99,14 +99,11 @@ impl TlsTerminator {
         hello: Option<server::Accepted>,
     ) -> io::Result<TlsConnection> {
         let config = Arc::clone(&self.loaded.load().config);
-        let stream = match hello {
-            Some(hello) => {
-                StartHandshake::from_parts(hello, stream)
-                    .into_stream(config)
-                    .await?
-            }
-            None => TlsAcceptor::from(config).accept(stream).await?,
+        let handshake = match hello {
+            Some(hello) => StartHandshake::from_parts(hello, stream).into_stream(config),
+            None => TlsAcceptor::from(config).accept(stream),
         };
+        let stream = handshake.await?;
         let forwards = self.section.client_auth.as_ref().is_some_and(|auth| auth.forward);
         let chain = stream.get_ref().1.peer_certificates();
         let leaf = chain.and_then(<[_]>::first);
@@ -120,10 +117,7 @@ impl TlsTerminator {
 
 /// Returns the paths of all certificates, keys and CAs in `section`.
 fn pem_paths(section: &TlsConfig) -> impl Iterator<Item = &Path> {
-    let pairs = section
-        .certificates
-        .iter()
-        .flat_map(|pair| [&pair.cert, &pair.key]);
+    let pairs = section.certificates.iter().flat_map(|it| [&it.cert, &it.key]);
     let paths = pairs.chain(section.client_auth.as_ref().map(|auth| &auth.ca));
     paths.map(PathBuf::as_path)
 }
@@ -142,12 +136,11 @@ impl PemFiles {
                 |path: &Path, name| PemFile::open(path, &format!("{key}.certificates[{index}].{name}"));
             Ok((open(&pair.cert, "cert")?, open(&pair.key, "key")?))
         });
-        let client_ca = section.client_auth.as_ref();
+        let open_ca = |ca: &Path| PemFile::open(ca, &format!("{key}.client_ca"));
+        let client_auth = section.client_auth.as_ref();
         Ok(Self {
             pairs: pairs.collect::<Result<_, TlsError>>()?,
-            client_ca: client_ca
-                .map(|auth| PemFile::open(&auth.ca, &format!("{key}.client_ca")))
-                .transpose()?,
+            client_ca: client_auth.map(|auth| open_ca(&auth.ca)).transpose()?,
         })
     }
 

@@ -117,9 +117,8 @@ impl FilePoller {
         }
         let (stop, stopped) = channel();
         let run = move || self.run(&stopped);
-        std::thread::Builder::new()
-            .name("weir-tls-files".to_owned())
-            .spawn(run)?;
+        let builder = std::thread::Builder::new().name("weir-tls-files".to_owned());
+        builder.spawn(run)?;
         Ok(Some(stop))
     }
 
@@ -152,10 +151,8 @@ impl FilePoller {
     }
 
     fn expiries(&self) -> Vec<(PathBuf, u64)> {
-        let followed = self.listeners.iter();
-        followed
-            .flat_map(|followed| followed.terminator.expiries())
-            .collect()
+        let listeners = self.listeners.iter();
+        listeners.flat_map(|it| it.terminator.expiries()).collect()
     }
 
     fn warn_expiring(&self, now: SystemTime) {

@@ -40,11 +40,8 @@ impl FailureStreak {
         if self.failures.load(Relaxed) < FAILURES_MIN {
             return None;
         }
-        let (last, why) = self
-            .last_failure
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()?;
+        let last_failure = self.last_failure.lock();
+        let (last, why) = last_failure.unwrap_or_else(PoisonError::into_inner).clone()?;
         (now < last + REPORT_TTL).then_some(why)
     }
 }

@@ -56,9 +56,8 @@ impl EndpointSet {
             if let Some(ip) = placeholder.or_else(|| target.host.parse().ok()) {
                 endpoints.looked_up[index] = true;
                 let address = SocketAddr::new(ip, target.port);
-                endpoints
-                    .members
-                    .push(Member::new(Endpoint::new(index, target, address.into()), None));
+                let endpoint = Endpoint::new(index, target, address.into());
+                endpoints.members.push(Member::new(endpoint, None));
             }
         }
         endpoints.rebuild_ring();
@@ -81,26 +80,17 @@ impl EndpointSet {
         addresses.dedup_by_key(|address| address.socket);
         addresses.truncate(ADDRESSES_MAX);
         let is_first = !std::mem::replace(&mut self.looked_up[target], true);
-        let known = self
-            .members
-            .iter()
-            .filter(|member| member.endpoint.target == target);
-        if known
-            .map(|member| member.endpoint.resolved)
-            .eq(addresses.iter().copied())
-        {
+        let is_of_target = |member: &&Member| member.endpoint.target == target;
+        let known = self.members.iter().filter(is_of_target);
+        let known = known.map(|member| member.endpoint.resolved);
+        if known.eq(addresses.iter().copied()) {
             return is_first;
         }
         let slow_start_at = (!is_first && !self.config.slow_start.is_zero()).then_some(now);
-        let is_of_target = |member: &Member| member.endpoint.target == target;
-        let first = self
-            .members
-            .partition_point(|member| member.endpoint.target < target);
-        let end = first + self.members.iter().filter(|member| is_of_target(member)).count();
+        let first = self.members.partition_point(|it| it.endpoint.target < target);
+        let end = first + self.members.iter().filter(is_of_target).count();
         let previous = self.members.drain(first..end);
-        let mut previous: HashMap<_, _> = previous
-            .map(|member| (member.endpoint.resolved, member))
-            .collect();
+        let mut previous: HashMap<_, _> = previous.map(|it| (it.endpoint.resolved, it)).collect();
         let member = |address: Address| {
             let new = || Member::new(Endpoint::new(target, config, address), slow_start_at);
             previous.remove(&address).unwrap_or_else(new)
@@ -113,9 +103,8 @@ impl EndpointSet {
 
     /// Records a failed lookup of `target`, which keeps its known addresses. Returns whether this was its first lookup.
     pub(crate) fn record_lookup_failure(&mut self, target: usize) -> bool {
-        self.looked_up
-            .get_mut(target)
-            .is_some_and(|looked_up| !std::mem::replace(looked_up, true))
+        let looked_up = self.looked_up.get_mut(target);
+        looked_up.is_some_and(|looked_up| !std::mem::replace(looked_up, true))
     }
 
     /// Records a health check of `endpoint`. Returns whether its health changed.
@@ -136,11 +125,7 @@ impl EndpointSet {
 
     /// Ejects `endpoint` for failed requests, unless too many are ejected already. Returns whether it was ejected.
     pub(crate) fn eject(&mut self, endpoint: &Arc<Endpoint>, now: Instant) -> bool {
-        let ejected = self
-            .members
-            .iter()
-            .filter(|member| member.ejection.until().is_some())
-            .count();
+        let ejected = self.ejection_ends().count();
         let is_standby = |other: &Member| {
             other.endpoint.target == endpoint.target
                 && other.endpoint.resolved.priority > endpoint.resolved.priority
@@ -190,13 +175,14 @@ impl EndpointSet {
         EndpointSnapshot {
             endpoints: self.members.iter().map(Member::state).collect(),
             ring: self.ring.clone(),
-            next_readmission: self
-                .members
-                .iter()
-                .filter_map(|member| member.ejection.until())
-                .min(),
+            next_readmission: self.ejection_ends().min(),
             is_resolving: self.members.is_empty() && self.looked_up.contains(&false),
         }
+    }
+
+    /// When each current ejection ends.
+    fn ejection_ends(&self) -> impl Iterator<Item = Instant> {
+        self.members.iter().filter_map(|member| member.ejection.until())
     }
 
     fn rebuild_ring(&mut self) {
@@ -232,7 +218,5 @@ impl Member {
 }
 
 fn find<'m>(members: &'m mut [Member], endpoint: &Arc<Endpoint>) -> Option<&'m mut Member> {
-    members
-        .iter_mut()
-        .find(|member| Arc::ptr_eq(&member.endpoint, endpoint))
+    members.iter_mut().find(|it| Arc::ptr_eq(&it.endpoint, endpoint))
 }

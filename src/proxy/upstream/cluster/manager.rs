@@ -73,9 +73,7 @@ impl Upstreams {
     /// # Errors
     /// A file is unreadable or invalid, or the system has no CA certificates.
     pub(crate) fn load_tls(&self) -> Result<(), TlsError> {
-        self.states
-            .iter()
-            .try_for_each(|state| state.load_tls().map(drop))
+        self.states.iter().try_for_each(|it| it.load_tls().map(drop))
     }
 
     /// Returns the state of each upstream, in configuration order.
@@ -87,7 +85,8 @@ impl Upstreams {
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn failing(&self) -> impl Iterator<Item = (String, String)> {
         let now = std::time::Instant::now();
-        self.states().iter().filter_map(move |state| {
+        let states = self.states.iter();
+        states.filter_map(move |state| {
             state
                 .streak
                 .reason(now)

@@ -1,6 +1,6 @@
 //! Computes how long a failing endpoint is ejected, and how many may be. Pure: time is an argument.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use weir_config::EjectionConfig;
 
@@ -22,14 +22,9 @@ impl Ejection {
     /// Ejects the endpoint at `now`, for the base time multiplied by its ejection count. Each base time since the last
     /// readmission reduces that count by one.
     pub(crate) fn eject(&mut self, config: &EjectionConfig, now: Instant) {
-        let healthy_time = self
-            .readmitted_at
-            .map_or(Duration::ZERO, |at| now.saturating_duration_since(at));
-        let decay = healthy_time
-            .as_nanos()
-            .checked_div(config.base_time.as_nanos())
-            .unwrap_or(0);
-        let decay = u32::try_from(decay).unwrap_or(u32::MAX);
+        let healthy_time = now.saturating_duration_since(self.readmitted_at.unwrap_or(now));
+        let decay = healthy_time.as_nanos().checked_div(config.base_time.as_nanos());
+        let decay = u32::try_from(decay.unwrap_or(0)).unwrap_or(u32::MAX);
         self.count = self.count.saturating_sub(decay).saturating_add(1);
         let time = config.base_time.saturating_mul(self.count).min(config.max_time);
         self.until = Some(now + time);
@@ -59,6 +54,8 @@ pub(crate) fn may_eject(ejected: usize, total: usize, config: &EjectionConfig) -
 #[cfg(test)]
 #[expect(clippy::disallowed_methods, reason = "tests need some instant to begin with")]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     const BASE: Duration = Duration::from_secs(10);

@@ -66,14 +66,9 @@ impl EndpointSnapshot {
 
     /// Returns a test for endpoints that are healthy and not ejected. Unroutable ones pass only if there are no others.
     fn is_available(&self) -> impl Fn(&EndpointState) -> bool + use<> {
-        let any_routable = self
-            .endpoints
-            .iter()
-            .any(|state| state.endpoint.resolved.is_routable());
-        move |state| {
-            state.status == EndpointStatus::Healthy
-                && (state.endpoint.resolved.is_routable() || !any_routable)
-        }
+        let is_routable = |state: &EndpointState| state.endpoint.resolved.is_routable();
+        let any_routable = self.endpoints.iter().any(is_routable);
+        move |state| state.status == EndpointStatus::Healthy && (is_routable(state) || !any_routable)
     }
 
     /// Returns the weight of each endpoint at `now`.
@@ -89,17 +84,14 @@ impl EndpointSnapshot {
         let mut warming = false;
         let weight = |state: &EndpointState| {
             let full = state.endpoint.weight.saturating_mul(SLOW_START_STEPS);
-            if !is_candidate(state)
-                || best.get(&state.endpoint.target) != Some(&state.endpoint.resolved.priority)
-            {
+            let priority = state.endpoint.resolved.priority;
+            if !is_candidate(state) || best.get(&state.endpoint.target) != Some(&priority) {
                 return 0;
             }
             if panic {
                 return full;
             }
-            let age = state
-                .slow_start_at
-                .map(|since| now.saturating_duration_since(since));
+            let age = state.slow_start_at.map(|at| now.saturating_duration_since(at));
             match age.filter(|age| *age < slow_start) {
                 None => full,
                 Some(age) => {

@@ -70,12 +70,9 @@ impl UpstreamState {
     pub(crate) fn new(config: &UpstreamConfig, workers: usize) -> Self {
         let config = Arc::new(config.clone());
         let endpoints = EndpointSet::new(&config);
+        let target = |target| TargetInfo::new(target, &config);
         Self {
-            targets: config
-                .targets
-                .iter()
-                .map(|target| TargetInfo::new(target, &config))
-                .collect(),
+            targets: config.targets.iter().map(target).collect(),
             retry_budget: RetryBudget::new(config.retries.budget_permille, config.retries.budget_min),
             snapshot: ArcSwap::from_pointee(endpoints.snapshot()),
             endpoints: Mutex::new(endpoints),
@@ -135,14 +132,14 @@ impl UpstreamState {
             return Ok(false);
         }
         let tls = &self.config.tls;
-        let check = match (&tls.ca_file, tls.insecure_accept_any_certificate) {
+        let trust = match (&tls.ca_file, tls.insecure_accept_any_certificate) {
             (_, true) => ServerTrust::Insecure,
             (Some(file), false) => ServerTrust::CaFile(file),
             (None, false) => ServerTrust::System,
         };
         let identity = tls.certificate.as_ref().zip(tls.key.as_ref());
         let options = ClientTlsOptions {
-            trust: check,
+            trust,
             identity: identity.map(|(cert, key)| ClientIdentity { cert, key }),
             http2: self.config.protocol != UpstreamProtocol::Http1,
         };
@@ -217,10 +214,7 @@ impl UpstreamState {
 
     /// Requests in flight from all workers.
     pub(crate) fn in_flight(&self) -> u64 {
-        self.counters
-            .iter()
-            .map(|counters| counters.in_flight.get())
-            .sum()
+        self.counters.iter().map(|worker| worker.in_flight.get()).sum()
     }
 
     /// Returns the upstream's statistics.

@@ -97,9 +97,8 @@ impl TargetInfo {
         let length = length.filter(|length| *length > 0 || expects_body(request.method()));
         let headers = request.headers_mut();
         if let Some(length) = length {
-            headers
-                .entry(header::CONTENT_LENGTH)
-                .or_insert_with(|| length.into());
+            let entry = headers.entry(header::CONTENT_LENGTH);
+            entry.or_insert_with(|| length.into());
         }
         headers.remove(header::CONNECTION);
         headers.remove(header::UPGRADE);
@@ -107,13 +106,10 @@ impl TargetInfo {
         headers.remove(header::TRANSFER_ENCODING);
         let host = headers.remove(header::HOST);
         let authority = |value: &HeaderValue| Authority::try_from(value.as_bytes()).ok();
-        let named = host
-            .as_ref()
-            .and_then(authority)
-            .or_else(|| authority(&self.authority));
+        let named = host.as_ref().and_then(authority);
         let mut parts = http::uri::Parts::default();
         parts.scheme = Some(self.scheme.clone());
-        parts.authority = named;
+        parts.authority = named.or_else(|| authority(&self.authority));
         parts.path_and_query = Some(path);
         if let Ok(uri) = Uri::from_parts(parts) {
             *request.uri_mut() = uri;

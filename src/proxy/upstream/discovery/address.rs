@@ -37,13 +37,9 @@ impl From<SocketAddr> for Address {
 impl Address {
     /// Creates an address. One to which this host has no route ranks behind all SRV priorities (RFC 6724 §6, rule 1).
     pub(crate) fn new(socket: SocketAddr, priority: u16, is_routable: impl Fn(SocketAddr) -> bool) -> Self {
+        let penalty = u32::from(!is_routable(socket)) * UNROUTABLE_PENALTY;
         Self {
-            priority: u32::from(priority)
-                + if is_routable(socket) {
-                    0
-                } else {
-                    UNROUTABLE_PENALTY
-                },
+            priority: u32::from(priority) + penalty,
             ..socket.into()
         }
     }
@@ -68,16 +64,12 @@ pub(crate) fn from_srv(targets: &[SrvTarget], is_routable: impl Fn(SocketAddr) -
             } else {
                 addresses.len() - routable
             } as f64;
-            let share = priorities
-                .entry(address.priority)
-                .or_default()
-                .entry(address.socket)
-                .or_default();
+            let shares = priorities.entry(address.priority).or_default();
+            let share = shares.entry(address.socket).or_default();
             *share = (share.0 + f64::from(target.weight) / count, share.1 + 1.0 / count);
-            let (port, is_shared) = ports
-                .entry(address.socket.ip())
-                .or_insert((address.socket.port(), false));
-            *is_shared |= *port != address.socket.port();
+            let socket = address.socket;
+            let (port, is_shared) = ports.entry(socket.ip()).or_insert((socket.port(), false));
+            *is_shared |= *port != socket.port();
         }
     }
     let mut addresses = Vec::new();
@@ -88,9 +80,7 @@ pub(crate) fn from_srv(targets: &[SrvTarget], is_routable: impl Fn(SocketAddr) -
         // Weight 0 has "a very small chance of being selected".
         let weight = |shares: &(f64, f64)| (share(shares) * WEIGHT_MAX / heaviest).round().max(1.0) as u32;
         // Equal weights become 1, as for addresses without SRV records.
-        let is_even = shares
-            .values()
-            .all(|shares| f64::from(weight(shares)) >= WEIGHT_MAX);
+        let is_even = shares.values().all(|it| f64::from(weight(it)) >= WEIGHT_MAX);
         addresses.extend(shares.iter().map(|(socket, shares)| Address {
             socket: *socket,
             priority,

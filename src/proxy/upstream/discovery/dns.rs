@@ -98,16 +98,9 @@ pub(crate) async fn resolve_loop(
     } = state.resolution(target);
     loop {
         let resolver = servers.borrow_mut().resolver();
+        let previous = targets.as_deref().unwrap_or_default();
         let service = match dns.srv {
-            true => {
-                look_up_targets(
-                    &resolver,
-                    &name,
-                    ADDRESSES_MAX,
-                    targets.as_deref().unwrap_or_default(),
-                )
-                .await
-            }
+            true => look_up_targets(&resolver, &name, ADDRESSES_MAX, previous).await,
             false => Ok(None),
         };
         // The new addresses with their TTL, and the reason if there are none or some are old.
@@ -118,10 +111,8 @@ pub(crate) async fn resolve_loop(
             }
             Ok(Some(found)) => {
                 let addresses = address::from_srv(targets.insert(found.targets), is_routable);
-                (
-                    Some((addresses, found.ttl)),
-                    found.error.map(|error| error.to_string()),
-                )
+                let failed = found.error.map(|error| error.to_string());
+                (Some((addresses, found.ttl)), failed)
             }
             // The name's own addresses at the configured port may belong to another service.
             Err(error) if targets.is_some() => (None, Some(error.to_string())),
@@ -130,9 +121,8 @@ pub(crate) async fn resolve_loop(
                 Ok(found) => {
                     (known, targets) = (found.addresses, None);
                     let address = |ip: &IpAddr| Address::new(SocketAddr::new(*ip, port), 0, is_routable);
-                    let failed = found
-                        .error
-                        .or(absent.err().map(|error| format!("SRV query: {error}")));
+                    let srv_error = absent.err().map(|error| format!("SRV query: {error}"));
+                    let failed = found.error.or(srv_error);
                     (Some((known.iter().map(address).collect(), found.ttl)), failed)
                 }
                 Err(error) => (None, Some(error.to_string())),
@@ -159,14 +149,12 @@ pub(crate) async fn resolve_loop(
                 schedule.after_failure(&mut rng)
             }
         };
-        state.set_resolution(
-            target,
-            Resolution {
-                ips: known.clone(),
-                targets: targets.clone(),
-                addresses: last.clone(),
-            },
-        );
+        let resolution = Resolution {
+            ips: known.clone(),
+            targets: targets.clone(),
+            addresses: last.clone(),
+        };
+        state.set_resolution(target, resolution);
         tokio::time::sleep(pause).await;
     }
 }

@@ -59,19 +59,18 @@ pub(crate) async fn watch_services(
 ) {
     let mut targets = Vec::new();
     for state in &states {
-        targets.extend(
-            service_targets(&state.config).map(|(target, service)| ServiceTarget {
+        for (target, service) in service_targets(&state.config) {
+            targets.push(ServiceTarget {
                 state: Arc::clone(state),
                 target,
                 service: service.to_owned(),
                 addresses: None,
-            }),
-        );
+            });
+        }
     }
     let Some(mut known) = known else {
-        return targets
-            .iter_mut()
-            .for_each(|one| one.update(&ServiceAddresses::new()));
+        let none = ServiceAddresses::new();
+        return targets.iter_mut().for_each(|one| one.update(&none));
     };
     loop {
         {

@@ -125,9 +125,5 @@ async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig
     };
     let status = response.status();
     let passes = config.statuses.iter().any(|range| range.contains(status));
-    if passes {
-        Ok(())
-    } else {
-        Err(CheckError::Status(status))
-    }
+    passes.then_some(()).ok_or(CheckError::Status(status))
 }

@@ -53,13 +53,8 @@ fn spawn_tasks(upstreams: &Upstreams, metrics: &Arc<ProxyMetrics>) {
     tokio::task::spawn_local(watch_services(upstreams.states().to_vec(), services));
     for state in upstreams.states() {
         for (target, name) in dns::dns_targets(&state.config) {
-            let task = dns::resolve_loop(
-                Rc::clone(&servers),
-                Arc::clone(state),
-                target,
-                name.to_owned(),
-                upstreams.dns.clone(),
-            );
+            let (servers, config) = (Rc::clone(&servers), upstreams.dns.clone());
+            let task = dns::resolve_loop(servers, Arc::clone(state), target, name.to_owned(), config);
             tokio::task::spawn_local(task);
         }
         if state.config.health.is_some() {
