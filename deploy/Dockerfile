@@ -7,5 +7,5 @@ ENV PATH=/usr/local/bin:/bin
 USER 65532:65532
 EXPOSE 8000/tcp 8001/tcp 7946/udp
 ENTRYPOINT ["/usr/local/bin/weir"]
-# In a container that is configured for envoyproxy/ratelimit, this starts the rate limit service (src/cli/launch.rs).
+# In a container that is configured for envoyproxy/ratelimit, this starts the rate limit service (src/cli/ratelimit_detection.rs).
 CMD ["run"]

@@ -40,7 +40,7 @@ def compare(weir: str, flags: list[str]) -> tuple[Run, str]:
 
 
 def legend(nodes: int, has_fault: bool) -> str:
-    """The key to the colors, which are the slots of src/experiments/compare/plot.rs."""
+    """The key to the colors, which are the slots of src/experiments/compare/report/charts.rs."""
     square = 'y="-12" width="14" height="14"'
     entries = [(f"node {node + 1}", f'{square} fill="#0200{node:02X}"') for node in range(nodes)]
     entries.append(("limit", 'y="-6" width="14" height="2" fill="#010002"'))

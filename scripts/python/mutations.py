@@ -46,7 +46,7 @@ def skip(name: str, file: str, function: str, result: str, test: str) -> Mutatio
 
 MUTATIONS = [
     # Rules that only a cluster breaks.
-    skip("no-bans", "decide/limiter/gates.rs", "count_denial", "", NO_FAULT),
+    skip("no-bans", "decide/limiter/bans_and_pools.rs", "count_denial", "", NO_FAULT),
     Mutation(
         "no-sliding",
         "table/sliding.rs",
@@ -54,9 +54,15 @@ MUTATIONS = [
         "$ if ON { return 0; }",
         NO_FAULT,
     ),
-    skip("no-queues", "decide/admission/gated.rs", "queue_of", "None", NO_FAULT),
-    skip("no-response-queue", "decide/admission/gated.rs", "response_queue_of", "None", NO_FAULT),
-    skip("reset-keeps-bucket", "decide/limiter/gates.rs", "reset_gate", "", NO_FAULT),
+    skip("no-queues", "decide/admission/transitions.rs", "queue_of", "None", NO_FAULT),
+    Mutation(
+        "no-response-queue",
+        "decide/admission/transitions.rs",
+        "self.with_remaining_wait(extra.response_queue)",
+        "$.filter(|_| !ON)",
+        NO_FAULT,
+    ),
+    skip("reset-keeps-bucket", "decide/limiter/bans_and_pools.rs", "reset_extra_limits", "", NO_FAULT),
     Mutation(
         "silent-peer-blocks-pools",
         "lease/pool/ledger/mod.rs",
@@ -79,7 +85,7 @@ MUTATIONS = [
         "if ON { 0 } else { $ }",
         NO_FAULT,
     ),
-    skip("no-recalls", "lease/window/ledger.rs", "holders", "Vec::new()", NO_FAULT),
+    skip("no-recalls", "lease/window/ledger.rs", "recall_targets", "Vec::new()", NO_FAULT),
     Mutation(
         "grants-of-any-term",
         "lease/window/account.rs",
@@ -134,14 +140,14 @@ MUTATIONS = [
     Mutation(
         "grants-survive-stalls",
         "lease/mod.rs",
-        "LeaseMessage::PoolGrant(_) if self.stall.is_reading(now.monotonic)",
+        "LeaseMessage::PoolGrant(_) if self.stall.is_draining(now.monotonic)",
         "$ && !ON",
         "directed::a_node_that_was_declared_dead",
     ),
     Mutation(
         "costs-wait-for-the-tick",
         "lease/pool/state/mod.rs",
-        "self.uncharged() > self.shape.significant()",
+        "self.uncharged() > self.shape.report_threshold()",
         "$ && !ON",
         "tests::levels::a_crash_returns",
     ),
@@ -174,7 +180,7 @@ MUTATIONS = [
         "$ && !ON",
         "tests::changes::a_client_limit_on_a_single_node",
     ),
-    skip("refunds-are-lost", "lease/bucket/balance.rs", "keep_holds", "", NO_FAULT),
+    skip("refunds-are-lost", "lease/bucket/balance.rs", "cap_holds", "", NO_FAULT),
     skip("no-standby", "lease/slots/standby.rs", "slots_of", "0", FAULTY_NODE),
     skip("no-urgent-levels", "lease/bucket/arbiter.rs", "take_urgent_level", "false", "directed::a_successor_knows"),
     skip("no-quiet-nodes", "lease/pool/ledger/mod.rs", "mark_quiet_nodes", "", "tests::pools::a_node_that_returns"),
@@ -183,14 +189,14 @@ MUTATIONS = [
     Mutation(
         "no-rejoin",
         "lease/handover.rs",
-        "self.peers.have_confirmed()",
+        "self.peers.all_confirmed()",
         "(ON || $)",
         "tests::bursts::after_a_long_stall",
     ),
     Mutation(
         "one-cluster-size",
         "lease/mod.rs",
-        "self.peers.sizes = (smallest.max(2), largest);",
+        "self.peers.size_range = (smallest.max(2), largest);",
         "let (smallest, largest) = if ON { (self.peers.nodes(), self.peers.nodes()) } else { (smallest, largest) }; $",
         "tests::bursts::nodes_that_learn",
     ),
@@ -204,11 +210,11 @@ MUTATIONS = [
     Mutation(
         "no-survey",
         "lease/peers/peer_set.rs",
-        "if suspect.is_some() && self.surveyed_at",
-        "if !ON && suspect.is_some() && self.surveyed_at",
+        "if suspect.is_some() && self.probed_all_at",
+        "if !ON && suspect.is_some() && self.probed_all_at",
         "tests::bursts::a_side_of_a_partition",
     ),
-    Mutation("no-common-layout", "lease/peers/arbiters.rs", "if own.is_legacy()", "$ || ON", NO_FAULT),
+    Mutation("no-common-layout", "lease/peers/arbiters.rs", "if local.is_legacy()", "$ || ON", NO_FAULT),
     Mutation(
         "no-batches",
         "lease/peers/peer_set.rs",
@@ -231,12 +237,12 @@ MUTATIONS = [
         "if ON { now.monotonic } else { $ }",
         FAULTY_NODE,
     ),
-    skip("leases-survive-stalls", "lease/handover.rs", "give_up_leases", "", FAULTY_NODE),
-    skip("no-lag", "lease/peers/stall.rs", "lag", "", FAULTY_NODE),
+    skip("leases-survive-stalls", "lease/handover.rs", "drop_leases", "", FAULTY_NODE),
+    skip("no-lag", "lease/peers/stall.rs", "mark_lagging", "", FAULTY_NODE),
     Mutation("leaving-is-silent", "lease/handover.rs", "if self.pools.is_leaving", "$ && !ON", NO_FAULT),
-    skip("takeovers-unreported", "lease/health.rs", "note_takeover", "", PARTITION),
-    skip("full-table-unreported", "table/capacity_loss.rs", "counters", "0", FULL_TABLE),
-    skip("starvation-blames-network", "lease/peers/link.rs", "note_slow", "", STARVED),
+    skip("takeovers-unreported", "lease/health.rs", "record_takeover", "", PARTITION),
+    skip("full-table-unreported", "table/capacity_loss.rs", "lost_counters", "0", FULL_TABLE),
+    skip("starvation-blames-network", "lease/peers/link.rs", "record_slow", "", STARVED),
     skip("starvation-blames-clock", "lease/handover.rs", "is_behind", "false", STARVED),
 ]
 
