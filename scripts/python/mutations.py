@@ -57,9 +57,9 @@ MUTATIONS = [
     skip("no-queues", "decide/admission/transitions.rs", "queue_of", "None", NO_FAULT),
     Mutation(
         "no-response-queue",
-        "decide/admission/transitions.rs",
-        "self.with_remaining_wait(extra.response_queue)",
-        "$.filter(|_| !ON)",
+        "decide/rules/non_window.rs",
+        "counts_statuses.then_some(",
+        "(counts_statuses && !ON).then_some(",
         NO_FAULT,
     ),
     skip("reset-keeps-bucket", "decide/limiter/bans_and_pools.rs", "reset_extra_limits", "", NO_FAULT),
