@@ -24,9 +24,21 @@ const EXPORTS: [&str; 3] = [
 /// Types that appear in released signatures but have no public path. Update a path here when its type moves.
 mod unnamed {
     pub(crate) use {
-        weir_cluster::snapshot as cluster, weir_config::document as settings, weir_core::membership as core,
-        weir_node as node, weir_ratelimit_service::standalone as ratelimit, weir_sim as experiments,
+        weir_config::document as settings, weir_ratelimit_service::standalone as ratelimit,
+        weir_sim as experiments,
     };
+
+    pub(crate) mod cluster {
+        pub(crate) use weir_cluster::snapshot::{SnapshotDraft as Draft, *};
+    }
+
+    pub(crate) mod core {
+        pub(crate) use weir_core::membership::{ClusterView as View, ParseModeError as ModeError, *};
+    }
+
+    pub(crate) mod node {
+        pub(crate) use weir_node::{CompletedWaits as EndedWaits, *};
+    }
 
     pub(crate) mod io {
         pub(crate) use weir_telemetry::metrics::*;

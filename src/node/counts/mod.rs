@@ -192,6 +192,9 @@ impl fmt::Debug for DecisionCounts {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use weir_core::decide::DenialReason;
     use weir_core::{Rule, SendThresholds, SyncMode};
 
     use super::rules::RuleCounters;
@@ -219,10 +222,10 @@ mod tests {
             ]);
             limiter.set_rules(names.map(|name| rule(&name)).collect(), UnixMillis(0));
             let counters = RuleCounters::new(Arc::clone(&limiter), Arc::clone(&counts));
-            counters.rejected(RuleCounters::ALL_RULES, DenialReason::DenyList);
+            counters.record_rejected(RuleCounters::ALL_RULES, DenialReason::DenyList);
             for (place, rule) in limiter.rules().iter() {
-                counters.admitted([place], place);
-                counters.rejected(&rule.name, DenialReason::DenyList);
+                counters.count_admitted([place], place);
+                counters.record_rejected(&rule.name, DenialReason::DenyList);
             }
             let mut stats = BTreeMap::new();
             counts.add_to(&mut stats);

@@ -216,7 +216,7 @@ mod tests {
     use http::{HeaderMap, header};
 
     use super::*;
-    use crate::local_reply::render::{Format, accepted_format, render};
+    use crate::local_reply::render::{BodyFormat, accepted_format, render};
 
     #[test]
     fn the_first_format_that_the_client_accepts_is_used() {
@@ -225,24 +225,27 @@ mod tests {
             headers.insert(header::ACCEPT, accept.parse().unwrap());
             accepted_format(&headers)
         };
-        assert_eq!(accepted_format(&HeaderMap::new()), Format::Json);
-        assert_eq!(format("text/html,application/xhtml+xml,*/*;q=0.8"), Format::Html);
-        assert_eq!(format("image/png, text/plain; q=0.5"), Format::Plain);
-        assert_eq!(format("application/xml"), Format::Xml);
-        assert_eq!(format("text/html;q=0, text/html; q=0.0, */*"), Format::Json);
-        assert_eq!(format("image/png"), Format::Json);
+        assert_eq!(accepted_format(&HeaderMap::new()), BodyFormat::Json);
+        assert_eq!(
+            format("text/html,application/xhtml+xml,*/*;q=0.8"),
+            BodyFormat::Html
+        );
+        assert_eq!(format("image/png, text/plain; q=0.5"), BodyFormat::Plain);
+        assert_eq!(format("application/xml"), BodyFormat::Xml);
+        assert_eq!(format("text/html;q=0, text/html; q=0.0, */*"), BodyFormat::Json);
+        assert_eq!(format("image/png"), BodyFormat::Json);
     }
 
     #[test]
     fn a_request_id_cannot_break_out_of_the_body() {
         let id = HeaderValue::from_static("\"},\\<b>&");
-        let (_, json) = render(Format::Json, "a \"quoted\\\" word", None, &id);
+        let (_, json) = render(BodyFormat::Json, "a \"quoted\\\" word", None, &id);
         let parsed: serde_json::Value = serde_json::from_str(&json).unwrap();
         assert_eq!(parsed["request_id"], "\"},\\<b>&");
         assert_eq!(parsed["message"], "a \"quoted\\\" word");
         for (format, fault) in [
-            (Format::Html, "Fault: client"),
-            (Format::Xml, "<fault>client</fault>"),
+            (BodyFormat::Html, "Fault: client"),
+            (BodyFormat::Xml, "<fault>client</fault>"),
         ] {
             let (_, text) = render(format, "m", Some("client"), &id);
             assert!(text.contains("&lt;b>&amp;") && text.contains(fault), "{text}");

@@ -232,7 +232,7 @@ mod tests {
     use rand::rngs::SmallRng;
 
     use super::*;
-    use crate::telemetry::access_log::{CountedClient, Denial};
+    use crate::telemetry::access_log::{CountedClient, Denial, LimitDecision};
 
     const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331";
 
@@ -317,7 +317,7 @@ mod tests {
             route: Some("api".to_owned()),
             upstream: None,
             upstream_time: None,
-            limit: Some(Verdict::Denied(Denial {
+            limit: Some(LimitDecision::Denied(Denial {
                 rule: "per-client".to_owned(),
                 window: Some("minute".to_owned()),
                 reason: "limit",

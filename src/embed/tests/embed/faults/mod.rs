@@ -22,8 +22,8 @@ macro_rules! faults {
             $(
                 #[tokio::test]
                 async fn $fault() {
-                    let reports = async |entry| super::$fault(entry).await.members[0].reports($code).await;
-                    join_all(Entry::ALL.map(reports)).await;
+                    let reports = async |entry| super::$fault(entry).await.members[0].wait_for_problem($code).await;
+                    join_all(EntryPoint::ALL.map(reports)).await;
                 }
             )*
         }
