@@ -29,15 +29,15 @@ mod unnamed {
     };
 
     pub(crate) mod cluster {
-        pub(crate) use weir_cluster::snapshot::{SnapshotDraft as Draft, *};
+        pub(crate) use weir_cluster::snapshot::SnapshotDraft as Draft;
     }
 
     pub(crate) mod core {
-        pub(crate) use weir_core::membership::{ClusterView as View, ParseModeError as ModeError, *};
+        pub(crate) use weir_core::membership::{ClusterView as View, ParseModeError as ModeError};
     }
 
     pub(crate) mod node {
-        pub(crate) use weir_node::{CompletedWaits as EndedWaits, *};
+        pub(crate) use weir_node::{CompletedWaits as EndedWaits, WaitCounts};
     }
 
     pub(crate) mod io {
