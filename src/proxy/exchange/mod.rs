@@ -16,7 +16,7 @@
 //!
 //! Where to add:
 //!
-//! - a credential: `ResponseSource` in `weir_auth`, and `auth::consumer`;
+//! - a credential: `CredentialSource` in `weir_auth`, and `auth::consumer`;
 //! - a condition on requests: `route::policy` for one route, or `request::validate` for all;
 //! - a request header: `prepare_request` in `protocol::headers`, or `forward` if it depends on more than the request;
 //! - a response header: `response::build`;
