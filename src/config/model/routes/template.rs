@@ -9,6 +9,10 @@ use std::borrow::Cow;
 /// The maximum nesting depth of an expression.
 const DEPTH_MAX: usize = 32;
 
+/// The maximum number of operands and method calls in an expression. Each can add a level to its tree, which is evaluated and
+/// dropped recursively.
+const OPERANDS_MAX: usize = 1_000;
+
 /// The delimiter that starts an expression.
 const EXPRESSION_START: &str = "$(";
 
@@ -92,6 +96,7 @@ impl Template {
             let mut parser = Parser {
                 rest: after,
                 depth: 0,
+                operands_left: OPERANDS_MAX,
                 has_claims: false,
             };
             match parser.parse_or().filter(|_| parser.take(")")) {
@@ -236,6 +241,7 @@ fn slice(text: &[u8], first: i32, last: i32) -> &[u8] {
 struct Parser<'t> {
     rest: &'t str,
     depth: usize,
+    operands_left: usize,
     has_claims: bool,
 }
 
@@ -282,6 +288,7 @@ impl<'t> Parser<'t> {
     }
 
     fn parse_unary(&mut self) -> Option<Expression> {
+        self.operands_left = self.operands_left.checked_sub(1)?;
         if self.take_word("not") {
             self.depth += 1;
             let operand = if self.depth < DEPTH_MAX {
@@ -337,6 +344,7 @@ impl<'t> Parser<'t> {
 
     /// Parses a string method call on `operand`, after its colon.
     fn parse_method(&mut self, operand: Expression) -> Option<Expression> {
+        self.operands_left = self.operands_left.checked_sub(1)?;
         let name = self.next_word();
         self.take("(").then_some(())?;
         let operand = Box::new(operand);
@@ -500,6 +508,15 @@ mod tests {
             &deep,
         ] {
             assert!(Template::parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_chain_of_operators_has_a_bounded_length() {
+        for link in ["..headers.a", " or headers.a", " and headers.a", ":lower()"] {
+            let chain = |links| format!("$(headers.a{})", link.repeat(links));
+            assert!(evaluated(&chain(OPERANDS_MAX - 1)).is_some(), "{link}");
+            assert!(Template::parse(&chain(OPERANDS_MAX)).is_err(), "{link}");
         }
     }
 
