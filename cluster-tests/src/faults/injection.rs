@@ -72,7 +72,7 @@ impl FaultInjector {
                 cluster.proxy().partition(&island);
             }
             FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => {
-                self.set_impairment(kind, amount, cluster)
+                self.set_impairment(kind, amount, cluster);
             }
             FaultKind::Replay => cluster.proxy().replay(size(amount)),
             FaultKind::Pause => cluster.nodes[node].pause(),
@@ -99,7 +99,7 @@ impl FaultInjector {
         match kind {
             FaultKind::Partition => cluster.proxy().partition(&[]),
             FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => {
-                self.set_impairment(kind, 0, cluster)
+                self.set_impairment(kind, 0, cluster);
             }
             FaultKind::Replay => cluster.proxy().replay(size(amount)),
             FaultKind::Pause => {

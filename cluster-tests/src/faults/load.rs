@@ -199,7 +199,7 @@ impl Shared {
                     .push(format!("{what}; the upstream: {admission:?}"));
             }
             (_, Some(admission), Some(window)) => {
-                history.record(WindowKey { rule, client, window }, admission)
+                history.record(WindowKey { rule, client, window }, admission);
             }
             (_, Some(admission), None) => history.record_unanswered(rule, &client, admission),
             (_, None, _) => history.failed += 1,

@@ -227,7 +227,7 @@ impl TreeBuilder {
         match (&mut open.node.value, open.pending_key.take()) {
             (Value::List(nodes), _) => nodes.push(node),
             (Value::Map(_), Some((key, _))) if *key == *MERGE_KEY => {
-                open.merged.append(&mut merge_sources(node)?)
+                open.merged.append(&mut merge_sources(node)?);
             }
             (Value::Map(entries), Some((key, key_origin))) => entries.push(MapEntry {
                 key,

@@ -72,7 +72,7 @@ fn property(key: &Key) -> Value {
         IfAbsent::Error | IfAbsent::Described("none") => {}
         IfAbsent::Default(value) => schema["default"] = yaml_value(value),
         IfAbsent::Described(words) => {
-            description = format!("{description} Default: {}.", without_links(words))
+            description = format!("{description} Default: {}.", without_links(words));
         }
     }
     schema["description"] = description.into();

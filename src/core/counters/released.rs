@@ -9,7 +9,6 @@ use crate::table::{CapacityLosses, CounterStats, Policy, RowRef, RowView, Shortf
 
 macro_rules! forward_to_table {
     ($($(#[$attr:meta])* fn $name:ident $(<$life:lifetime>)? ($($arg:ident: $type:ty),*) $(-> $out:ty)? = $method:ident;)*) => {
-        #[allow(clippy::missing_errors_doc, reason = "the table documents them")]
         impl Counters {$(
             #[doc = concat!("See `CounterTable::", stringify!($method), "`.")]
             $(#[$attr])*

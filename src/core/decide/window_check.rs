@@ -418,7 +418,7 @@ impl WindowCheck<'_> {
 
     #[inline]
     fn to_result(
-        &self,
+        self,
         slot: u32,
         offer: AdmitResult,
         (window, quota): (Window, Quota),

@@ -215,7 +215,7 @@ impl LayerBuilder {
             }
             match text.parse() {
                 Ok(selector @ (Selector::Network(_) | Selector::Private)) => {
-                    networks.extend(selector.networks())
+                    networks.extend(selector.networks());
                 }
                 _ => {
                     let remedy = "use an IP address, a CIDR range such as `10.0.0.0/8`, or `private`";

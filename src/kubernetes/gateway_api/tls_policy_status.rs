@@ -14,7 +14,6 @@ use crate::resources::{GATEWAY_API, Kind, Name};
 use crate::route_model::Route;
 
 /// Returns the status of `policy`, with an entry for each of `gateways`, or `None` if it has and had no such entry.
-
 fn policy_status<'g>(
     policy: &TlsPolicy<'_>,
     gateways: impl Iterator<Item = &'g Gateway<'g>>,

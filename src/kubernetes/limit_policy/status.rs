@@ -15,7 +15,6 @@ use crate::resources::{Kind, Name, Object, Objects, Problem, array_items};
 
 /// Returns the status of a `LimitPolicy`. `entries` has each target's reference, its conditions and whether a route uses it.
 /// Returns `None` if Weir has no entries to write or remove.
-
 fn policy_status(
     policy: &Object<'_, LimitPolicySpec>,
     entries: impl Iterator<Item = (Value, Vec<Condition>, bool)>,

@@ -75,7 +75,7 @@ impl DescriptorMatcher {
 }
 
 impl Match<'_> {
-    pub(crate) fn to_limit(&self) -> MatchedLimit {
+    pub(crate) fn to_limit(self) -> MatchedLimit {
         MatchedLimit {
             limit: self.limit,
             name: self.policy.name.clone(),

@@ -305,7 +305,7 @@ impl Samples {
                 samples.invalid.extend(item.invalid);
             }
             ValueType::Object(_) | ValueType::ObjectList(_) | ValueType::MapOf(_) => {
-                samples.invalid = vec![json!("x")]
+                samples.invalid = vec![json!("x")];
             }
             ValueType::Anything => samples.valid = vec![json!("x"), json!({ "x": 1 })],
         }

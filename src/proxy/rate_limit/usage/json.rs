@@ -134,7 +134,7 @@ impl JsonScanner {
             }
             b' ' | b'\t' | b'\r' | b'\n' => {}
             _ if self.depth == 0 || matches!(self.role, Some(ValueRole::Count(_))) => {
-                self.token.push(&[byte])
+                self.token.push(&[byte]);
             }
             _ => {}
         }
