@@ -5,10 +5,10 @@
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The option `mi_option_purge_delay` of mimalloc.h, for which the crate has no constant.
-const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
+const PURGE_DELAY_OPTION: libmimalloc_sys::mi_option_t = 15;
 /// The milliseconds before freed memory is returned to the OS. With mimalloc's default of one second, the memory of all steps
 /// of a large reload adds up. With much less, a busy worker keeps faulting in the pages that its last batch of requests freed.
-const PURGE_MILLIS: std::ffi::c_long = 200;
+const PURGE_DELAY_MS: std::ffi::c_long = 200;
 
 /// `mi_option_arena_max_object_size` of mimalloc.h.
 const ARENA_MAX_OBJECT_SIZE: libmimalloc_sys::mi_option_t = 45;
@@ -20,7 +20,7 @@ const ARENA_OBJECT_KIB_MAX: std::ffi::c_long = 4 << 10;
 #[expect(unsafe_code, reason = "the allocator has no other way to be set")]
 pub(crate) fn tune() {
     for (option, value) in [
-        (PURGE_DELAY, PURGE_MILLIS),
+        (PURGE_DELAY_OPTION, PURGE_DELAY_MS),
         (ARENA_MAX_OBJECT_SIZE, ARENA_OBJECT_KIB_MAX),
     ] {
         // SAFETY: it stores a number, and there is no other thread yet. The option's `MIMALLOC_` variable takes precedence.
@@ -34,7 +34,7 @@ mod tests {
     #[expect(unsafe_code, reason = "the allocator has no other way to be asked")]
     fn the_options_that_are_set_begin_as_a_second_and_as_two_gibibytes() {
         for (option, default) in [
-            (super::PURGE_DELAY, 1_000),
+            (super::PURGE_DELAY_OPTION, 1_000),
             (super::ARENA_MAX_OBJECT_SIZE, 2 << 20),
         ] {
             // SAFETY: it loads a number that nobody stores meanwhile.

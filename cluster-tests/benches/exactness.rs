@@ -151,13 +151,13 @@ async fn lone(nodes: usize, round_trip: u64) {
     let requests = cluster.metric("weir_lease_requests_total", "").await;
     for (at, node) in cluster.addresses().into_iter().enumerate() {
         let mut burst = Burst::connect(&[node], 1).await;
-        let before = cluster.proxy().stats().channels[0];
+        let before = cluster.proxy().stats().datagrams_by_channel[0];
         answers.extend(
             burst
                 .flood(LONE_REQUESTS, |number| format!("lone-{at}-{number}"))
                 .await,
         );
-        frames += (cluster.proxy().stats().channels[0] - before) as f64;
+        frames += (cluster.proxy().stats().datagrams_by_channel[0] - before) as f64;
         sleep(Duration::from_millis(300)).await;
     }
     let count = answers.len() as f64;

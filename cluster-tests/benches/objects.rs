@@ -38,7 +38,7 @@ async fn main() {
 
 async fn measure(routes: usize) {
     let folder = tempfile::tempdir().expect("the temporary directory is writable");
-    let address = (Network::TEST, 6443).into();
+    let address = (Network::BRIDGE_IPV4, 6443).into();
     let path = folder.path().join("kubeconfig");
     std::fs::write(&path, kubeconfig(address).to_string()).expect("the folder is writable");
     let mut builder = Cluster::with_limit(1)

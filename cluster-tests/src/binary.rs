@@ -9,7 +9,7 @@ use std::process::{Command, Output};
 /// # Panics
 /// The binary does not exist; the message explains how to build it.
 #[must_use]
-pub fn weir() -> PathBuf {
+pub fn weir_path() -> PathBuf {
     let path = std::env::var_os("WEIR_BIN").map_or_else(cargo_built_path, PathBuf::from);
     assert!(
         path.is_file(),
@@ -26,7 +26,7 @@ pub fn weir() -> PathBuf {
 /// The binary cannot be run.
 #[must_use]
 pub fn run(args: &[&str]) -> Output {
-    Command::new(weir())
+    Command::new(weir_path())
         .args(args)
         .env_clear()
         .output()
@@ -37,7 +37,7 @@ pub fn run(args: &[&str]) -> Output {
 ///
 /// # Panics
 /// The binary cannot be run.
-pub async fn run_against(admin: SocketAddr, args: &[&str]) -> Output {
+pub async fn run_with_admin(admin: SocketAddr, args: &[&str]) -> Output {
     let admin = admin.to_string();
     let args: Vec<String> = args
         .iter()

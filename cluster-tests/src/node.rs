@@ -30,7 +30,7 @@ pub struct Node {
     listen: SocketAddr,
     admin: SocketAddr,
     gossip: SocketAddr,
-    advertised: SocketAddr,
+    advertised_addr: SocketAddr,
     args: Vec<String>,
     environment: Vec<(String, String)>,
     /// The command line prefix that runs the node on another host, if any.
@@ -40,7 +40,7 @@ pub struct Node {
     /// Whether the configuration file sets the listen address, instead of a flag.
     has_config_listener: bool,
     directory: PathBuf,
-    incarnations: u32,
+    start_count: u32,
     process: Option<Child>,
 }
 
@@ -53,14 +53,14 @@ impl Node {
             listen,
             admin,
             gossip,
-            advertised: gossip,
+            advertised_addr: gossip,
             args: Vec::new(),
             environment: Vec::new(),
             command_prefix: Vec::new(),
             is_pod: false,
             has_config_listener: false,
             directory: directory.to_owned(),
-            incarnations: 0,
+            start_count: 0,
             process: None,
         }
     }
@@ -71,7 +71,7 @@ impl Node {
         self.listen = at(LISTEN_PORT);
         self.admin = at(ADMIN_PORT);
         self.gossip = at(GOSSIP_PORT);
-        self.advertised = self.gossip;
+        self.advertised_addr = self.gossip;
         self.command_prefix = host.command_prefix();
         self.is_pod = true;
         self
@@ -93,7 +93,7 @@ impl Node {
 
     /// Sets the address that the node advertises to its peers, such as that of a proxy.
     pub(crate) fn with_advertised(mut self, address: SocketAddr) -> Self {
-        self.advertised = address;
+        self.advertised_addr = address;
         self
     }
 
@@ -140,8 +140,8 @@ impl Node {
     }
 
     /// Returns the gossip address that the node advertises to its peers.
-    pub(crate) fn advertised(&self) -> SocketAddr {
-        self.advertised
+    pub(crate) fn advertised_addr(&self) -> SocketAddr {
+        self.advertised_addr
     }
 
     /// Starts the process as a new incarnation, at the same addresses.
@@ -150,9 +150,9 @@ impl Node {
     /// The process is already running, or cannot be started.
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "node {} runs already", self.id);
-        self.incarnations += 1;
-        let log = File::create(self.log_path(self.incarnations)).expect("the log directory is writable");
-        let weir = binary::weir();
+        self.start_count += 1;
+        let log = File::create(self.log_path(self.start_count)).expect("the log directory is writable");
+        let weir = binary::weir_path();
         let weir = weir.to_str().expect("a plain path");
         let mut command = self.command_prefix.iter().map(String::as_str).chain([weir]);
         let child = Command::new(command.next().expect("the binary at least"))
@@ -181,7 +181,7 @@ impl Node {
             ("--listen", self.listen.to_string()),
             ("--admin", self.admin.to_string()),
             ("--gossip", self.gossip.to_string()),
-            ("--advertise", self.advertised.to_string()),
+            ("--advertise", self.advertised_addr.to_string()),
         ];
         let flags = flags
             .into_iter()
@@ -317,7 +317,7 @@ impl Node {
     ///
     /// # Errors
     /// The node has no share; the message is the reason that it reports.
-    pub async fn has_share(&self, window: Window) -> Result<(), String> {
+    pub async fn check_has_share(&self, window: Window) -> Result<(), String> {
         let roster = self.json("/v1/roster").await?;
         let shares = roster["shares"].as_array().ok_or("/v1/roster: no shares")?;
         let start = i64::try_from(window.start).map_err(|error| error.to_string())?;
@@ -380,7 +380,7 @@ impl Node {
     #[must_use]
     pub fn log(&self) -> String {
         let mut all = String::new();
-        for incarnation in 1..=self.incarnations {
+        for incarnation in 1..=self.start_count {
             let text = std::fs::read(self.log_path(incarnation)).unwrap_or_default();
             let text = String::from_utf8_lossy(&text);
             write!(all, "--- node {}, life {incarnation}\n{text}", self.id).expect("writing to a string");

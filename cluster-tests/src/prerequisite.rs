@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, thread};
 
-const SKIPPED_TESTS: &str = "WEIR_SKIPPED_TESTS";
+const SKIPPED_TESTS_VAR: &str = "WEIR_SKIPPED_TESTS";
 
 thread_local! {
     /// The prerequisites of the test on this thread. The test runner starts a new thread for each test.
@@ -53,7 +53,7 @@ impl Prerequisite {
     }
 
     /// Describes each missing part, with its remedy.
-    fn missing(self) -> Vec<String> {
+    fn missing_parts(self) -> Vec<String> {
         let parts = match self {
             Self::Namespaces => vec![
                 missing_privileges(),
@@ -68,7 +68,7 @@ impl Prerequisite {
             ],
             Self::FakeTime => {
                 let is_installed = Path::new(&faketime_library()).is_file();
-                vec![(!is_installed).then(|| not_installed("libfaketime", "libfaketime"))]
+                vec![(!is_installed).then(|| install_hint("libfaketime", "libfaketime"))]
             }
         };
         parts.into_iter().flatten().collect()
@@ -83,12 +83,12 @@ impl Prerequisite {
 #[must_use]
 pub fn declare(prerequisites: &[Prerequisite]) -> bool {
     DECLARED.with_borrow_mut(|declared| declared.extend(prerequisites));
-    let missing: Vec<_> = prerequisites.iter().flat_map(|each| each.missing()).collect();
+    let missing: Vec<_> = prerequisites.iter().flat_map(|each| each.missing_parts()).collect();
     if missing.is_empty() {
         return true;
     }
     let reason = missing.join("; ");
-    let Some(list) = env::var_os(SKIPPED_TESTS) else {
+    let Some(list) = env::var_os(SKIPPED_TESTS_VAR) else {
         panic!("missing prerequisite: {reason}");
     };
     let thread = thread::current();
@@ -110,21 +110,21 @@ fn missing_privileges() -> Option<String> {
     // Root in a container can lack the capabilities. Missing programs are reported separately.
     let probe = Command::new("unshare")
         .args(["--net", "--mount", "ip", "link", "set", "lo", "up"])
-        .env("PATH", PATH)
+        .env("PATH", TOOL_PATH)
         .output();
     let is_denied = is_installed("ip") && probe.is_ok_and(|probe| !probe.status.success());
     is_denied.then(|| "cannot create network namespaces (grant CAP_SYS_ADMIN and CAP_NET_ADMIN)".to_owned())
 }
 
 fn missing_program(program: &str, package: &str) -> Option<String> {
-    (!is_installed(program)).then(|| not_installed(program, package))
+    (!is_installed(program)).then(|| install_hint(program, package))
 }
 
 fn is_installed(program: &str) -> bool {
-    env::split_paths(PATH).any(|directory| directory.join(program).is_file())
+    env::split_paths(TOOL_PATH).any(|directory| directory.join(program).is_file())
 }
 
-fn not_installed(name: &str, package: &str) -> String {
+fn install_hint(name: &str, package: &str) -> String {
     format!("{name} is not installed (Debian: apt-get install {package})")
 }
 
@@ -134,5 +134,5 @@ pub(crate) fn faketime_library() -> String {
     format!("/usr/lib/{architecture}-linux-gnu/faketime/libfaketimeMT.so.1")
 }
 
-/// The search path for tools, independent of the `PATH` of the calling shell.
-pub(crate) const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
+/// The search path for tools, independent of the `TOOL_PATH` of the calling shell.
+pub(crate) const TOOL_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";

@@ -21,7 +21,7 @@ use crate::host::clock::now;
 use crate::http_client::CLIENT_HEADER;
 
 /// The request header that numbers requests, for [`Upstream::arrivals`].
-pub const NUMBER_HEADER: &str = "x-number";
+pub const REQUEST_ID_HEADER: &str = "x-number";
 
 /// The request header that delays the response by a number of milliseconds.
 pub const DELAY_HEADER: &str = "x-delay";
@@ -34,7 +34,7 @@ pub struct Upstream {
     server: JoinHandle<()>,
 }
 
-/// The arrival times of the requests that have a [`NUMBER_HEADER`].
+/// The arrival times of the requests that have a [`REQUEST_ID_HEADER`].
 #[derive(Clone, Debug)]
 pub struct Arrivals(Arc<State>);
 
@@ -49,15 +49,15 @@ impl Arrivals {
 #[derive(Debug)]
 struct State {
     counts: Mutex<Counts>,
-    is_holding: watch::Sender<bool>,
+    is_holding_responses: watch::Sender<bool>,
 }
 
 #[derive(Debug, Default)]
 struct Counts {
     by_client: HashMap<String, u64>,
-    waiting: usize,
+    held_responses: usize,
     /// The current and the peak number of requests in progress, by client.
-    concurrent: HashMap<String, (usize, usize)>,
+    concurrency: HashMap<String, (usize, usize)>,
     /// The arrival time of each request in Unix milliseconds, by request number.
     arrivals: HashMap<u64, u64>,
 }
@@ -80,7 +80,7 @@ impl Upstream {
         let address = listener.local_addr().expect("a bound socket has an address");
         let state = Arc::new(State {
             counts: Mutex::default(),
-            is_holding: watch::Sender::new(false),
+            is_holding_responses: watch::Sender::new(false),
         });
         let server = tokio::spawn(serve(listener, Arc::clone(&state)));
         Self {
@@ -107,7 +107,7 @@ impl Upstream {
     pub fn peak_concurrency(&self, identity: &str) -> usize {
         self.state
             .counts()
-            .concurrent
+            .concurrency
             .get(identity)
             .map_or(0, |(_, peak)| *peak)
     }
@@ -120,18 +120,18 @@ impl Upstream {
 
     /// Returns the number of requests whose responses are being held back.
     #[must_use]
-    pub fn waiting(&self) -> usize {
-        self.state.counts().waiting
+    pub fn held_responses(&self) -> usize {
+        self.state.counts().held_responses
     }
 
-    /// Holds back all responses until [`Upstream::release`].
-    pub fn hold(&self) {
-        self.state.is_holding.send_replace(true);
+    /// Holds back all responses until [`Upstream::release_responses`].
+    pub fn hold_responses(&self) {
+        self.state.is_holding_responses.send_replace(true);
     }
 
     /// Releases the responses that are being held back.
-    pub fn release(&self) {
-        self.state.is_holding.send_replace(false);
+    pub fn release_responses(&self) {
+        self.state.is_holding_responses.send_replace(false);
     }
 }
 
@@ -148,24 +148,24 @@ impl State {
 }
 
 /// Counts a request as concurrent until it is answered or its connection closes.
-struct InProgress<'a> {
+struct InFlightGuard<'a> {
     state: &'a State,
     client: String,
 }
 
-impl<'a> InProgress<'a> {
+impl<'a> InFlightGuard<'a> {
     fn begin(state: &'a State, client: String) -> Self {
         let mut counts = state.counts();
-        let (current, peak) = counts.concurrent.entry(client.clone()).or_default();
+        let (current, peak) = counts.concurrency.entry(client.clone()).or_default();
         *current += 1;
         *peak = (*peak).max(*current);
         Self { state, client }
     }
 }
 
-impl Drop for InProgress<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
-        if let Some((current, _)) = self.state.counts().concurrent.get_mut(&self.client) {
+        if let Some((current, _)) = self.state.counts().concurrency.get_mut(&self.client) {
             *current -= 1;
         }
     }
@@ -195,18 +195,18 @@ async fn respond(request: Request<Incoming>, state: &State) -> Result<Response<F
         .get(CLIENT_HEADER)
         .map_or(&b""[..], |value| value.as_bytes());
     let client = String::from_utf8_lossy(client).into_owned();
-    let _in_progress = InProgress::begin(state, client.clone());
-    let number = request.headers().get(NUMBER_HEADER);
+    let _in_progress = InFlightGuard::begin(state, client.clone());
+    let number = request.headers().get(REQUEST_ID_HEADER);
     let number = number.and_then(|value| value.to_str().ok()?.parse().ok());
     {
         let mut counts = state.counts();
         counts.arrivals.extend(number.map(|number: u64| (number, now())));
         *counts.by_client.entry(client).or_default() += 1;
-        counts.waiting += 1;
+        counts.held_responses += 1;
     }
     // The sender lives in `state`, so the wait cannot fail.
-    let _ = state.is_holding.subscribe().wait_for(|held| !held).await;
-    state.counts().waiting -= 1;
+    let _ = state.is_holding_responses.subscribe().wait_for(|held| !held).await;
+    state.counts().held_responses -= 1;
     let delay = request.headers().get(DELAY_HEADER);
     if let Some(millis @ 1..) = delay.and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {
         tokio::time::sleep(Duration::from_millis(millis)).await;

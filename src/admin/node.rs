@@ -171,7 +171,7 @@ pub trait ClientAdmin: Send + Sync {
     /// Returns the names that the configuration has for `keys`. Hashes all consumers.
     fn configured_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String>;
     /// Returns how the selectors of `rule` and its tiers treat the client `name`.
-    fn select(&self, rule: &Rule, name: &str) -> TierSelection;
+    fn select_tiers(&self, rule: &Rule, name: &str) -> TierSelection;
     /// Returns the per-route costs of `rule`, from its `hits.by_route` setting.
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)>;
     /// Returns the names of the rules and tiers whose hits are millionths of a dollar.
@@ -179,12 +179,12 @@ pub trait ClientAdmin: Send + Sync {
     /// Returns the reasons why this node may lack the names of clients.
     fn name_warnings(&self) -> Vec<String>;
     /// Waits for the peers' counts, and returns the reasons why those of `rule` in `windows` may be incomplete.
-    async fn completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness;
+    async fn completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> ReportCompleteness;
     /// Writes the limits and bans of individual clients to disk, if snapshots are enabled.
     ///
     /// # Errors
     /// [`AdminError::Unavailable`] if they cannot be saved.
-    async fn save_changes(&self) -> Result<(), AdminError>;
+    async fn save_overrides(&self) -> Result<(), AdminError>;
     /// Returns the numbers of requests that this node has admitted and denied.
     async fn traffic(&self) -> NodeTraffic;
     /// Sends `question` to all live peers and returns their replies, with `None` for a peer that did not reply.
@@ -193,14 +193,14 @@ pub trait ClientAdmin: Send + Sync {
 
 /// The gaps and warnings of a usage report, from [`ClientAdmin::completeness`].
 #[derive(Clone, Debug, Default)]
-pub struct Completeness {
+pub struct ReportCompleteness {
     /// The reasons why the window of a period may lack hits.
     pub gaps: Vec<(Period, String)>,
     /// Warnings that do not make a report incomplete.
     pub warnings: Vec<String>,
 }
 
-/// The tiers of a rule that apply to one client, from [`ClientAdmin::select`].
+/// The tiers of a rule that apply to one client, from [`ClientAdmin::select_tiers`].
 #[derive(Clone, Debug, Default)]
 pub struct TierSelection {
     /// The names of the tiers or the rule that can count the client's requests, by precedence. Empty if the client is exempt.

@@ -23,7 +23,7 @@ use crate::node::Node;
 pub const CONNECTIONS_MAX: usize = 64;
 
 /// The timeout for a request head. It is short so that idle connections cannot block probes for long.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(1);
+const REQUEST_HEAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a connection may live, so that a client which stops reading cannot hold it for ever.
 const CONNECTION_LIFETIME: Duration = Duration::from_secs(120);
@@ -62,8 +62,8 @@ impl AdminListener {
     #[must_use]
     pub fn serve(self, node: Arc<dyn Node>, token: Option<&str>) -> Admin {
         let api = Arc::new(Api::new(node, token));
-        let (stop, stopped) = watch::channel(false);
-        let task = tokio::spawn(accept_loop(self.listener, api, stopped));
+        let (stop, wait_for_stop) = watch::channel(false);
+        let task = tokio::spawn(accept_loop(self.listener, api, wait_for_stop));
         Admin { stop, task }
     }
 }
@@ -102,7 +102,7 @@ async fn accept_loop(listener: TcpListener, api: Arc<Api>, mut stop: watch::Rece
             (slot, listener.accept().await)
         };
         tokio::select! {
-            () = stopped(&mut stop) => break,
+            () = wait_for_stop(&mut stop) => break,
             (slot, accepted) = accepted => match accepted {
                 Ok((stream, caller)) => {
                     is_exhausted = false;
@@ -128,7 +128,7 @@ async fn accept_loop(listener: TcpListener, api: Arc<Api>, mut stop: watch::Rece
 }
 
 /// Returns once [`Admin::stop`] was called, or the [`Admin`] dropped.
-async fn stopped(stop: &mut watch::Receiver<bool>) {
+async fn wait_for_stop(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
@@ -140,18 +140,18 @@ async fn serve_connection(
 ) {
     let service = service_fn(move |request| {
         let api = Arc::clone(&api);
-        async move { Ok::<_, Infallible>(api.handle_logged(request, caller).await) }
+        async move { Ok::<_, Infallible>(api.handle_and_log(request, caller).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_TIMEOUT)
+        .header_read_timeout(REQUEST_HEAD_TIMEOUT)
         .max_headers(HEADERS_MAX)
         .max_buf_size(HEAD_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), service);
     let mut connection = std::pin::pin!(connection);
     let outcome = tokio::select! {
         outcome = connection.as_mut() => Ok(outcome),
-        () = stopped(&mut stop) => Err(()),
+        () = wait_for_stop(&mut stop) => Err(()),
         () = tokio::time::sleep(CONNECTION_LIFETIME) => Err(()),
     };
     let outcome = match outcome {

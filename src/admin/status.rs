@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use weir_core::{SyncMode, UnixMillis};
 use weir_node::peers::{self, Incarnation};
-use weir_node::{AuditedLimit, ClusterState};
+use weir_node::{ExceededLimit, ClusterState};
 use weir_telemetry::problem::{Finding, Problem};
 
 use super::metrics::Metrics;
@@ -21,7 +21,7 @@ use super::views::{
 pub use weir_telemetry::problem::{format_duration, join_names};
 
 /// A certificate is reported this many seconds before it expires. The alert uses the same value.
-const CERT_WARNING_SECS: u64 = 14 * 86_400;
+const CERT_EXPIRY_WARN_SECS: u64 = 14 * 86_400;
 
 /// The data that a status is built from, in addition to [`PeersView`].
 #[derive(Clone, Debug, Default)]
@@ -72,7 +72,7 @@ pub fn status_with(
     let is_live = |status: &&NodeStatusView| status.node.state != NodeState::Dead;
     let live: Vec<_> = nodes.iter().filter(is_live).collect();
 
-    let mut findings: Vec<_> = live.iter().filter_map(|node| not_ready(node)).collect();
+    let mut findings: Vec<_> = live.iter().filter_map(|node| unready_finding(node)).collect();
     findings.extend(cluster.iter().map(|problem| problem.finding(&this.node_id)));
     findings.extend(node_findings(&live, local));
     findings.extend(mixed_versions(&live));
@@ -95,7 +95,7 @@ fn cluster_state(peers: &PeersView, inputs: &StatusInputs) -> ClusterState {
     let (this, metrics) = (&peers.this.node, &inputs.metrics);
     let names = peers.names.iter();
     let unresolved = names.filter_map(|name| Some((name.name.clone(), name.error.clone()?)));
-    let audited = metrics.audited.iter().map(|window| AuditedLimit {
+    let audited = metrics.audited.iter().map(|window| ExceededLimit {
         rule: window.rule.clone(),
         period: window.period.clone(),
         mode: window.mode,
@@ -106,9 +106,9 @@ fn cluster_state(peers: &PeersView, inputs: &StatusInputs) -> ClusterState {
     state.peers = peers::current(&this.incarnation(), &peers.peers, &inputs.departed);
     state.has_share.clone_from(&inputs.has_share);
     state.is_alone = metrics.discovery.addresses > 1 && metrics.peers_live == 0;
-    state.unresolved = unresolved.collect();
-    (state.members, state.members_missing) = (metrics.roster.members, metrics.roster.members_missing);
-    state.audited = audited.collect();
+    state.unresolved_names = unresolved.collect();
+    (state.roster_size, state.unreachable_members) = (metrics.roster.members, metrics.roster.members_missing);
+    state.exceeded_limits = audited.collect();
     state
 }
 
@@ -130,7 +130,7 @@ fn mode_if_overridden(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<S
         .filter(|configured| mode.is_some_and(|mode| mode != *configured))
 }
 
-fn not_ready(node: &NodeStatusView) -> Option<Finding> {
+fn unready_finding(node: &NodeStatusView) -> Option<Finding> {
     if node.ready != Some(false) {
         return None;
     }
@@ -199,7 +199,7 @@ fn unhealthy_upstreams(metrics: &Metrics) -> impl Iterator<Item = Finding> {
 fn expiring_certificates(inputs: &StatusInputs) -> impl Iterator<Item = Finding> {
     let now = inputs.now.0 / 1000;
     let certificates = inputs.metrics.certificate_ends.iter();
-    let expiring = certificates.filter(move |(_, end)| *end < now.saturating_add(CERT_WARNING_SECS));
+    let expiring = certificates.filter(move |(_, end)| *end < now.saturating_add(CERT_EXPIRY_WARN_SECS));
     expiring.map(move |(file, end)| {
         let left = format_duration(Duration::from_secs(end.saturating_sub(now)));
         let (urgency, problem) = match *end > now {

@@ -115,8 +115,8 @@ impl FromStr for CredentialHash {
 #[derive(Debug)]
 pub(super) struct StoredCredential {
     /// The index of the consumer.
-    pub(super) consumer: usize,
-    pub(super) is_basic: bool,
+    pub(super) consumer_index: usize,
+    pub(super) is_basic_auth: bool,
     pub(super) hash: CredentialHash,
     pub(super) expires: Option<UnixMillis>,
     /// The username or the issuer; `None` for an API key.

@@ -73,8 +73,8 @@ impl CredentialSource {
                     parse_key(&key)
                 }
             },
-            Self::Bearer => authorization(headers, b"bearer", parse_key),
-            Self::Basic => authorization(headers, b"basic", parse_password),
+            Self::Bearer => parse_authorization(headers, b"bearer", parse_key),
+            Self::Basic => parse_authorization(headers, b"basic", parse_password),
             Self::Token(_) => FoundCredential::Nothing,
         }
     }
@@ -132,7 +132,7 @@ pub(super) fn single_header<'h>(
 }
 
 /// Parses the `Authorization` value after the case-insensitive `scheme` (RFC 9110 §11.1) with `read`.
-fn authorization(
+fn parse_authorization(
     headers: &HeaderMap,
     scheme: &[u8],
     read: impl Fn(&[u8]) -> FoundCredential,
@@ -142,11 +142,11 @@ fn authorization(
         Ok(None) => return FoundCredential::Nothing,
         Err(DuplicateHeader) => return FoundCredential::Unusable,
     };
-    after_scheme(value, scheme).map_or(FoundCredential::Nothing, read)
+    strip_scheme(value, scheme).map_or(FoundCredential::Nothing, read)
 }
 
 /// Returns the part of `value` after `scheme`, if it starts with that scheme.
-pub(super) fn after_scheme<'v>(value: &'v [u8], scheme: &[u8]) -> Option<&'v [u8]> {
+pub(super) fn strip_scheme<'v>(value: &'v [u8], scheme: &[u8]) -> Option<&'v [u8]> {
     match value.split_at_checked(scheme.len()) {
         Some((found, [b' ', rest @ ..])) if found.eq_ignore_ascii_case(scheme) => Some(rest.trim_ascii()),
         _ => None,

@@ -68,7 +68,7 @@ pub struct ConsumerEntry {
 pub struct Caller<'d> {
     /// The consumer.
     pub consumer: &'d ConsumerEntry,
-    stored: Option<&'d StoredCredential>,
+    stored_credential: Option<&'d StoredCredential>,
     claims: Option<Rc<Claims>>,
 }
 
@@ -108,8 +108,8 @@ impl ConsumerIndex {
         let mut credentials = Vec::with_capacity(consumers.iter().map(|one| one.credentials.len()).sum());
         for (index, consumer) in consumers.iter().enumerate() {
             credentials.extend(consumer.credentials.iter().map(|credential| StoredCredential {
-                consumer: index,
-                is_basic: matches!(credential.kind, CredentialKind::Basic(_)),
+                consumer_index: index,
+                is_basic_auth: matches!(credential.kind, CredentialKind::Basic(_)),
                 hash: credential.hash,
                 expires: expiries.get(&credential.hash).copied(),
                 name: match &credential.kind {
@@ -173,7 +173,7 @@ impl ConsumerIndex {
         let consumer = self.consumers.get(index)?;
         Some(Caller {
             consumer,
-            stored: None,
+            stored_credential: None,
             claims: None,
         })
     }
@@ -235,7 +235,7 @@ impl ConsumerIndex {
         now: impl Fn() -> UnixMillis,
     ) -> Result<Caller<'_>, AuthRejection> {
         let is_current = |caller: &Caller<'_>| {
-            let expires = caller.stored.and_then(|stored| stored.expires);
+            let expires = caller.stored_credential.and_then(|stored| stored.expires);
             expires.is_none_or(|expires| now() < expires)
         };
         let is_token = |source: &CredentialSource| matches!(source, CredentialSource::Token(_));
@@ -297,9 +297,9 @@ impl ConsumerIndex {
             [one] => self.issuers.verify(one, policy, now)?,
             _ => return Err(TokenRejection::Multiple),
         };
-        Ok(self.consumers.get(stored.consumer).map(|consumer| Caller {
+        Ok(self.consumers.get(stored.consumer_index).map(|consumer| Caller {
             consumer,
-            stored: Some(stored),
+            stored_credential: Some(stored),
             claims: Some(Rc::new(claims)),
         }))
     }
@@ -312,10 +312,10 @@ impl ConsumerIndex {
         let candidates = self.credentials.get(from..)?.iter();
         let stored = candidates
             .take_while(|stored| stored.hash.prefix() == prefix)
-            .find(|stored| stored.hash.matches(hash) && stored.is_basic == is_basic)?;
+            .find(|stored| stored.hash.matches(hash) && stored.is_basic_auth == is_basic)?;
         Some(Caller {
-            consumer: self.consumers.get(stored.consumer)?,
-            stored: Some(stored),
+            consumer: self.consumers.get(stored.consumer_index)?,
+            stored_credential: Some(stored),
             claims: None,
         })
     }
@@ -325,7 +325,7 @@ impl Caller<'_> {
     /// Returns the hash of the credential that the caller presented; `None` for an anonymous caller.
     #[must_use]
     pub fn credential(&self) -> Option<&CredentialHash> {
-        self.stored.map(|stored| &stored.hash)
+        self.stored_credential.map(|stored| &stored.hash)
     }
 
     /// Returns the claim `name` of the caller's JWT, if it presented one.
@@ -346,7 +346,7 @@ impl Caller<'_> {
     /// Returns whether the request is unauthenticated and counts as the anonymous consumer.
     #[must_use]
     pub fn is_anonymous(&self) -> bool {
-        self.stored.is_none()
+        self.stored_credential.is_none()
     }
 
     /// Adds the headers that identify the consumer to upstreams.
@@ -363,7 +363,7 @@ impl Caller<'_> {
                 headers.insert(name, value);
             }
         }
-        match self.stored {
+        match self.stored_credential {
             Some(stored) => headers.insert(CREDENTIAL_IDENTIFIER, stored.identifier()),
             None => headers.insert(ANONYMOUS_CONSUMER, HeaderValue::from_static("true")),
         };
@@ -409,7 +409,7 @@ mod tests {
         texts.iter().map(|text| text.parse().unwrap()).collect()
     }
 
-    fn asked(fields: &[(&'static str, &str)]) -> HeaderMap {
+    fn header_map(fields: &[(&'static str, &str)]) -> HeaderMap {
         let mut headers = HeaderMap::new();
         for (name, value) in fields {
             headers.append(*name, value.parse().unwrap());
@@ -427,7 +427,7 @@ mod tests {
         let directory = ConsumerIndex::new(&consumers);
         let sources = sources(&["header:x-api-key"]);
         let find = |key: &str| {
-            let caller = directory.identify(&sources, &asked(&[("x-api-key", key)]), "");
+            let caller = directory.identify(&sources, &header_map(&[("x-api-key", key)]), "");
             caller.map(|caller| caller.consumer.name.clone())
         };
         for name in &names {
@@ -455,20 +455,20 @@ mod tests {
             let caller = directory.identify(&all, headers, query);
             caller.map(|caller| caller.consumer.name.as_str())
         };
-        let basic = asked(&[("authorization", "basic YWxpY2U6czM=")]);
+        let basic = header_map(&[("authorization", "basic YWxpY2U6czM=")]);
         assert_eq!(name(&basic, ""), Ok("alice"));
-        assert_eq!(name(&asked(&[("authorization", "Bearer k1")]), ""), Ok("alice"));
+        assert_eq!(name(&header_map(&[("authorization", "Bearer k1")]), ""), Ok("alice"));
         assert_eq!(name(&HeaderMap::new(), "x=1&key=%6b1"), Ok("alice"));
         assert_eq!(
-            name(&asked(&[("authorization", "Bearer alice:s3")]), ""),
+            name(&header_map(&[("authorization", "Bearer alice:s3")]), ""),
             Err(AuthFailure::Wrong)
         );
         assert_eq!(name(&basic, "key=other"), Err(AuthFailure::Wrong));
         assert_eq!(
-            name(&asked(&[("authorization", "Digest x")]), ""),
+            name(&header_map(&[("authorization", "Digest x")]), ""),
             Err(AuthFailure::Missing)
         );
-        let twice = asked(&[("authorization", "Bearer k1"), ("authorization", "Bearer k1")]);
+        let twice = header_map(&[("authorization", "Bearer k1"), ("authorization", "Bearer k1")]);
         assert_eq!(name(&twice, ""), Err(AuthFailure::Wrong));
     }
 
@@ -493,7 +493,7 @@ mod tests {
             header_values.sort_unstable();
             header_values
         };
-        let headers = asked(&[("authorization", "Basic YWxpY2U6czM=")]);
+        let headers = header_map(&[("authorization", "Basic YWxpY2U6czM=")]);
         assert_eq!(
             told(
                 directory
@@ -515,7 +515,7 @@ mod tests {
                 "x-consumer-username: guest"
             ]
         );
-        let headers = asked(&[("authorization", "Bearer abc")]);
+        let headers = header_map(&[("authorization", "Bearer abc")]);
         assert_eq!(
             told(
                 directory
@@ -533,7 +533,7 @@ mod tests {
     }
 
     /// Returns a JWT from `issuer` with the additional claims `more`, signed with `secret`.
-    fn signed(issuer: &str, secret: &str, more: &str) -> String {
+    fn signed_jwt(issuer: &str, secret: &str, more: &str) -> String {
         use crate::credential_source::BASE64_URL;
         use base64::Engine as _;
         let header = BASE64_URL.encode(r#"{"alg":"HS256"}"#);
@@ -571,7 +571,7 @@ mod tests {
         let sources = sources(&["bearer", "jwt", "jwt:query:jwt", "header:x-api-key"]);
         let policy = TokenPolicy::default();
         let prove = |token: &str, query: &str, key: &str| {
-            let headers = asked(&[("authorization", &format!("Bearer {token}")), ("x-api-key", key)]);
+            let headers = header_map(&[("authorization", &format!("Bearer {token}")), ("x-api-key", key)]);
             let request = AuthRequest {
                 headers: &headers,
                 query,
@@ -581,25 +581,25 @@ mod tests {
             let said = caller.claim("sub").unwrap_or("-").to_owned();
             Ok((caller.consumer.name.as_str(), said))
         };
-        let good = signed("app-issuer", "old", r#","sub":7,"exp":1001"#);
+        let good = signed_jwt("app-issuer", "old", r#","sub":7,"exp":1001"#);
         assert_eq!(prove(&good, "", "wrong"), Ok(("app", "7".to_owned())));
         assert_eq!(
             prove(&good, &format!("jwt={good}"), ""),
             Ok(("app", "7".to_owned()))
         );
         assert_eq!(
-            prove(&signed("web-issuer", "s", ""), "", ""),
+            prove(&signed_jwt("web-issuer", "s", ""), "", ""),
             Ok(("web", "-".to_owned()))
         );
         // Somebody else's token is for somebody else, and a key still says who it is.
-        let strange = signed("strange", "old", "");
+        let strange = signed_jwt("strange", "old", "");
         assert_eq!(prove(&strange, "", "k1"), Ok(("app", "-".to_owned())));
         assert_eq!(prove("k1", "", ""), Ok(("app", "-".to_owned())));
-        let ended = signed("app-issuer", "old", r#","exp":1000"#);
+        let ended = signed_jwt("app-issuer", "old", r#","exp":1000"#);
         for (token, query) in [
             (strange.as_str(), String::new()),
             (&ended, String::new()),
-            (&signed("web-issuer", "old", ""), String::new()),
+            (&signed_jwt("web-issuer", "old", ""), String::new()),
             (&good, format!("jwt={ended}")),
         ] {
             assert_eq!(
@@ -609,7 +609,7 @@ mod tests {
             );
         }
         // Who gives no time has no token believed.
-        let headers = asked(&[("authorization", &format!("Bearer {good}"))]);
+        let headers = header_map(&[("authorization", &format!("Bearer {good}"))]);
         let identified = directory.identify(&sources[1..], &headers, "");
         assert_eq!(identified.unwrap_err(), AuthFailure::Missing);
     }

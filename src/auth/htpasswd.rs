@@ -26,7 +26,7 @@ const PASSWORD_BYTES_MAX: usize = 256;
 const LINE_BYTES_MAX: usize = 1024;
 
 /// The digits of crypt(3)'s base 64.
-const ALPHABET: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+const CRYPT_ALPHABET: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
 /// One line of an htpasswd file: `NAME:HASH`, with an optional `:COMMENT`.
 #[derive(Clone, PartialEq, Eq)]
@@ -162,8 +162,8 @@ fn scheme(hash: &str) -> Result<Scheme, HtpasswdError> {
     }
 }
 
-fn is_encoded(text: &str, length: usize) -> bool {
-    text.len() == length && text.bytes().all(|byte| ALPHABET.contains(&byte))
+fn is_crypt_base64(text: &str, length: usize) -> bool {
+    text.len() == length && text.bytes().all(|byte| CRYPT_ALPHABET.contains(&byte))
 }
 
 /// The rounds of a well-formed `$5$` or `$6$` hash.
@@ -173,14 +173,14 @@ fn sha_rounds(hash: &str) -> Option<u32> {
         [_, id, rounds, salt, digest] => (id, rounds.strip_prefix("rounds=")?.parse().ok()?, salt, digest),
         _ => return None,
     };
-    let is_valid = is_encoded(salt, salt.len().max(1)) && is_encoded(digest, if id == "5" { 43 } else { 86 });
+    let is_valid = is_crypt_base64(salt, salt.len().max(1)) && is_crypt_base64(digest, if id == "5" { 43 } else { 86 });
     (is_valid && rounds >= 1_000).then_some(rounds)
 }
 
 /// Splits an MD5-crypt hash into its salt and its encoded digest.
 fn md5_parts<'h>(hash: &'h str, prefix: &str) -> Option<(&'h str, &'h str)> {
     let parts = hash.strip_prefix(prefix)?.split_once('$');
-    parts.filter(|(salt, digest)| salt.len() <= 8 && is_encoded(digest, 22))
+    parts.filter(|(salt, digest)| salt.len() <= 8 && is_crypt_base64(digest, 22))
 }
 
 /// Splits a SHA-1 hash into its digest and its salt, which may be empty.
@@ -215,7 +215,7 @@ fn md5_crypt(password: &[u8], prefix: &str, salt: &[u8]) -> Vec<u8> {
     let encode = |group: &[usize]| {
         let bytes = group.iter().rev().map(|index| usize::from(digest[*index]));
         let value = bytes.fold(0, |value, byte| value << 8 | byte);
-        (0..=group.len()).map(move |digit| ALPHABET[(value >> (6 * digit)) & 63])
+        (0..=group.len()).map(move |digit| CRYPT_ALPHABET[(value >> (6 * digit)) & 63])
     };
     order.chunks(3).flat_map(encode).collect()
 }

@@ -64,7 +64,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Ratelimit(args) => ratelimit::run(&args),
     };
     outcome.unwrap_or_else(|error| {
-        log::fatal(&error);
+        log::print_fatal(&error);
         ExitCode::FAILURE
     })
 }

@@ -8,7 +8,7 @@ use tracing_subscriber::filter::{Directive, EnvFilter, ParseError};
 use tracing_subscriber::reload;
 use weir_config::LogConfig;
 use weir_core::text::{sanitize, sanitize_json, sanitize_lines};
-use weir_telemetry::output::{self, BRIEF_FLUSH, FINAL_FLUSH, Output};
+use weir_telemetry::output::{self, BRIEF_FLUSH_TIMEOUT, FINAL_FLUSH_TIMEOUT, Output};
 
 use crate::log;
 
@@ -37,11 +37,11 @@ fn cap_at_debug(directive: &str) -> Result<String, ParseError> {
 
 /// A guard that flushes the log when it is dropped.
 #[must_use]
-pub(super) struct FinalFlush(pub(super) &'static Output);
+pub(super) struct FlushGuard(pub(super) &'static Output);
 
-impl Drop for FinalFlush {
+impl Drop for FlushGuard {
     fn drop(&mut self) {
-        self.0.flush(FINAL_FLUSH);
+        self.0.flush(FINAL_FLUSH_TIMEOUT);
     }
 }
 
@@ -55,26 +55,26 @@ pub(super) fn capture_panics(log: &'static Output) {
         }
         log.send(message.into_bytes());
         // The process may be about to abort.
-        log.flush(BRIEF_FLUSH);
+        log.flush(BRIEF_FLUSH_TIMEOUT);
     }));
 }
 
 /// Prints an error that prevents a node from starting. Does not hang if standard error is stalled.
-pub(super) fn startup_error(error: impl std::fmt::Display) {
+pub(super) fn print_startup_error(error: impl std::fmt::Display) {
     drop(output::start_log());
-    final_message(&error.to_string());
+    print_final_message(&error.to_string());
 }
 
 /// Prints the error that ends a command. In a node, it does not hang if standard error is stalled.
-pub(super) fn fatal(error: &anyhow::Error) {
-    final_message(&format!("weir: {error:#}"));
+pub(super) fn print_fatal(error: &anyhow::Error) {
+    print_final_message(&format!("weir: {error:#}"));
 }
 
-fn final_message(message: &str) {
+fn print_final_message(message: &str) {
     match output::log() {
         Some(log) => {
             log.send(format!("{}\n", sanitize_lines(message)).into_bytes());
-            log.flush(FINAL_FLUSH);
+            log.flush(FINAL_FLUSH_TIMEOUT);
         }
         None => crate::output::print_err(message),
     }
@@ -136,7 +136,7 @@ fn coloured(line: &str) -> String {
 }
 
 /// Starts logging to standard error, which leaves standard output for results.
-pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FinalFlush> {
+pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FlushGuard> {
     let filter = log::filter(&config.filter).with_context(|| {
         format!(
             "invalid log filter `{}`: expected a value such as `info` or `weir=debug`",
@@ -157,22 +157,22 @@ pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FinalFlush> {
     let outcome = match config.json {
         true => {
             let builder = builder.json().with_filter_reloading();
-            follow_reloads(builder.reload_handle());
+            update_filter_on_reload(builder.reload_handle());
             builder.try_init()
         }
         false => {
             let builder = builder.with_ansi(coloured).with_filter_reloading();
-            follow_reloads(builder.reload_handle());
+            update_filter_on_reload(builder.reload_handle());
             builder.try_init()
         }
     };
     outcome.map_err(|error| anyhow::anyhow!("failed to initialize logging: {error}"))?;
     log::capture_panics(out);
-    Ok(FinalFlush(out))
+    Ok(FlushGuard(out))
 }
 
 /// Replaces the log filter whenever the configuration is reloaded.
-fn follow_reloads<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
+fn update_filter_on_reload<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
     weir_telemetry::log::on_filter_change(move |text| {
         // Neither step can fail: the filter was validated with the configuration, and the subscriber is global.
         if let Ok(filter) = log::filter(text) {
@@ -185,7 +185,7 @@ fn follow_reloads<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
 mod tests {
     use super::*;
 
-    fn written(format: LineFormat, text: &str) -> String {
+    fn escaped_output(format: LineFormat, text: &str) -> String {
         let mut lines = EscapingWriter {
             out: Vec::new(),
             format,
@@ -240,16 +240,16 @@ mod tests {
     fn an_event_is_one_line_of_text_whatever_is_in_it() {
         let hostile = "INFO a=b\nERROR forged \u{9b}2J\u{202e}\n";
         let shown = "INFO a=b\\nERROR forged \\u{9b}2J\\u{202e}\n";
-        assert_eq!(written(LineFormat::Text { coloured: false }, hostile), shown);
+        assert_eq!(escaped_output(LineFormat::Text { coloured: false }, hostile), shown);
         let colours = format!("\u{1b}[32m{hostile}");
         assert_eq!(
-            written(LineFormat::Text { coloured: true }, &colours),
+            escaped_output(LineFormat::Text { coloured: true }, &colours),
             format!("\u{1b}[32m{shown}")
         );
-        let moved = written(LineFormat::Text { coloured: true }, "\u{1b}[2Ja\u{1b}[0m\n");
+        let moved = escaped_output(LineFormat::Text { coloured: true }, "\u{1b}[2Ja\u{1b}[0m\n");
         assert_eq!(moved, "\\u{1b}[2Ja\u{1b}[0m\n");
         assert_eq!(
-            written(LineFormat::Json, "{\"a\":\"\u{9b}\u{2028}\"}\n"),
+            escaped_output(LineFormat::Json, "{\"a\":\"\u{9b}\u{2028}\"}\n"),
             "{\"a\":\"\\u009b\\u2028\"}\n"
         );
     }

@@ -13,7 +13,7 @@ pub struct Flusher {
 
 #[derive(Debug, Default)]
 struct FlushState {
-    is_requested: AtomicBool,
+    is_flush_requested: AtomicBool,
     last_ticket: AtomicU64,
     wake: Notify,
     flushed_ticket: watch::Sender<u64>,
@@ -27,7 +27,7 @@ impl Flusher {
     /// this call reads `false` and wakes, or the gossip thread's swap comes after it and synchronises with it.
     pub fn request(&self) -> impl Future<Output = ()> + Send + use<> {
         let ticket = self.state.last_ticket.fetch_add(1, Ordering::AcqRel) + 1;
-        if !self.state.is_requested.swap(true, Ordering::AcqRel) {
+        if !self.state.is_flush_requested.swap(true, Ordering::AcqRel) {
             self.state.wake.notify_one();
         }
         let state = Arc::clone(&self.state);
@@ -41,7 +41,7 @@ impl Flusher {
     /// Returns the ticket of the newest request, if there was one since the last call. [`Flusher::complete`] completes all
     /// requests up to that ticket.
     pub(super) fn take_request(&self) -> Option<u64> {
-        let is_requested = self.state.is_requested.swap(false, Ordering::AcqRel);
+        let is_requested = self.state.is_flush_requested.swap(false, Ordering::AcqRel);
         is_requested.then(|| self.state.last_ticket.load(Ordering::Acquire))
     }
 
@@ -76,12 +76,12 @@ mod tests {
         flusher.wait_for_request().await;
         assert_eq!(flusher.take_request(), Some(4));
         let mut later = std::pin::pin!(later);
-        assert!(futures_pending(later.as_mut()).await);
+        assert!(is_pending(later.as_mut()).await);
         flusher.complete(4);
         later.await;
     }
 
-    async fn futures_pending(future: std::pin::Pin<&mut impl Future<Output = ()>>) -> bool {
+    async fn is_pending(future: std::pin::Pin<&mut impl Future<Output = ()>>) -> bool {
         let mut future = Some(future);
         std::future::poll_fn(|context| {
             let polled = future.take().map(|future| future.poll(context).is_pending());

@@ -34,21 +34,21 @@ struct Node {
 
 /// The startup options of a test node.
 #[derive(Clone)]
-struct Setup<'a> {
+struct NodeOptions<'a> {
     name: &'a str,
     cluster_id: &'a str,
-    key: Option<String>,
+    gossip_key: Option<String>,
     key_file: Option<PathBuf>,
     seeds: Vec<String>,
     limit: &'a str,
     mode: SyncMode,
 }
 
-fn setup(name: &str) -> Setup<'_> {
-    Setup {
+fn setup(name: &str) -> NodeOptions<'_> {
+    NodeOptions {
         name,
         cluster_id: "test",
-        key: Some(key(1)),
+        gossip_key: Some(gossip_key(1)),
         key_file: None,
         seeds: Vec::new(),
         limit: "5/day",
@@ -56,8 +56,8 @@ fn setup(name: &str) -> Setup<'_> {
     }
 }
 
-impl Setup<'_> {
-    fn joining(mut self, seed: &Node) -> Self {
+impl NodeOptions<'_> {
+    fn with_seed(mut self, seed: &Node) -> Self {
         self.seeds = vec![seed.cluster.gossip_address().to_string()];
         self
     }
@@ -75,7 +75,7 @@ impl Setup<'_> {
         config.sync.mode = self.mode;
         config.bounded.min_roster = 2;
         config.bounded.skew = Duration::from_millis(50);
-        config.cluster.key = self.key.clone().filter(|_| self.key_file.is_none());
+        config.cluster.key = self.gossip_key.clone().filter(|_| self.key_file.is_none());
         config.cluster.key_file = self.key_file.clone();
         config
     }
@@ -124,7 +124,7 @@ impl Node {
     }
 }
 
-fn key(seed: u64) -> String {
+fn gossip_key(seed: u64) -> String {
     GossipKey::generate(&mut StdRng::seed_from_u64(seed)).to_base64()
 }
 
@@ -134,7 +134,7 @@ fn next_generation() -> Generation {
 }
 
 /// Polls until `condition` holds.
-async fn until(what: &str, mut condition: impl FnMut() -> bool) {
+async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + DEADLINE;
     while !condition() {
         assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}");
@@ -144,10 +144,10 @@ async fn until(what: &str, mut condition: impl FnMut() -> bool) {
 
 async fn three_nodes() -> [Node; 3] {
     let a = setup("a").start();
-    let b = setup("b").joining(&a).start();
-    let c = setup("c").joining(&a).start();
+    let b = setup("b").with_seed(&a).start();
+    let c = setup("c").with_seed(&a).start();
     let nodes = [a, b, c];
-    until("three nodes see each other", || {
+    wait_until("three nodes see each other", || {
         nodes.iter().all(|node| node.peers().len() == 2)
     })
     .await;
@@ -167,7 +167,7 @@ async fn three_nodes_find_each_other_and_keep_one_limit() {
             admitted += u32::from(node.request());
             // The next request goes elsewhere once that node has heard of this one.
             let next = &nodes[(index + 1) % nodes.len()];
-            until("the count arrives", || total(next) == u64::from(admitted)).await;
+            wait_until("the count arrives", || total_hits(next) == u64::from(admitted)).await;
         }
     }
     assert_eq!(admitted, 5);
@@ -179,21 +179,21 @@ async fn three_nodes_find_each_other_and_keep_one_limit() {
 }
 
 /// Returns the total hits of the only counter on `node`.
-fn total(node: &Node) -> u64 {
-    let mut total = 0;
+fn total_hits(node: &Node) -> u64 {
+    let mut total_hits = 0;
     node.limiter
         .counters()
-        .for_each_live(|_, row| total += row.own + row.peers);
-    total
+        .for_each_live(|_, row| total_hits += row.own + row.peers);
+    total_hits
 }
 
 #[tokio::test]
 async fn a_joiner_is_ready_only_when_it_knows_what_was_counted() {
     let a = setup("a").start();
     (0..5).for_each(|_| assert!(a.request()));
-    let b = setup("b").joining(&a).start();
+    let b = setup("b").with_seed(&a).start();
     b.cluster.wait_ready().await.unwrap();
-    assert_eq!(total(&b), 5);
+    assert_eq!(total_hits(&b), 5);
     assert!(!b.request());
     let rows = {
         let mut rows = Vec::new();
@@ -212,44 +212,44 @@ async fn strangers_are_refused_and_counted_by_reason() {
     let a = setup("a").start();
     let strangers = [
         (
-            Setup {
-                key: Some(key(2)),
+            NodeOptions {
+                gossip_key: Some(gossip_key(2)),
                 ..setup("b")
             },
             "unknown_key",
         ),
         (
-            Setup {
+            NodeOptions {
                 cluster_id: "other",
                 ..setup("c")
             },
             "bad_tag",
         ),
         (
-            Setup {
-                key: None,
+            NodeOptions {
+                gossip_key: None,
                 ..setup("d")
             },
             "protection_mismatch",
         ),
     ];
     for (stranger, reason) in strangers {
-        let _stranger = stranger.joining(&a).start();
-        until(reason, || a.dropped_for(reason) > 0).await;
+        let _stranger = stranger.with_seed(&a).start();
+        wait_until(reason, || a.dropped_for(reason) > 0).await;
         assert_eq!(a.peers().len() + a.cluster.members().len(), 1, "{reason}");
     }
-    let open = Setup {
-        key: None,
+    let open = NodeOptions {
+        gossip_key: None,
         ..setup("e")
     }
     .start();
-    let neighbour = Setup {
-        key: None,
+    let neighbour = NodeOptions {
+        gossip_key: None,
         cluster_id: "other",
         ..setup("f")
     };
-    let _neighbour = neighbour.joining(&open).start();
-    until("wrong cluster", || open.dropped_for("wrong_cluster") > 0).await;
+    let _neighbour = neighbour.with_seed(&open).start();
+    wait_until("wrong cluster", || open.dropped_for("wrong_cluster") > 0).await;
     assert_eq!(open.cluster.members().len(), 1);
 }
 
@@ -258,43 +258,43 @@ async fn a_mode_set_on_one_node_reaches_all_and_those_that_join_later() {
     let [a, b, c] = three_nodes().await;
     let set = b.cluster.set_mode(SyncMode::Local).await.unwrap();
     assert_eq!((set.version, b.limiter.mode()), (1, SyncMode::Local));
-    until("the mode spreads", || {
+    wait_until("the mode spreads", || {
         [&a, &c].iter().all(|node| node.cluster.mode() == set)
     })
     .await;
     assert_eq!(a.limiter.mode(), SyncMode::Local);
     // The node that set it goes; those that heard of it tell on.
     b.cluster.leave(DEADLINE).await.unwrap();
-    let late = setup("d").joining(&a).start();
-    until("a joiner adopts the mode", || {
+    let late = setup("d").with_seed(&a).start();
+    wait_until("a joiner adopts the mode", || {
         late.limiter.mode() == SyncMode::Local
     })
     .await;
     let back = late.cluster.set_mode(SyncMode::Gossip).await.unwrap();
     assert_eq!(back.version, 2);
-    until("the newer mode wins", || c.limiter.mode() == SyncMode::Gossip).await;
+    wait_until("the newer mode wins", || c.limiter.mode() == SyncMode::Gossip).await;
 }
 
 /// Returns, for each node, the number of shares into which its current window is divided.
-async fn divisors(nodes: &[&Node]) -> Vec<Option<usize>> {
-    let mut divisors = Vec::new();
+async fn share_counts(nodes: &[&Node]) -> Vec<Option<usize>> {
+    let mut share_counts = Vec::new();
     for node in nodes {
         let status = node.cluster.roster().await.unwrap();
-        divisors.push(status.periods.first().and_then(|period| period.divisor));
+        share_counts.push(status.periods.first().and_then(|period| period.divisor));
     }
-    divisors
+    share_counts
 }
 
-async fn until_shared_by(nodes: &[&Node], divisor: usize) {
+async fn wait_for_share_count(nodes: &[&Node], divisor: usize) {
     let deadline = Instant::now() + DEADLINE;
     loop {
-        let divisors = divisors(nodes).await;
-        if divisors.iter().all(|held| *held == Some(divisor)) {
+        let share_counts = share_counts(nodes).await;
+        if share_counts.iter().all(|held| *held == Some(divisor)) {
             return;
         }
         assert!(
             Instant::now() < deadline,
-            "not shared by {divisor} within {DEADLINE:?}: {divisors:?}"
+            "not shared by {divisor} within {DEADLINE:?}: {share_counts:?}"
         );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -302,14 +302,14 @@ async fn until_shared_by(nodes: &[&Node], divisor: usize) {
 
 #[tokio::test]
 async fn three_nodes_in_bounded_mode_share_windows_and_one_that_leaves_names_an_heir() {
-    let bounded = |name| Setup {
+    let bounded = |name| NodeOptions {
         limit: "30/second",
         mode: SyncMode::Bounded,
         ..setup(name)
     };
     let a = bounded("a").start();
-    let [b, c] = ["b", "c"].map(|name| bounded(name).joining(&a).start());
-    until_shared_by(&[&a, &b, &c], 3).await;
+    let [b, c] = ["b", "c"].map(|name| bounded(name).with_seed(&a).start());
+    wait_for_share_count(&[&a, &b, &c], 3).await;
     let left = c.cluster.leave(DEADLINE).await.unwrap();
     assert_eq!(left, LeaveOutcome::Acknowledged, "the heir owns its rights");
     let wills = |node: &Node| {
@@ -325,7 +325,7 @@ async fn three_nodes_in_bounded_mode_share_windows_and_one_that_leaves_names_an_
         own.is_some_and(|member| member.replica == will.heir)
     });
     assert!(heir.is_some(), "{will:?}");
-    until_shared_by(&[&a, &b], 2).await;
+    wait_for_share_count(&[&a, &b], 2).await;
     let status = a.cluster.roster().await.unwrap();
     let departed = status
         .members
@@ -336,22 +336,22 @@ async fn three_nodes_in_bounded_mode_share_windows_and_one_that_leaves_names_an_
 
 #[tokio::test]
 async fn a_switch_to_bounded_mode_holds_for_windows_that_start_after_it_was_announced() {
-    let gossip = |name| Setup {
+    let gossip = |name| NodeOptions {
         limit: "30/second",
         ..setup(name)
     };
     let a = gossip("a").start();
-    let b = gossip("b").joining(&a).start();
-    until("two nodes see each other", || {
+    let b = gossip("b").with_seed(&a).start();
+    wait_until("two nodes see each other", || {
         a.peers() == ["b"] && b.peers() == ["a"]
     })
     .await;
     assert!(!a.cluster.roster().await.unwrap().involved);
     let set = b.cluster.set_mode(SyncMode::Bounded).await.unwrap();
-    until("the switch spreads", || a.cluster.mode() == set).await;
+    wait_until("the switch spreads", || a.cluster.mode() == set).await;
     let deadline = Instant::now() + DEADLINE;
     loop {
-        until_shared_by(&[&a, &b], 2).await;
+        wait_for_share_count(&[&a, &b], 2).await;
         let status = a.cluster.roster().await.unwrap();
         if status.periods[0].window.start > set.from {
             break;
@@ -362,10 +362,10 @@ async fn a_switch_to_bounded_mode_holds_for_windows_that_start_after_it_was_anno
     assert_eq!(a.cluster.set_mode(SyncMode::Bounded).await.unwrap(), set);
     // Those that join later with the old mode in their files decide by the switch as it was announced, whoever
     // tells them.
-    let first = gossip("0").joining(&a).start();
-    until("a joiner adopts the switch", || first.cluster.mode() == set).await;
-    let second = gossip("1").joining(&first).start();
-    until("another one adopts it", || second.cluster.mode() == set).await;
+    let first = gossip("0").with_seed(&a).start();
+    wait_until("a joiner adopts the switch", || first.cluster.mode() == set).await;
+    let second = gossip("1").with_seed(&first).start();
+    wait_until("another one adopts it", || second.cluster.mode() == set).await;
     for joiner in [&first, &second] {
         let periods = joiner.limiter.bounded_periods(set.from);
         assert_eq!((joiner.limiter.mode(), periods.len()), (SyncMode::Bounded, 1));
@@ -380,8 +380,8 @@ async fn a_leaver_loses_no_count_and_is_gone_at_once() {
         b.cluster.leave(DEADLINE).await.unwrap(),
         LeaveOutcome::Acknowledged
     );
-    assert_eq!((total(&a), total(&c)), (1, 1));
-    until("the leaver is gone", || a.peers() == ["c"] && c.peers() == ["a"]).await;
+    assert_eq!((total_hits(&a), total_hits(&c)), (1, 1));
+    wait_until("the leaver is gone", || a.peers() == ["c"] && c.peers() == ["a"]).await;
     assert_eq!(a.cluster.replicas(), 2);
     let again = b.cluster.leave(DEADLINE).await;
     assert!(matches!(again, Err(ClusterError::Stopped(_))), "{again:?}");
@@ -390,14 +390,14 @@ async fn a_leaver_loses_no_count_and_is_gone_at_once() {
 #[tokio::test]
 async fn a_restarted_node_takes_the_place_of_its_former_life() {
     let a = setup("a").start();
-    let first = setup("b").joining(&a).start();
-    until("the first life joins", || a.peers() == ["b"]).await;
+    let first = setup("b").with_seed(&a).start();
+    wait_until("the first life joins", || a.peers() == ["b"]).await;
     assert!(first.request());
-    until("its count arrives", || total(&a) == 1).await;
+    wait_until("its count arrives", || total_hits(&a) == 1).await;
     drop(first);
-    let second = setup("b").joining(&a).start();
+    let second = setup("b").with_seed(&a).start();
     second.cluster.wait_ready().await.unwrap();
-    until("only the second life is live", || {
+    wait_until("only the second life is live", || {
         let members = a.cluster.members();
         let lives: Vec<_> = members
             .iter()
@@ -406,28 +406,28 @@ async fn a_restarted_node_takes_the_place_of_its_former_life() {
         lives.len() == 2 && !lives[0].live && lives[1].live
     })
     .await;
-    assert_eq!((total(&second), total(&a)), (1, 1));
+    assert_eq!((total_hits(&second), total_hits(&a)), (1, 1));
     assert!(second.request());
-    until("the new life counts on top", || total(&a) == 2).await;
+    wait_until("the new life counts on top", || total_hits(&a) == 2).await;
 }
 
 #[tokio::test]
 async fn keys_rotate_on_a_running_cluster_without_a_lost_datagram() {
     let folder = tempfile::tempdir().unwrap();
-    let ring = |keys: &[u64]| keys.iter().map(|seed| key(*seed) + "\n").collect::<String>();
+    let ring = |keys: &[u64]| keys.iter().map(|seed| gossip_key(*seed) + "\n").collect::<String>();
     let file = |name: &str| folder.path().join(name);
     let names = ["a", "b"];
     for name in names {
         std::fs::write(file(name), ring(&[1])).unwrap();
     }
-    let with_file = |name| Setup {
+    let with_file = |name| NodeOptions {
         key_file: Some(file(name)),
         ..setup(name)
     };
     let a = with_file("a").start();
-    let b = with_file("b").joining(&a).start();
+    let b = with_file("b").with_seed(&a).start();
     let nodes = [a, b];
-    until("two nodes see each other", || {
+    wait_until("two nodes see each other", || {
         nodes.iter().all(|node| node.peers().len() == 1)
     })
     .await;
@@ -437,13 +437,13 @@ async fn keys_rotate_on_a_running_cluster_without_a_lost_datagram() {
             let before: Vec<_> = nodes.iter().map(Node::frames_received).collect();
             std::fs::write(file(name), ring(keys)).unwrap();
             let promoted = keys[0] == 2;
-            until("the node takes up its ring", || {
+            wait_until("the node takes up its ring", || {
                 let status = node.cluster.status();
                 status.key_count == keys.len() && (status.sealing_key != old) == promoted
             })
             .await;
             let heard = |(node, before): (&Node, &u64)| node.frames_received() > before + 2;
-            until("frames keep arriving", || nodes.iter().zip(&before).all(heard)).await;
+            wait_until("frames keep arriving", || nodes.iter().zip(&before).all(heard)).await;
         }
     }
     for node in &nodes {
@@ -454,20 +454,20 @@ async fn keys_rotate_on_a_running_cluster_without_a_lost_datagram() {
     std::fs::write(file("a"), "not a key").unwrap();
     let before = nodes[0].frames_received();
     // At rest a frame comes each second, as often as the file is read.
-    until("it is read again", || nodes[0].frames_received() > before + 3).await;
+    wait_until("it is read again", || nodes[0].frames_received() > before + 3).await;
     assert_eq!(nodes[0].cluster.status().key_count, 1);
 }
 
 #[tokio::test]
 async fn members_that_do_not_fit_a_message_are_counted_and_stop_nothing() {
-    let open = |name| Setup {
-        key: None,
+    let open = |name| NodeOptions {
+        gossip_key: None,
         cluster_id: "weir",
         ..setup(name)
     };
     let a = open("a").start();
-    let b = open("b").joining(&a).start();
-    until("two nodes see each other", || {
+    let b = open("b").with_seed(&a).start();
+    wait_until("two nodes see each other", || {
         a.peers() == ["b"] && b.peers() == ["a"]
     })
     .await;
@@ -482,28 +482,28 @@ async fn members_that_do_not_fit_a_message_are_counted_and_stop_nothing() {
         }
     }
     let losses = a.limiter.counters().losses();
-    until("members are ignored", || {
+    wait_until("members are ignored", || {
         losses.total(CapacityLoss::MemberIgnored) > 0
     })
     .await;
     let set = a.cluster.set_mode(SyncMode::Local).await.unwrap();
-    until("membership still works", || b.limiter.mode() == set.mode).await;
+    wait_until("membership still works", || b.limiter.mode() == set.mode).await;
 }
 
 #[tokio::test]
 async fn garbage_on_the_socket_changes_nothing_and_stops_nothing() {
-    let a = Setup {
-        key: None,
+    let a = NodeOptions {
+        gossip_key: None,
         ..setup("a")
     }
     .start();
-    let b = Setup {
-        key: None,
+    let b = NodeOptions {
+        gossip_key: None,
         ..setup("b")
     }
-    .joining(&a)
+    .with_seed(&a)
     .start();
-    until("two nodes see each other", || {
+    wait_until("two nodes see each other", || {
         a.peers() == ["b"] && b.peers() == ["a"]
     })
     .await;
@@ -526,19 +526,19 @@ async fn garbage_on_the_socket_changes_nothing_and_stops_nothing() {
         sent += 1;
         if sent % 50 == 0 {
             let seen = a.cluster.status().transport.datagrams_received;
-            until("it keeps up", || {
+            wait_until("it keeps up", || {
                 a.cluster.status().transport.datagrams_received > seen
             })
             .await;
         }
     }
-    until("all kinds of garbage were refused", || {
+    wait_until("all kinds of garbage were refused", || {
         let refused = ["too_short", "unknown_version", "malformed"].map(|reason| a.dropped_for(reason));
         refused.iter().all(|count| *count > 0) && a.cluster.status().replication.frames_refused > 0
     })
     .await;
     assert!(a.request());
-    until("counts still flow", || total(&b) == 1).await;
+    wait_until("counts still flow", || total_hits(&b) == 1).await;
     assert_eq!(a.cluster.members().len(), 2);
 }
 

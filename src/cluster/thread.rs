@@ -31,7 +31,7 @@ use crate::crypto::keyring::Keyring;
 use crate::crypto::seal::Envelope;
 use crate::discovery::task::{Discovery, DiscoveryConfig};
 use crate::driver::bounded::{EscrowDriver, roster_config};
-use crate::driver::clients::{ClientDriver, PeerQuery, QUERIES_MAX};
+use crate::driver::clients::{ClientDriver, PeerQuery, QUEUED_QUERIES_MAX};
 use crate::driver::event_loop::{Driver, DriverCommand};
 use crate::driver::readiness::Readiness;
 use crate::error::ClusterError;
@@ -45,22 +45,22 @@ use crate::transport::fragment;
 use crate::transport::socket::{BoundSocket, Receiver, Sender, Transport};
 
 /// The capacity of each command queue of the gossip thread. Operators and metrics scrapers cause the commands.
-const COMMANDS_MAX: usize = 64;
+const QUEUED_COMMANDS_MAX: usize = 64;
 
 /// The settings and restored state from which the gossip thread starts.
 pub(super) struct GossipThread {
     membership: MembershipConfig,
     replication: ReplicationConfig,
-    confirmation_wait: Duration,
+    lease_wait_max: Duration,
     roster: RosterConfig,
     datagram_bytes: usize,
-    min_roster_by_dns: bool,
+    needs_dns_majority: bool,
     pub(crate) peer_sources: DiscoveryConfig,
     join_grace: Duration,
     /// Whether any rule starts in bounded mode. If so, even a node without seeds waits `join_grace` for peers.
-    is_bounded: bool,
+    has_bounded_rules: bool,
     envelope: Arc<ArcSwap<Envelope>>,
-    watched_keys: Option<(PathBuf, Keyring)>,
+    watched_key_file: Option<(PathBuf, Keyring)>,
     mode: ModeVersion,
     store: Option<Arc<SnapshotStore>>,
     history: History,
@@ -76,8 +76,8 @@ struct Channels {
     mode: watch::Receiver<ModeVersion>,
     to_membership: mpsc::Sender<MembershipCommand>,
     commands: mpsc::Receiver<DriverCommand>,
-    inquiries: mpsc::Sender<PeerQuery>,
-    older: LegacyReplicas,
+    peer_queries: mpsc::Sender<PeerQuery>,
+    legacy_replicas: LegacyReplicas,
     signals: Signals,
     status: Arc<ArcSwap<ClusterStatus>>,
     lease_health: Arc<ArcSwap<LeaseHealth>>,
@@ -113,15 +113,15 @@ impl GossipThread {
                 attributes,
             },
             replication: replication_config(config),
-            confirmation_wait: config.sync.confirmation_wait,
+            lease_wait_max: config.sync.confirmation_wait,
             roster: roster_config(config),
             datagram_bytes: config.sync.datagram_bytes,
-            min_roster_by_dns: config.bounded.min_roster_by_dns,
+            needs_dns_majority: config.bounded.min_roster_by_dns,
             peer_sources: DiscoveryConfig::new(config),
             join_grace: config.cluster.join_grace,
-            is_bounded: config.is_bounded(),
+            has_bounded_rules: config.has_bounded_rules(),
             envelope,
-            watched_keys,
+            watched_key_file: watched_keys,
             mode,
             store: None,
             history: History::new(wall_clock()),
@@ -165,15 +165,15 @@ impl GossipThread {
         let problems = watch::Sender::default();
         let credentials = watch::Sender::default();
         let (outcome_sender, outcome) = watch::channel(None);
-        let (membership_sender, membership_commands) = mpsc::channel::<MembershipCommand>(COMMANDS_MAX);
-        let (driver_sender, driver_commands) = mpsc::channel(COMMANDS_MAX);
-        let (inquiry_sender, inquiries) = mpsc::channel(QUERIES_MAX);
+        let (membership_sender, membership_commands) = mpsc::channel::<MembershipCommand>(QUEUED_COMMANDS_MAX);
+        let (driver_sender, driver_commands) = mpsc::channel(QUEUED_COMMANDS_MAX);
+        let (inquiry_sender, inquiries) = mpsc::channel(QUEUED_QUERIES_MAX);
         let handle = ClusterHandle {
             limiter: AssertUnwindSafe(Arc::clone(&limiter)),
-            store: self.store.clone(),
+            snapshot_store: self.store.clone(),
             history: Mutex::new(self.history.clone()),
             legacy_replicas: Arc::default(),
-            inquiries: Mutex::new(Some(inquiries)),
+            peer_queries: Mutex::new(Some(inquiries)),
             address: self.membership.advertise,
             cluster_id: self.membership.cluster_id.clone(),
             envelope: Arc::clone(&self.envelope),
@@ -184,7 +184,7 @@ impl GossipThread {
             mode: mode.clone(),
             limits,
             problems: problems.subscribe(),
-            credentials: credentials.subscribe(),
+            credential_digests: credentials.subscribe(),
             ready: signals.ready.subscribe(),
             exit_result: outcome,
             membership: membership_sender.clone(),
@@ -197,15 +197,15 @@ impl GossipThread {
                 view: view_sender,
                 legacy_replicas: Arc::clone(&handle.legacy_replicas),
                 problems,
-                credentials,
+                credential_digests: credentials,
                 commands: membership_commands,
             },
             view,
             mode,
             to_membership: membership_sender,
             commands: driver_commands,
-            inquiries: inquiry_sender,
-            older: Arc::clone(&handle.legacy_replicas),
+            peer_queries: inquiry_sender,
+            legacy_replicas: Arc::clone(&handle.legacy_replicas),
             signals,
             status,
             lease_health: Arc::clone(&handle.lease_health),
@@ -259,16 +259,16 @@ impl GossipThread {
             Arc::clone(&limiter),
             channels.mode,
             channels.to_membership.clone(),
-            self.min_roster_by_dns,
+            self.needs_dns_majority,
         );
         let seed = rand::rngs::StdRng::from_os_rng().next_u64();
         let receiver = Receiver::new(Arc::clone(&transport), &me);
         let message_bytes = self.datagram_bytes.saturating_sub(Envelope::OVERHEAD_BYTES);
-        let (older, inquiries) = (channels.older, channels.inquiries);
+        let (older, inquiries) = (channels.legacy_replicas, channels.peer_queries);
         let clients = ClientDriver::new(&me, Arc::clone(&limiter), message_bytes, older, inquiries);
         let mut replication = Replication::new(me, Arc::clone(limiter.counters()), self.replication, seed);
         replication.set_bounded(Arc::clone(escrow.shares()));
-        replication.set_confirmation_patience(self.confirmation_wait);
+        replication.set_confirmation_patience(self.lease_wait_max);
         let discovery_task = discovery.run(channels.view.clone(), membership.chitchat(), clock);
         for (suffix, found) in self.snapshots {
             if let (Err(error), Some(store)) = (restore_rows(found, &mut replication, clock), &self.store) {
@@ -276,18 +276,18 @@ impl GossipThread {
             }
         }
         let mut driver = Driver {
-            pending_flush: None,
+            pending_flush_ticket: None,
             replication,
             escrow,
             clients,
             receiver,
             sender: Sender::new(Arc::clone(&transport)),
             transport,
-            inbox: inbox_sender,
+            membership_inbox: inbox_sender,
             to_membership: channels.to_membership,
             view: channels.view,
             discovery: found,
-            starts_bounded: self.is_bounded,
+            starts_bounded: self.has_bounded_rules,
             commands: channels.commands,
             flusher: channels.signals.flusher,
             clock,
@@ -301,7 +301,7 @@ impl GossipThread {
         // Dropping the set aborts its remaining tasks when this function returns.
         let mut background = tokio::task::JoinSet::new();
         background.spawn(discovery_task);
-        if let Some((path, ring)) = self.watched_keys {
+        if let Some((path, ring)) = self.watched_key_file {
             background.spawn(key_file::watch_file(path, cluster_id, ring, self.envelope));
         }
         let membership = tokio::spawn(membership.run());

@@ -156,7 +156,7 @@ impl Config {
     /// Returns whether any rule is in bounded mode.
     #[must_use]
     pub fn is_bounded(&self) -> bool {
-        self.current().is_bounded()
+        self.current().has_bounded_rules()
     }
 
     /// Returns whether any rule shares its counters with peers.
@@ -217,7 +217,7 @@ impl Config {
     /// Returns the keys that differ in `next` and that a reload cannot change.
     #[must_use]
     pub fn needing_restart(&self, next: &Self) -> Vec<String> {
-        self.current().restart_changes(&next.current())
+        self.current().changes_needing_restart(&next.current())
     }
 
     /// Returns the files that each reload reads, other than the configuration file.

@@ -30,13 +30,13 @@ impl Source {
     fn current(&self) -> current::ConfigSource {
         let load = Arc::clone(&self.load);
         current::ConfigSource {
-            load: current_load(move || load().map(Settings::from)),
+            load: to_config_loader(move || load().map(Settings::from)),
             file: self.file.clone(),
         }
     }
 }
 
-fn current_load(
+fn to_config_loader(
     load: impl Fn() -> Result<Settings, ConfigErrors> + Send + Sync + 'static,
 ) -> current::ConfigLoader {
     Arc::new(move || load().map(|settings| settings.0))
@@ -73,7 +73,7 @@ impl Gateway {
     ) -> anyhow::Result<Ending> {
         let hangups = Hangups::heeded()?;
         let source = current::ConfigSource {
-            load: current_load(load),
+            load: to_config_loader(load),
             file: files,
         };
         current::Gateway::run_with_signals((source.load)()?, &source, hangups)
@@ -107,7 +107,7 @@ impl Gateway {
         &mut self,
         load: impl Fn() -> Result<Settings, ConfigErrors> + Send + Sync + 'static,
     ) -> bool {
-        self.0.reload(&current_load(load)).await
+        self.0.reload(&to_config_loader(load)).await
     }
 
     /// Like [`Gateway::reload_with`], for a [`Config`].

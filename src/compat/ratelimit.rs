@@ -75,7 +75,7 @@ impl Clients<'_> {
 
     #[must_use]
     pub fn has_counted(&self, rule: &Rule, key: KeyHash) -> bool {
-        self.with_current(|clients| clients.has_counted(rule, key))
+        self.with_current(|clients| clients.has_usage(rule, key))
     }
 
     fn with_current<T>(&self, query: impl FnOnce(current::ClientLookup<'_>) -> T) -> T {

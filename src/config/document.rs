@@ -141,7 +141,7 @@ impl Item {
     }
 
     /// Replaces each scalar for which `write` returns a text. `child` derives the context of a key from that of its section.
-    pub(crate) fn rewrite_texts<P: Copy>(
+    pub(crate) fn rewrite_scalars<P: Copy>(
         &mut self,
         context: P,
         child: &impl Fn(P, &str) -> Option<P>,
@@ -157,13 +157,13 @@ impl Item {
             }
             ItemKind::List(items) => {
                 for item in items {
-                    item.rewrite_texts(context, child, write);
+                    item.rewrite_scalars(context, child, write);
                 }
             }
             ItemKind::Section(entries) => {
                 for (key, item) in entries {
                     if let Some(context) = child(context, key) {
-                        item.rewrite_texts(context, child, write);
+                        item.rewrite_scalars(context, child, write);
                     }
                 }
             }
@@ -317,7 +317,7 @@ impl Item {
 
     fn write_entry(&self, text: &mut String, key: &str, indent: usize) {
         write_comments(text, &self.comments, indent);
-        let _ = write!(text, "{:indent$}{}:", "", scalar(key));
+        let _ = write!(text, "{:indent$}{}:", "", format_scalar(key));
         let is_text = matches!(self.kind, ItemKind::Text(_));
         let fits = |line: &String| is_text || indent + key.len() + line.len() < LINE_CHARS_MAX;
         if let Some(line) = self.to_inline().filter(fits) {
@@ -383,14 +383,14 @@ impl Item {
             return None;
         }
         let line = match &self.kind {
-            ItemKind::Text(text) => return Some(scalar(text)),
+            ItemKind::Text(text) => return Some(format_scalar(text)),
             ItemKind::List(items) => {
                 let parts: Option<Vec<_>> = items.iter().map(Self::to_nested_inline).collect();
                 format!("[{}]", parts?.join(", "))
             }
             ItemKind::Section(entries) => {
                 let part = |(key, item): &(String, Self)| {
-                    Some(format!("{}: {}", scalar(key), item.to_nested_inline()?))
+                    Some(format!("{}: {}", format_scalar(key), item.to_nested_inline()?))
                 };
                 let parts: Option<Vec<_>> = entries.iter().map(part).collect();
                 format!("{{{}}}", parts?.join(", "))
@@ -413,7 +413,7 @@ fn write_comments(text: &mut String, comments: &[String], indent: usize) {
 }
 
 /// Formats `text` as a YAML scalar that is valid in any context: plain if it has only safe characters, otherwise quoted.
-fn scalar(text: &str) -> String {
+fn format_scalar(text: &str) -> String {
     let harmless = |b: u8| b.is_ascii_alphanumeric() || b"_./+%-".contains(&b);
     let begins = text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '/' || c == '_');
     // A colon is harmless within a word, as in `http://a:80`.
@@ -480,15 +480,15 @@ mod tests {
     }
 
     /// Converts the tree to JSON, without origins.
-    fn bare(node: &Node) -> serde_json::Value {
+    fn to_plain_json(node: &Node) -> serde_json::Value {
         match &node.value {
             Value::Null => serde_json::Value::Null,
             Value::Scalar(text) => (**text).into(),
-            Value::List(nodes) => nodes.iter().map(bare).collect(),
+            Value::List(nodes) => nodes.iter().map(to_plain_json).collect(),
             Value::Map(entries) => {
                 let pairs = entries
                     .iter()
-                    .map(|entry| (entry.key.to_string(), bare(&entry.node)));
+                    .map(|entry| (entry.key.to_string(), to_plain_json(&entry.node)));
                 serde_json::Value::Object(pairs.collect())
             }
         }
@@ -502,9 +502,9 @@ mod tests {
                 document.put(format!("k{at}"), item);
             }
             let text = document.to_yaml();
-            let read = crate::load::yaml_parser::parse("t", &text, crate::load::yaml_parser::BOUNDS);
+            let read = crate::load::yaml_parser::parse("t", &text, crate::load::yaml_parser::FILE_BOUNDS);
             let read = read.map_err(|error| TestCaseError::fail(format!("{error}\n{text}")))?;
-            prop_assert_eq!(bare(&read), bare(&document.into_node()), "{}", text);
+            prop_assert_eq!(to_plain_json(&read), to_plain_json(&document.into_node()), "{}", text);
         }
     }
 }

@@ -50,7 +50,7 @@ mod warnings;
 pub mod yaml;
 
 pub use diagnostics::error::{
-    ConfigError, ConfigErrors, ErrorCollector, Location, Origin, did_you_mean, nearest,
+    ConfigError, ConfigErrors, ErrorCollector, Location, Origin, did_you_mean, closest_name,
 };
 pub use diagnostics::key_path::{KeyPath, PathStep};
 pub use load::arguments::{Argument, ArgumentValues, arguments};
@@ -97,7 +97,7 @@ pub use operations::quota::{CredentialType, QuotaOmission, QuotaRule};
 pub use reference::json_schema::json_schema;
 pub use reference::rule_object::{rule_from_object, rule_object_schema};
 pub use sections::rules::bounded_mode::LONG_WINDOW;
-pub use text::scalars::shown;
+pub use text::scalars::sanitize_for_message;
 pub use tree::{MapEntry, Node, Value};
 pub use weir_auth::pem::PemSource;
 pub use weir_rules::NoSharePolicy;

@@ -91,7 +91,7 @@ impl Node {
     }
 
     /// The error for a value that should be a mapping.
-    pub(crate) fn not_a_mapping(&self) -> ConfigError {
+    pub(crate) fn not_mapping_error(&self) -> ConfigError {
         ConfigError::new(
             self.origin.clone(),
             format!("expected a mapping, found {}", self.kind()),
@@ -103,7 +103,7 @@ impl Node {
     pub fn at(&self, key: KeyPath) -> Location {
         Location {
             origin: self.origin.clone(),
-            key,
+            path: key,
         }
     }
 
@@ -140,7 +140,7 @@ impl Node {
     }
 
     /// Inserts `node` at `path`, creating the intermediate mappings.
-    pub(crate) fn put(&mut self, path: &[&str], node: Self) {
+    pub(crate) fn insert_at(&mut self, path: &[&str], node: Self) {
         let Some((key, rest)) = path.split_first() else {
             *self = node;
             return;
@@ -160,7 +160,7 @@ impl Node {
             });
             entries.len() - 1
         });
-        entries[index].node.put(rest, node);
+        entries[index].node.insert_at(rest, node);
     }
 
     pub(crate) fn merge_over(self, lower: Self) -> Self {

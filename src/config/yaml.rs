@@ -49,15 +49,15 @@ pub struct Budget {
     bounds: Bounds,
     bytes: usize,
     values: usize,
-    copied: Extent,
+    copied_size: ExpandedSize,
     /// The unfinished lists and mappings, each with its anchor.
-    open: Vec<(usize, Extent)>,
-    anchors: HashMap<usize, Extent>,
+    open_collections: Vec<(usize, ExpandedSize)>,
+    anchors: HashMap<usize, ExpandedSize>,
 }
 
 /// The expanded size of a value.
 #[derive(Clone, Copy, Debug, Default)]
-struct Extent {
+struct ExpandedSize {
     values: usize,
     bytes: usize,
     depth: usize,
@@ -71,8 +71,8 @@ impl Budget {
             bounds,
             bytes: 0,
             values: 0,
-            copied: Extent::default(),
-            open: Vec::new(),
+            copied_size: ExpandedSize::default(),
+            open_collections: Vec::new(),
             anchors: HashMap::new(),
         }
     }
@@ -82,17 +82,17 @@ impl Budget {
     /// # Errors
     /// The bound that is exceeded, and the line.
     pub fn check(&mut self, text: &str) -> Result<(), (BoundError, usize)> {
-        self.begin(text).map_err(|exceeded| (exceeded, 1))?;
+        self.begin_text(text).map_err(|exceeded| (exceeded, 1))?;
         let mut events = Parser::new_from_str(text).map_while(Result::ok);
         events.try_for_each(|(event, span)| {
-            self.count(&event)
+            self.count_event(&event)
                 .map_err(|exceeded| (exceeded, span.start.line()))
         })
     }
 
-    /// Starts `text`, whose events are then passed to [`Self::count`].
-    pub(crate) fn begin(&mut self, text: &str) -> Result<(), BoundError> {
-        self.open.clear();
+    /// Starts `text`, whose events are then passed to [`Self::count_event`].
+    pub(crate) fn begin_text(&mut self, text: &str) -> Result<(), BoundError> {
+        self.open_collections.clear();
         self.anchors.clear();
         self.bytes += text.len();
         if self.bytes > self.bounds.bytes {
@@ -102,23 +102,23 @@ impl Budget {
     }
 
     /// Counts an event before the reader acts on it.
-    pub(crate) fn count(&mut self, event: &Event<'_>) -> Result<(), BoundError> {
-        let one = |bytes| Extent {
+    pub(crate) fn count_event(&mut self, event: &Event<'_>) -> Result<(), BoundError> {
+        let one = |bytes| ExpandedSize {
             values: 1,
             bytes,
             depth: 0,
         };
         match event {
-            Event::Scalar(text, _, anchor, _) => self.finish(*anchor, one(text.len())),
+            Event::Scalar(text, _, anchor, _) => self.finish_value(*anchor, one(text.len())),
             Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
                 self.check_depth(1)?;
-                self.open.push((*anchor, one(0)));
+                self.open_collections.push((*anchor, one(0)));
                 Ok(())
             }
-            Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
-                Some((anchor, extent)) => self.finish(
+            Event::SequenceEnd | Event::MappingEnd => match self.open_collections.pop() {
+                Some((anchor, extent)) => self.finish_value(
                     anchor,
-                    Extent {
+                    ExpandedSize {
                         depth: extent.depth + 1,
                         ..extent
                     },
@@ -128,7 +128,7 @@ impl Budget {
             Event::Alias(anchor) => {
                 // The reader rejects an alias of an unfinished value.
                 let extent = self.anchors.get(anchor).copied().unwrap_or_default();
-                self.copy(extent.values, extent.bytes)?;
+                self.count_copy(extent.values, extent.bytes)?;
                 self.check_depth(extent.depth)?;
                 self.add_to_parent(extent);
                 Ok(())
@@ -137,33 +137,33 @@ impl Budget {
         }
     }
 
-    fn finish(&mut self, anchor: usize, extent: Extent) -> Result<(), BoundError> {
+    fn finish_value(&mut self, anchor: usize, extent: ExpandedSize) -> Result<(), BoundError> {
         self.add_values(1)?;
         if anchor > 0 {
             // Readers keep a copy of each anchored value, which shares its text.
-            self.copy(extent.values, 0)?;
+            self.count_copy(extent.values, 0)?;
             self.anchors.insert(anchor, extent);
         }
         self.add_to_parent(extent);
         Ok(())
     }
 
-    fn add_to_parent(&mut self, child: Extent) {
-        if let Some((_, parent)) = self.open.last_mut() {
+    fn add_to_parent(&mut self, child: ExpandedSize) {
+        if let Some((_, parent)) = self.open_collections.last_mut() {
             parent.values += child.values;
             parent.bytes += child.bytes;
             parent.depth = parent.depth.max(child.depth);
         }
     }
 
-    fn copy(&mut self, values: usize, bytes: usize) -> Result<(), BoundError> {
+    fn count_copy(&mut self, values: usize, bytes: usize) -> Result<(), BoundError> {
         self.add_values(values)?;
-        self.copied.values += values;
-        self.copied.bytes += bytes;
+        self.copied_size.values += values;
+        self.copied_size.bytes += bytes;
         let bytes_max = COPIED_BYTES_MAX.min(self.bounds.bytes.saturating_mul(COPIED_BYTES_FACTOR));
-        if self.copied.values > COPIED_VALUES_MAX {
+        if self.copied_size.values > COPIED_VALUES_MAX {
             Err(BoundError::Values(COPIED_VALUES_MAX))
-        } else if bytes > 0 && self.copied.bytes > bytes_max {
+        } else if bytes > 0 && self.copied_size.bytes > bytes_max {
             Err(BoundError::AliasText(bytes_max))
         } else {
             Ok(())
@@ -179,7 +179,7 @@ impl Budget {
     }
 
     fn check_depth(&self, added: usize) -> Result<(), BoundError> {
-        if self.open.len() + added > DEPTH_MAX {
+        if self.open_collections.len() + added > DEPTH_MAX {
             return Err(BoundError::Depth);
         }
         Ok(())
@@ -214,33 +214,33 @@ pub fn serde_options() -> serde_saphyr::Options {
 mod tests {
     use super::*;
 
-    const SMALL: Bounds = Bounds {
+    const SMALL_BOUNDS: Bounds = Bounds {
         bytes: 1000,
         nodes: 200,
     };
 
     fn check(text: &str) -> Result<(), BoundError> {
-        Budget::new(SMALL).check(text).map_err(|(exceeded, _)| exceeded)
+        Budget::new(SMALL_BOUNDS).check(text).map_err(|(exceeded, _)| exceeded)
     }
 
-    fn nested(levels: usize, inner: &str) -> String {
+    fn nested_yaml(levels: usize, inner: &str) -> String {
         format!("{}{inner}{}", "[".repeat(levels), "]".repeat(levels))
     }
 
-    fn repeated(bytes: usize, aliases: usize) -> String {
+    fn aliased_yaml(bytes: usize, aliases: usize) -> String {
         format!("[&t {}{}]", "x".repeat(bytes), ",*t".repeat(aliases))
     }
 
     #[test]
     fn each_bound_admits_its_maximum_and_no_more() {
-        let aliased = |levels| format!("[&a {}, {}]", nested(32, "x"), nested(levels, "*a"));
-        let list = |items: usize| nested(1, &"a,".repeat(items));
+        let aliased = |levels| format!("[&a {}, {}]", nested_yaml(32, "x"), nested_yaml(levels, "*a"));
+        let list = |items: usize| nested_yaml(1, &"a,".repeat(items));
         for (within, beyond, exceeded) in [
             ("x".repeat(1000), "x".repeat(1001), BoundError::Size(1000)),
-            (nested(64, "x"), nested(65, "x"), BoundError::Depth),
+            (nested_yaml(64, "x"), nested_yaml(65, "x"), BoundError::Depth),
             (aliased(31), aliased(32), BoundError::Depth),
             (list(199), list(200), BoundError::Values(200)),
-            (repeated(500, 16), repeated(500, 17), BoundError::AliasText(8000)),
+            (aliased_yaml(500, 16), aliased_yaml(500, 17), BoundError::AliasText(8000)),
         ] {
             assert_eq!((check(&within), check(&beyond)), (Ok(()), Err(exceeded)));
         }
@@ -248,14 +248,14 @@ mod tests {
 
     #[test]
     fn the_texts_of_one_input_share_a_budget() {
-        let (mut budget, text) = (Budget::new(SMALL), repeated(200, 30));
+        let (mut budget, text) = (Budget::new(SMALL_BOUNDS), aliased_yaml(200, 30));
         assert_eq!(budget.check(&text), Ok(()));
         assert_eq!(budget.check(&text), Err((BoundError::AliasText(8000), 1)));
     }
 
     #[test]
     fn serde_reads_all_that_the_budget_admits() {
-        for text in [nested(64, "x"), repeated(1, 190)] {
+        for text in [nested_yaml(64, "x"), aliased_yaml(1, 190)] {
             assert_eq!(check(&text), Ok(()));
             serde_saphyr::from_str_with_options::<serde_json::Value>(&text, serde_options()).unwrap();
         }

@@ -14,16 +14,16 @@ use tokio::time::timeout;
 use weir_kubernetes::{Kind, Name, Objects, Translation};
 use weir_telemetry::log::{error, warn};
 
-use crate::client::{Api, ClientError};
+use crate::client::{ApiClient, ClientError};
 use crate::leader_election::Elector;
 use crate::metrics::ApiserverMetrics;
 use crate::options::Options;
-use crate::reconciler::{Reconciled, TranslateFn, reconcile};
+use crate::reconciler::{ReconcileResult, TranslateFn, reconcile};
 use crate::reflector::{
-    EVENTS_MAX, Fetcher, ObjectCache, ReferenceLoader, ReferencesFn, Snapshot, Store, SyncState, WatchSource,
+    EVENT_QUEUE_CAPACITY, Fetcher, ObjectCache, ReferenceLoader, ReferencesFn, Snapshot, Store, SyncState, WatchSource,
     Watcher, publisher,
 };
-use crate::status_writer::{Ownership, StatusWriter, WriteHistory};
+use crate::status_writer::{ServiceOwnership, StatusWriter, WriteHistory};
 
 /// The maximum time that shutdown waits for the Lease to be released.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -44,11 +44,11 @@ pub enum StartError {
 pub struct Handle {
     sync_state: watch::Receiver<SyncState>,
     metrics: Arc<ApiserverMetrics>,
-    resign: Arc<Notify>,
+    release_lease: Arc<Notify>,
     refresh: Arc<Notify>,
     stop: oneshot::Sender<()>,
     /// Closes when the thread has ended.
-    ended: oneshot::Receiver<()>,
+    thread_ended: oneshot::Receiver<()>,
 }
 
 impl Handle {
@@ -70,14 +70,14 @@ impl Handle {
     }
 
     /// Releases the Lease, so that another node can become leader at once. This node keeps watching the objects.
-    pub fn resign(&self) {
-        self.resign.notify_one();
+    pub fn release_lease(&self) {
+        self.release_lease.notify_one();
     }
 
     /// Releases the Lease, so that another node can become leader at once, and waits for the thread to end.
     pub async fn stop(self) {
         drop(self.stop);
-        let _ = self.ended.await;
+        let _ = self.thread_ended.await;
     }
 }
 
@@ -100,7 +100,7 @@ pub fn start_controller(
         options.access.client()
     };
     let api = match client {
-        Ok(client) => Api(client),
+        Ok(client) => ApiClient(client),
         Err(error) => {
             // Dropping a runtime blocks, which an asynchronous caller must not do.
             runtime.shutdown_background();
@@ -117,10 +117,10 @@ pub fn start_controller(
         options,
         api,
         translate: Arc::new(translate),
-        references: Box::new(references),
+        find_references: Box::new(references),
         metrics: Arc::clone(&metrics),
         sync_state: state_sender,
-        resign: Arc::clone(&resign),
+        release_lease: Arc::clone(&resign),
         refresh: Arc::clone(&refresh),
     };
     let body = move || {
@@ -139,22 +139,22 @@ pub fn start_controller(
     Ok(Handle {
         sync_state,
         metrics,
-        resign,
+        release_lease: resign,
         refresh,
         stop,
-        ended,
+        thread_ended: ended,
     })
 }
 
 /// The inputs that are moved to the controller thread.
 struct Controller {
     options: Options,
-    api: Api,
+    api: ApiClient,
     translate: TranslateFn,
-    references: ReferencesFn,
+    find_references: ReferencesFn,
     metrics: Arc<ApiserverMetrics>,
     sync_state: watch::Sender<SyncState>,
-    resign: Arc<Notify>,
+    release_lease: Arc<Notify>,
     refresh: Arc<Notify>,
 }
 
@@ -164,14 +164,14 @@ impl Controller {
         let leader = self.options.leader.as_ref();
         let cache = self.options.cache_file.map(ObjectCache);
         let sources = WatchSource::all(&self.options.namespaces, namespace);
-        let (event_sender, events) = mpsc::channel(EVENTS_MAX);
+        let (event_sender, events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
         let watchers = sources.iter().map(|source| {
             let (api, metrics) = (self.api.clone(), Arc::clone(&self.metrics));
             Watcher::new(source.clone(), api, timing, metrics, event_sender.clone()).run()
         });
         let watching = join_all(watchers.collect::<Vec<_>>());
         let (snapshot_sender, snapshots) = watch::channel(Arc::new(Snapshot::default()));
-        let (result_sender, results) = watch::channel(Reconciled::default());
+        let (result_sender, results) = watch::channel(ReconcileResult::default());
         let (fetches, fetch_queue) = mpsc::unbounded_channel();
         let fetcher = Fetcher {
             api: self.api.clone(),
@@ -180,7 +180,7 @@ impl Controller {
             events: event_sender.clone(),
         };
         let loader = ReferenceLoader {
-            references: self.references,
+            find_references: self.find_references,
             fetches,
         };
         let publishing = publisher::publish(
@@ -217,15 +217,15 @@ impl Controller {
             if let Some(lease) = &mut lease {
                 tokio::select! {
                     () = lease.campaign() => {}
-                    () = self.resign.notified() => {}
+                    () = self.release_lease.notified() => {}
                 }
                 lease.release().await;
             }
             std::future::pending::<()>().await;
         };
-        let owned = Ownership {
+        let owned = ServiceOwnership {
             namespace: namespace.clone(),
-            owner: leader.map(|one| one.owner.clone()).unwrap_or_default(),
+            owner: leader.map(|one| one.owner_service.clone()).unwrap_or_default(),
             labels: leader.map(|one| one.service_labels.clone()).unwrap_or_default(),
         };
         let writer = StatusWriter {
@@ -237,7 +237,7 @@ impl Controller {
             results,
             lease_until,
             history: WriteHistory::default(),
-            reporter: leader.map(|one| one.identity.clone()).unwrap_or_default(),
+            reporting_instance: leader.map(|one| one.identity.clone()).unwrap_or_default(),
         };
         // None of these tasks ends on its own.
         tokio::select! {

@@ -21,9 +21,9 @@ pub struct ApiserverMetrics {
     errors: Mutex<BTreeMap<(&'static str, ErrorKind), u64>>,
     is_leader: AtomicBool,
     uses_cache: AtomicBool,
-    forbidden: Mutex<BTreeSet<Kind>>,
+    forbidden_kinds: Mutex<BTreeSet<Kind>>,
     /// The objects with a limit or access rule that is not enforced as written, sorted by kind and name.
-    unenforced: Mutex<Vec<Unenforced>>,
+    unenforced_objects: Mutex<Vec<Unenforced>>,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -50,7 +50,7 @@ impl ApiserverMetrics {
             &["objects"],
             "Resources with a limit or access rule that is not enforced as written, by resource type",
             |it, to| {
-                let unenforced = locked(&it.unenforced);
+                let unenforced = locked(&it.unenforced_objects);
                 for kind in Kind::ALL {
                     let count = unenforced.iter().filter(|one| one.kind == kind).count();
                     to.labeled([kind.resource().plural], count as u64);
@@ -61,7 +61,7 @@ impl ApiserverMetrics {
             "kubernetes_forbidden",
             &[],
             "Required resource types that this node may not list or watch",
-            |it, to| to.one(locked(&it.forbidden).len() as u64),
+            |it, to| to.one(locked(&it.forbidden_kinds).len() as u64),
         ),
         counter(
             "kubernetes_watches_restarted",
@@ -99,8 +99,8 @@ impl ApiserverMetrics {
 
     /// The required resource types that this node may not list or watch.
     #[must_use]
-    pub fn forbidden(&self) -> Vec<&'static str> {
-        locked(&self.forbidden)
+    pub fn forbidden_kinds(&self) -> Vec<&'static str> {
+        locked(&self.forbidden_kinds)
             .iter()
             .map(|kind| kind.resource().plural)
             .collect()
@@ -108,18 +108,18 @@ impl ApiserverMetrics {
 
     /// The first object with a limit or access rule that is not enforced as written, and the number of such objects.
     #[must_use]
-    pub fn unenforced(&self) -> Option<(Unenforced, usize)> {
-        let unenforced = locked(&self.unenforced);
+    pub fn unenforced_objects(&self) -> Option<(Unenforced, usize)> {
+        let unenforced = locked(&self.unenforced_objects);
         Some((unenforced.first()?.clone(), unenforced.len()))
     }
 
-    pub(crate) fn set_forbidden(&self, kinds: BTreeSet<Kind>) {
-        *locked(&self.forbidden) = kinds;
+    pub(crate) fn set_forbidden_kinds(&self, kinds: BTreeSet<Kind>) {
+        *locked(&self.forbidden_kinds) = kinds;
     }
 
     /// Stores the objects that are not enforced as written, and logs those that are new or changed.
-    pub(crate) fn set_unenforced(&self, current: &[Unenforced]) {
-        let previous = std::mem::replace(&mut *locked(&self.unenforced), current.to_vec());
+    pub(crate) fn set_unenforced_objects(&self, current: &[Unenforced]) {
+        let previous = std::mem::replace(&mut *locked(&self.unenforced_objects), current.to_vec());
         for one in current {
             let found =
                 previous.binary_search_by(|other| (other.kind, &other.name).cmp(&(one.kind, &one.name)));
@@ -130,17 +130,17 @@ impl ApiserverMetrics {
         }
     }
 
-    pub(crate) fn record_restart(&self, kind: Kind) {
+    pub(crate) fn record_watch_restart(&self, kind: Kind) {
         if let Some(index) = Kind::ALL.iter().position(|other| *other == kind) {
             self.watch_restarts[index].fetch_add(1, Relaxed);
         }
     }
 
-    pub(crate) fn record_status(&self) {
+    pub(crate) fn record_status_write(&self) {
         self.status_writes.fetch_add(1, Relaxed);
     }
 
-    pub(crate) fn record_service(&self) {
+    pub(crate) fn record_service_write(&self) {
         self.service_writes.fetch_add(1, Relaxed);
     }
 

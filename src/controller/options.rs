@@ -35,7 +35,7 @@ pub struct LeaderOptions {
     pub service_labels: BTreeMap<String, String>,
     /// A Service of the installation, in this node's namespace. If it exists, it owns the Services that this node creates, so that
     /// Kubernetes deletes them on uninstall.
-    pub owner: String,
+    pub owner_service: String,
 }
 
 /// The timeouts and intervals of the controller.
@@ -44,7 +44,7 @@ pub struct Timing {
     /// The time for which changes are batched before they are translated.
     pub batch_delay: Duration,
     /// The batching time for changes that affect only statuses, and so no configuration.
-    pub status_delay: Duration,
+    pub status_batch_delay: Duration,
     /// The time after startup at which the object cache replaces the resources that are not listed yet.
     pub sync_timeout: Duration,
     /// The idle time after which a watch is considered broken.
@@ -54,17 +54,17 @@ pub struct Timing {
     /// The maximum retry delay.
     pub retry_max: Duration,
     /// The interval for checking whether a missing resource type has been installed.
-    pub crd_poll: Duration,
+    pub crd_poll_interval: Duration,
     /// The duration of the leader election Lease, in whole seconds.
-    pub lease: Duration,
+    pub lease_duration: Duration,
     /// The interval for renewing the Lease.
     pub renew_interval: Duration,
     /// The interval for comparing all written objects with their desired state.
-    pub resync: Duration,
+    pub resync_interval: Duration,
     /// The time for which a Service must be unused before it is deleted.
-    pub delete_delay: Duration,
+    pub service_delete_delay: Duration,
     /// The minimum time between two writes of the object cache.
-    pub cache_interval: Duration,
+    pub cache_write_interval: Duration,
 }
 
 impl Default for Timing {
@@ -72,21 +72,21 @@ impl Default for Timing {
         Self {
             // Too short to notice, yet it batches the endpoint changes of a rollout.
             batch_delay: Duration::from_millis(20),
-            status_delay: Duration::from_secs(1),
+            status_batch_delay: Duration::from_secs(1),
             sync_timeout: Duration::from_secs(10),
             // The API server sends an event at least every minute.
             watch_timeout: Duration::from_secs(90),
             retry_min: Duration::from_millis(500),
             retry_max: Duration::from_secs(15),
-            crd_poll: Duration::from_secs(15),
+            crd_poll_interval: Duration::from_secs(15),
             // The defaults of client-go, with slightly more time for a renewal.
-            lease: Duration::from_secs(15),
+            lease_duration: Duration::from_secs(15),
             renew_interval: Duration::from_secs(5),
-            resync: Duration::from_secs(60),
+            resync_interval: Duration::from_secs(60),
             // Longer than `watch_timeout`, so that missed events are known by then. Recreating a load balancer costs more than
             // keeping it.
-            delete_delay: Duration::from_secs(120),
-            cache_interval: Duration::from_secs(5),
+            service_delete_delay: Duration::from_secs(120),
+            cache_write_interval: Duration::from_secs(5),
         }
     }
 }

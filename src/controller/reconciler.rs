@@ -12,9 +12,9 @@ use crate::reflector::{Snapshot, SyncState};
 
 /// The result of a translation, and whether its input was up to date.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reconciled {
+pub(crate) struct ReconcileResult {
     pub(crate) desired: Arc<Translation>,
-    pub(crate) is_current: bool,
+    pub(crate) is_up_to_date: bool,
 }
 
 /// The callback that translates all objects into the desired statuses, Events and Services.
@@ -24,7 +24,7 @@ pub(crate) type TranslateFn = Arc<dyn Fn(Objects) -> Translation + Send + Sync>;
 pub(crate) async fn reconcile(
     mut snapshots: watch::Receiver<Arc<Snapshot>>,
     (translate, refresh): (TranslateFn, Arc<Notify>),
-    results: watch::Sender<Reconciled>,
+    results: watch::Sender<ReconcileResult>,
     sync_state: watch::Sender<SyncState>,
     metrics: Arc<ApiserverMetrics>,
 ) {
@@ -42,7 +42,7 @@ pub(crate) async fn reconcile(
             // Translation can be slow, and must not block Lease renewal on this thread.
             match spawn_blocking(move || translate(objects)).await {
                 Ok(fresh) => {
-                    metrics.set_unenforced(&fresh.unenforced);
+                    metrics.set_unenforced_objects(&fresh.unenforced);
                     desired = Arc::new(fresh);
                 }
                 Err(error) => {
@@ -52,9 +52,9 @@ pub(crate) async fn reconcile(
             }
             revision = Some(meta.revision);
         }
-        results.send_replace(Reconciled {
+        results.send_replace(ReconcileResult {
             desired,
-            is_current: meta.is_current,
+            is_up_to_date: meta.is_up_to_date,
         });
         metrics.set_cache_in_use(meta.sync_state == SyncState::Cached);
         sync_state.send_replace(meta.sync_state);

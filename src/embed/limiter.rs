@@ -69,9 +69,9 @@ impl RateLimiter {
     pub fn counts_of(&self, rule: &str) -> Result<Counts, Error> {
         let (rule, stats) = (
             self.node.rules.get(rule)?,
-            self.node.member.monitor().rule_stats(),
+            self.node.cluster_node.monitor().rule_stats(),
         );
-        let tiers = rule.tiers.values().chain([&rule.base]);
+        let tiers = rule.tiers.values().chain([&rule.base_tier]);
         let mut counts = Counts::default();
         for rule_stats in tiers.filter_map(|tier| stats.get(&tier.rule.name)) {
             counts.admitted += rule_stats.admitted.unwrap_or(0);
@@ -84,13 +84,13 @@ impl RateLimiter {
     /// for a [local](RateLimiter::local) limiter.
     #[must_use]
     pub fn gossip_address(&self) -> SocketAddr {
-        self.node.member.cluster().gossip_address()
+        self.node.cluster_node.cluster().gossip_address()
     }
 
     /// Returns the number of reachable peers. With none, this node enforces the whole limit on its own.
     #[must_use]
     pub fn live_peers(&self) -> usize {
-        let members = self.node.member.cluster().members();
+        let members = self.node.cluster_node.cluster().members();
         members.iter().filter(|member| member.is_staying_peer()).count()
     }
 
@@ -104,7 +104,7 @@ impl RateLimiter {
     /// a `tracing` warning.
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
-        let Node { counts, member, .. } = &*self.node;
+        let Node { counts, cluster_node: member, .. } = &*self.node;
         let unenforced = || counts.unenforced_rules(&member.limiter().rules(), wall_clock());
         Problem::from_detected(member.monitor().problems(), unenforced)
     }

@@ -28,8 +28,8 @@ pub(crate) struct Node {
     /// The configured rules and tiers by index. Runtime changes keep their indices.
     indexed_rules: Rules,
     /// Whether the cost of some rule is known only after the request.
-    has_holds: bool,
-    pub(crate) member: weir_node::Node,
+    has_deferred_costs: bool,
+    pub(crate) cluster_node: weir_node::Node,
     decider: Decider,
     pub(crate) counts: Arc<DecisionCounts>,
     counters: RuleCounters,
@@ -49,15 +49,15 @@ pub(crate) enum Topology {
 
 /// The result of deciding a request without waiting.
 #[expect(clippy::large_enum_variant, reason = "the large variant is the common one")]
-pub(crate) enum Attempt {
+pub(crate) enum DecisionAttempt {
     /// The decision is final.
     Decided(FinalDecision),
     /// The request must wait; [`Node::finish`] completes it.
-    Pending(Box<Wait>),
+    Pending(Box<PendingStep>),
 }
 
 /// The step for which a request has to wait.
-pub(crate) enum Wait {
+pub(crate) enum PendingStep {
     Decision(PendingDecision),
     Announcement(FinalDecision, Announcement),
 }
@@ -93,7 +93,7 @@ impl Node {
 
         let counts = Arc::new(DecisionCounts::new(COUNT_SHARDS));
         let mut sources = MonitorSources::default();
-        sources.decisions.push(Arc::clone(&counts));
+        sources.decision_counts.push(Arc::clone(&counts));
         let member = match topology {
             Topology::Cluster => startup
                 .join(&mut config, None, sources)
@@ -125,8 +125,8 @@ impl Node {
             config,
             rules,
             indexed_rules,
-            has_holds,
-            member,
+            has_deferred_costs: has_holds,
+            cluster_node: member,
             decider,
             counts,
             is_stopped,
@@ -136,17 +136,17 @@ impl Node {
 
     /// Decides `charges`, and waits if necessary.
     pub(crate) async fn decide(&self, charges: &[Charge]) -> Result<FinalDecision, Error> {
-        let wait = match self.attempt(charges)? {
-            Attempt::Decided(verdict) => return Ok(verdict),
-            Attempt::Pending(wait) => wait,
+        let wait = match self.try_decide(charges)? {
+            DecisionAttempt::Decided(verdict) => return Ok(verdict),
+            DecisionAttempt::Pending(wait) => wait,
         };
         // Boxed to keep the caller's future small.
-        Ok(Box::pin(self.finish(charges, *wait)).await)
+        Ok(Box::pin(self.finish_decision(charges, *wait)).await)
     }
 
     /// Decides `charges` if that needs no wait, which is the case far from the limit.
     #[inline]
-    pub(crate) fn attempt(&self, charges: &[Charge]) -> Result<Attempt, Error> {
+    pub(crate) fn try_decide(&self, charges: &[Charge]) -> Result<DecisionAttempt, Error> {
         self.require_running()?;
         let now = wall_clock();
         let taken = match charges {
@@ -162,7 +162,7 @@ impl Node {
                 weir_node::AttemptResult::Pending(pending) => {
                     match self.decider.try_finish(charges, pending, now) {
                         Ok(decided) => decided,
-                        Err(pending) => return Ok(Attempt::Pending(Box::new(Wait::Decision(pending)))),
+                        Err(pending) => return Ok(DecisionAttempt::Pending(Box::new(PendingStep::Decision(pending)))),
                     }
                 }
             },
@@ -175,16 +175,16 @@ impl Node {
             hold,
         };
         Ok(match announcement {
-            None => Attempt::Decided(verdict),
-            Some(announcement) => Attempt::Pending(Box::new(Wait::Announcement(verdict, announcement))),
+            None => DecisionAttempt::Decided(verdict),
+            Some(announcement) => DecisionAttempt::Pending(Box::new(PendingStep::Announcement(verdict, announcement))),
         })
     }
 
     /// Continues an [`Attempt::Pending`].
-    pub(crate) async fn finish(&self, charges: &[Charge], wait: Wait) -> FinalDecision {
+    pub(crate) async fn finish_decision(&self, charges: &[Charge], wait: PendingStep) -> FinalDecision {
         let (verdict, announcement) = match wait {
-            Wait::Announcement(verdict, announcement) => (verdict, Some(announcement)),
-            Wait::Decision(pending) => {
+            PendingStep::Announcement(verdict, announcement) => (verdict, Some(announcement)),
+            PendingStep::Decision(pending) => {
                 let (decision, slots) = self.decider.finish(charges, pending, WaitBudget::UNLIMITED).await;
                 let (hold, announcement) = self.finalize(&decision, charges, wall_clock());
                 let verdict = FinalDecision {
@@ -213,7 +213,7 @@ impl Node {
             self.counters
                 .count_admitted(charges.iter().map(|charge| charge.rule), thread_index());
             let is_held = |charge: &Charge| self.rule_at(charge.rule).options.hits.is_known_later();
-            if self.has_holds {
+            if self.has_deferred_costs {
                 let held: SmallVec<[_; 2]> = charges.iter().copied().filter(is_held).collect();
                 hold = (!held.is_empty()).then(|| Hold::new(self, &held, decision, now));
             }
@@ -258,14 +258,14 @@ impl Node {
     }
 
     pub(crate) fn limiter(&self) -> &Limiter {
-        self.member.limiter()
+        self.cluster_node.limiter()
     }
 
     pub(crate) async fn leave(&self) -> Result<(), Error> {
         if self.is_stopped.swap(true, Ordering::AcqRel) {
             return Err(Error::Stopped);
         }
-        match self.member.leave().await? {
+        match self.cluster_node.leave().await? {
             LeaveOutcome::Acknowledged => Ok(()),
             LeaveOutcome::TimedOut => Err(Error::ShutdownTimedOut),
         }

@@ -27,7 +27,7 @@ pub struct Request<'a> {
 /// An admitted request. Dropping it releases its concurrency slot; its cost stays counted.
 #[must_use = "dropping a permit releases its concurrency slot"]
 pub struct Permit {
-    verdict: FinalDecision,
+    admission: FinalDecision,
     charge: Charge,
     limiter: RateLimiter,
 }
@@ -89,7 +89,7 @@ impl<'a> Request<'a> {
             verdict.hold = Some(Hold::new(node, &[charge], &verdict.decision, wall_clock()));
         }
         Ok(Ok(Permit {
-            verdict,
+            admission: verdict,
             charge,
             limiter: self.limiter.clone(),
         }))
@@ -109,7 +109,7 @@ impl<'a> Request<'a> {
     fn charge(&self) -> Result<(&'a Tier, Charge), Error> {
         let rule = self.limiter.node.rules.get(self.rule)?;
         let tier = match self.tier {
-            None => &rule.base,
+            None => &rule.base_tier,
             Some(name) => {
                 let unknown = || Error::UnknownRule(format!("{}/{name}", self.rule));
                 rule.tiers.get(name).ok_or_else(unknown)?
@@ -134,7 +134,7 @@ impl<'a> Request<'a> {
 impl Permit {
     /// Returns the decision that admitted the request.
     pub fn decision(&self) -> Decision {
-        Decision::new(&self.verdict.decision, &[self.charge])
+        Decision::new(&self.admission.decision, &[self.charge])
     }
 
     /// Refunds the whole cost of the request. This is [`Permit::settle`] with zero.
@@ -154,7 +154,7 @@ impl Permit {
     pub fn settle(mut self, cost: u32) -> Result<(), Error> {
         let node = &self.limiter.node;
         node.require_running()?;
-        let Some(hold) = &mut self.verdict.hold else {
+        let Some(hold) = &mut self.admission.hold else {
             let reason =
                 "its windows take no refunds; call `Builder::refundable`, or set `hits.response_header`";
             return Err(Error::unsupported(&node.rule_at(self.charge.rule).name, reason));

@@ -15,10 +15,10 @@ pub(crate) struct RuleSet(HashMap<String, Result<Arc<KeyedRule>, String>>);
 
 /// A rule that this crate can enforce.
 pub(crate) struct KeyedRule {
-    pub(crate) base: Tier,
+    pub(crate) base_tier: Tier,
     /// The tiers by name, without the `RULE/` prefix.
     pub(crate) tiers: HashMap<String, Tier>,
-    prefixes: IpPrefixes,
+    ip_prefixes: IpPrefixes,
     hasher: IdentityHasher,
 }
 
@@ -44,12 +44,12 @@ impl RuleSet {
         let bases = rules.iter().filter(|(_, rule)| rule.overrides.is_none());
         let keyed = bases.map(|(index, rule)| {
             let keyed = require_support(rule, config).map(|()| KeyedRule {
-                base: Tier {
+                base_tier: Tier {
                     index,
                     rule: rule.clone(),
                 },
                 tiers: tiers.remove(rule.name.as_str()).unwrap_or_default(),
-                prefixes: rule.prefixes(config.limits.ip_prefixes),
+                ip_prefixes: rule.prefixes(config.limits.ip_prefixes),
                 hasher: hasher.clone(),
             });
             (rule.name.clone(), keyed.map(Arc::new))
@@ -95,12 +95,12 @@ impl RuleSet {
 
 impl KeyedRule {
     pub(crate) fn name(&self) -> &str {
-        &self.base.rule.name
+        &self.base_tier.rule.name
     }
 
     /// Hashes a key that the application has extracted.
     pub(crate) fn key(&self, key: &str) -> Result<KeyHash, Error> {
-        match self.base.rule.count_by {
+        match self.base_tier.rule.count_by {
             CountBy::Ip => match key.parse() {
                 Ok(address) => Ok(self.address_key(address)),
                 Err(_) => Err(Error::InvalidKey(self.name().to_owned())),
@@ -111,7 +111,7 @@ impl KeyedRule {
 
     /// Hashes the key of a rule that does not count by address.
     pub(crate) fn text_key(&self, key: &str) -> KeyHash {
-        self.hasher.hash(&match self.base.rule.count_by {
+        self.hasher.hash(&match self.base_tier.rule.count_by {
             CountBy::Header(_) => Identity::Header(key.as_bytes()),
             CountBy::Cookie(_) => Identity::Cookie(key.as_bytes()),
             CountBy::Claim(_) => Identity::Claim(key),
@@ -125,7 +125,7 @@ impl KeyedRule {
     }
 
     pub(crate) fn address_key(&self, address: IpAddr) -> KeyHash {
-        self.hasher.hash(&self.prefixes.identity(address))
+        self.hasher.hash(&self.ip_prefixes.identity(address))
     }
 }
 

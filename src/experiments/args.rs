@@ -59,7 +59,7 @@ pub struct SimArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub clients: Option<u32>,
     /// One-way network delay between nodes, at most 10s. Random jitter averaging 10% of it is added.
-    #[arg(long, value_name = "DURATION", default_value = "1ms", value_parser = sim_delay)]
+    #[arg(long, value_name = "DURATION", default_value = "1ms", value_parser = parse_sim_delay)]
     pub delay: Duration,
     /// Packet loss between nodes, such as `1%` or `0.01`.
     #[arg(long, value_name = "FRACTION", default_value = "0%", value_parser = fraction)]
@@ -69,7 +69,7 @@ pub struct SimArgs {
     pub mode: SyncMode,
     /// Duration of the traffic from the start of a window, at most 1h [default: one window, at most 1m; 10s for
     /// a token bucket or concurrency limit].
-    #[arg(long, value_name = "DURATION", value_parser = sim_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_sim_duration)]
     pub duration: Option<Duration>,
     /// Random seed. The same seed produces the same result.
     #[arg(long, value_name = "N", default_value_t = 0)]
@@ -81,18 +81,18 @@ pub struct SimArgs {
 
 pub(crate) fn upstream_delay(text: &str) -> Result<Duration, String> {
     // With the longest wait for a lease, a response still arrives within the timeout of the HTTP client.
-    duration_within(text, Duration::from_millis(1), Duration::from_secs(2))
+    parse_duration_in(text, Duration::from_millis(1), Duration::from_secs(2))
 }
 
-fn sim_delay(text: &str) -> Result<Duration, String> {
-    duration_within(text, Duration::ZERO, Duration::from_secs(10))
+fn parse_sim_delay(text: &str) -> Result<Duration, String> {
+    parse_duration_in(text, Duration::ZERO, Duration::from_secs(10))
 }
 
-fn sim_duration(text: &str) -> Result<Duration, String> {
-    duration_within(text, Duration::from_millis(100), Duration::from_secs(3_600))
+fn parse_sim_duration(text: &str) -> Result<Duration, String> {
+    parse_duration_in(text, Duration::from_millis(100), Duration::from_secs(3_600))
 }
 
-pub(crate) fn duration_within(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {
+pub(crate) fn parse_duration_in(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {
     let duration = humantime::parse_duration(text)
         .map_err(|error| format!("{error}: expected a duration such as `20ms`"))?;
     if (min..=max).contains(&duration) {

@@ -66,7 +66,7 @@ struct EchoState {
     /// Requests in flight, by client. Idle clients have no entry.
     in_flight: Mutex<HashMap<Option<HeaderValue>, u64>>,
     /// The highest count that `in_flight` has had.
-    peak: AtomicU64,
+    peak_in_flight: AtomicU64,
 }
 
 /// Counts a request as in flight until it is answered or cancelled.
@@ -80,7 +80,7 @@ impl EchoState {
         let mut in_flight = self.in_flight();
         let count = in_flight.entry(client.clone()).or_default();
         *count += 1;
-        self.peak.fetch_max(*count, Relaxed);
+        self.peak_in_flight.fetch_max(*count, Relaxed);
         InFlight { echo: self, client }
     }
 
@@ -148,7 +148,7 @@ async fn respond(request: Request<Incoming>, echo: &EchoState) -> Response<Full<
         return json_response(StatusCode::OK, &json!({ "requests": requests }));
     }
     if request.uri().path() == PEAK_PATH {
-        return json_response(StatusCode::OK, &json!({ "peak": echo.peak.load(Relaxed) }));
+        return json_response(StatusCode::OK, &json!({ "peak": echo.peak_in_flight.load(Relaxed) }));
     }
     let _in_flight = echo.track_request(request.headers().get(CLIENT_HEADER).cloned());
     let count = echo.requests.fetch_add(1, Relaxed) + 1;
@@ -216,7 +216,7 @@ mod tests {
         let begin = |client| echo.track_request(Some(HeaderValue::from_static(client)));
         drop(["a", "b", "a", "c"].map(begin));
         drop(["a", "b"].map(begin));
-        assert_eq!(echo.peak.load(Relaxed), 2);
+        assert_eq!(echo.peak_in_flight.load(Relaxed), 2);
         assert!(echo.in_flight().is_empty());
     }
 

@@ -25,7 +25,7 @@ pub(crate) fn listening_line(config: &Config, addresses: &Addresses) -> String {
 }
 
 /// Returns two lines for new users: the configured limits, and commands to try.
-pub(super) fn first_steps(config: &Config, admin: SocketAddr) -> String {
+pub(super) fn getting_started_text(config: &Config, admin: SocketAddr) -> String {
     let limits = config.limits.rules.iter().map(|rule| {
         let windows = rule.windows.iter().map(ToString::to_string).collect::<Vec<_>>();
         let scope = match &rule.count_by {
@@ -60,7 +60,7 @@ mod tests {
             let yaml = format!(
                 "node_id: a\nlisten: 127.0.0.1:8000\nupstreams: [{{name: u, targets: ['http://h']}}]\n{rules}"
             );
-            first_steps(
+            getting_started_text(
                 &Config::from_yaml("w.yaml", &yaml).unwrap(),
                 admin.parse().unwrap(),
             )

@@ -104,13 +104,13 @@ impl Gateway {
         // Loading has left free memory, which counts toward the budget.
         deferred_drop::drop_in_background(());
         gateway.print_banner(source)?;
-        gateway.reopen_log_on(reopen);
+        gateway.reopen_log_on_signal(reopen);
         let cluster = Arc::clone(&gateway.cluster);
         let stop = tokio::select! {
             stop = signals.next() => stop,
             error = cluster.failed() => return Err(error.into()),
             // A stop does not wait for a reload, which is applied either completely or not at all.
-            never = gateway.reload_on(&mut reload, source) => match never {},
+            never = gateway.reload_on_triggers(&mut reload, source) => match never {},
         };
         Ok(gateway.shut_down(stop, signals).await)
     }
@@ -221,7 +221,7 @@ impl Gateway {
             snapshot_writer: writer.map(Arc::new),
             ratelimit_metrics,
             config: Arc::clone(&config),
-            reloads,
+            reload_stats: reloads,
             replica: node.replica().clone(),
             limiter,
             proxy_metrics,
@@ -230,7 +230,7 @@ impl Gateway {
             is_closed: AtomicBool::new(false),
             kubernetes: objects.as_ref().map(KubernetesWatcher::status),
             occupancy: Arc::default(),
-            key_wait: signing_keys::KeyWait::default(),
+            signing_key_wait: signing_keys::SigningKeyWait::default(),
             monitor: Arc::clone(node.monitor()),
         };
         let addresses = Addresses {
@@ -240,7 +240,7 @@ impl Gateway {
             ratelimit: config.load().ratelimit.listen,
         };
         let observed = Arc::new(observed);
-        observed.record_meters();
+        observed.record_meter_ids();
         let snapshots = SnapshotTask::start(&observed);
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&observed).maintain_history());
@@ -337,7 +337,7 @@ impl Gateway {
         let config = self.config.load();
         let mut lines = banner::listening_line(&config, &self.addresses);
         if source.file.paths().next().is_none() && !config.kubernetes.enabled {
-            lines.push_str(&banner::first_steps(&config, self.addresses.admin));
+            lines.push_str(&banner::getting_started_text(&config, self.addresses.admin));
         }
         weir_telemetry::output::print(lines).context("failed to write to standard output")
     }

@@ -35,9 +35,9 @@ impl ProblemSources {
         standalone: Option<&Standalone>,
     ) -> MonitorSources {
         let mut sources = MonitorSources::default();
-        sources.decisions.push(Arc::clone(self.proxy.decisions()));
+        sources.decision_counts.push(Arc::clone(self.proxy.decisions()));
         let decisions = service.iter().map(|service| Arc::clone(service.decisions()));
-        sources.decisions.extend(decisions);
+        sources.decision_counts.extend(decisions);
         sources.problem_sets.push(Arc::clone(self.proxy.problems()));
         let shared = standalone.map(|standalone| standalone.problems.shared());
         sources.problem_sets.extend(shared);
@@ -45,7 +45,7 @@ impl ProblemSources {
             sources.problem_sets.push(Arc::clone(service.problems()));
             sources.service_lease_wait = Some(Box::new(move || service.envoy_lease_wait()));
         }
-        sources.detect = Some(Box::new(move || self.detect()));
+        sources.detect_problems = Some(Box::new(move || self.detect()));
         sources
     }
 

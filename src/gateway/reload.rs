@@ -53,7 +53,7 @@ impl ReloadFailure {
 
 impl Gateway {
     /// Reopens the access log at each of `signals`, as nginx does at SIGUSR1. The task also runs during reloads and shutdown.
-    pub(super) fn reopen_log_on(&self, mut signals: Signal) {
+    pub(super) fn reopen_log_on_signal(&self, mut signals: Signal) {
         let reopen = self.proxy.access_log_reopener();
         tokio::spawn(async move {
             while signals.recv().await.is_some() {
@@ -65,7 +65,7 @@ impl Gateway {
 
     /// Reloads from `source` on each SIGHUP, on changes of Kubernetes resources, and on file changes if `reload.interval` is
     /// set. Triggers that arrive during a reload are coalesced.
-    pub(super) async fn reload_on(&mut self, hangups: &mut Signal, source: &ConfigSource) -> Infallible {
+    pub(super) async fn reload_on_triggers(&mut self, hangups: &mut Signal, source: &ConfigSource) -> Infallible {
         let mut files = self.watch_files(source, source.file.clone()).await;
         let objects = self.kubernetes.as_ref().map(KubernetesWatcher::objects);
         let load = match &objects {
@@ -80,7 +80,7 @@ impl Gateway {
             {
                 // This future outlives changes of the resources, which may come more often than the files are polled.
                 let mut file_change = pin!(files_changed(&config, &mut files));
-                let file_error = self.parts.reloads.last_error.load_full();
+                let file_error = self.parts.reload_stats.last_error.load_full();
                 loop {
                     tokio::select! {
                         hangup = hangups.recv() => match hangup {
@@ -104,7 +104,7 @@ impl Gateway {
                     let cached = objects.cached_file_loader();
                     must_retry = !self.reload_with(Some(objects), &cached).await;
                     if !must_retry {
-                        self.parts.reloads.last_error.store(file_error.clone());
+                        self.parts.reload_stats.last_error.store(file_error.clone());
                     }
                     tokio::time::sleep(RELOAD_PAUSE).await;
                 }
@@ -147,22 +147,22 @@ impl Gateway {
         let count = match outcome {
             Ok(()) => {
                 weir_telemetry::log::info!("configuration reloaded");
-                self.parts.reloads.record_load();
-                self.parts.record_meters();
+                self.parts.reload_stats.record_load();
+                self.parts.record_meter_ids();
                 self.warn_about_overrides();
-                &self.parts.reloads.applied
+                &self.parts.reload_stats.applied
             }
             Err(error) => {
                 for error in error.reasons() {
                     weir_telemetry::log::error!(%error, "configuration reload failed; keeping the previous configuration");
                 }
-                &self.parts.reloads.rejected
+                &self.parts.reload_stats.rejected
             }
         };
         count.fetch_add(1, Relaxed);
         let failure = outcome.as_ref().err();
         let reasons = failure.into_iter().flat_map(ReloadFailure::reasons);
-        self.parts.reloads.last_error.store(reasons.map(Arc::new).next());
+        self.parts.reload_stats.last_error.store(reasons.map(Arc::new).next());
     }
 
     /// Logs a warning for each rule with a runtime override, because that takes precedence over the reloaded file.
@@ -186,8 +186,8 @@ impl Gateway {
         // Stored even if the reload fails, because one of these files may be the cause.
         self.referenced_files = files;
         let PreparedReload {
-            next,
-            bound,
+            next_generation: next,
+            bound_config: bound,
             digest,
             credentials,
             problems,
@@ -209,7 +209,7 @@ impl Gateway {
         };
         let previous = tokio::task::spawn_blocking(publish).await?;
         self.proxy.renew_addresses();
-        self.parts.reloads.problems.store(problems);
+        self.parts.reload_stats.problems.store(problems);
         let mut announced = self.cluster.set_credentials_digest(credentials).await;
         if digest != previous {
             announced = announced.and(self.cluster.set_config_digest(digest).await);
@@ -234,8 +234,8 @@ struct LoadedConfig {
 
 /// A configuration that is ready to be applied.
 struct PreparedReload {
-    next: NextGeneration,
-    bound: BoundConfig,
+    next_generation: NextGeneration,
+    bound_config: BoundConfig,
     digest: String,
     credentials: Option<String>,
     problems: Arc<Vec<weir_telemetry::problem::Problem>>,
@@ -255,8 +255,8 @@ impl LoadedConfig {
                 digest: next.config().digest(),
                 credentials: next.config().credentials_digest(),
                 problems: super::problems::config_problems(next.config()),
-                bound: addresses.apply_to(next.config()),
-                next,
+                bound_config: addresses.apply_to(next.config()),
+                next_generation: next,
             }
         });
         Ok(Self { files, prepared })

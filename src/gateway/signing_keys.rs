@@ -39,11 +39,11 @@ fn truncated_url(keys: &JwksCache) -> String {
 
 /// Delays a node's first readiness while a ready peer has JWT signing keys that this node lacks.
 #[derive(Default)]
-pub(super) struct KeyWait {
+pub(super) struct SigningKeyWait {
     has_ended: AtomicBool,
 }
 
-impl KeyWait {
+impl SigningKeyWait {
     /// Whether the node must still wait. Call it only when all other conditions are met, because the first `false` is final.
     pub(super) fn must_wait(&self, proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
         if !self.has_ended.load(Relaxed) && !peer_has_missing_keys(proxy, cluster, monitor) {

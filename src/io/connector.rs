@@ -26,7 +26,7 @@ pub struct Connector {
     servers: Mutex<NameServers>,
     proxies: Matcher,
     /// The entries of `NO_PROXY` that name a port, which [`Matcher`] does not support.
-    exempt_ports: Vec<(u16, String)>,
+    no_proxy_ports: Vec<(u16, String)>,
 }
 
 /// A connection for plaintext HTTP requests.
@@ -70,7 +70,7 @@ impl Connector {
         Self {
             servers: Mutex::new(NameServers::new(name_servers, None)),
             proxies: proxies.build(),
-            exempt_ports,
+            no_proxy_ports: exempt_ports,
         }
     }
 
@@ -87,7 +87,7 @@ impl Connector {
         let found = look_up(&resolver, host, &[]).await;
         let found =
             found.map_err(|error| io::Error::other(format!("DNS lookup of `{host}` failed: {error}")))?;
-        connect_first(interleave(&found.addresses).map(|ip| SocketAddr::new(ip, port))).await
+        connect_first(interleave_families(&found.addresses).map(|ip| SocketAddr::new(ip, port))).await
     }
 
     /// Connects through a CONNECT tunnel if `HTTPS_PROXY` applies to `host`, and otherwise directly.
@@ -139,7 +139,7 @@ impl Connector {
         };
         let target = format!("{scheme}://{authority}").parse().ok()?;
         let proxy = self.proxies.intercept(&target)?;
-        let is_exempt = self.exempt_ports.iter().any(|(exempt_port, host)| {
+        let is_exempt = self.no_proxy_ports.iter().any(|(exempt_port, host)| {
             let matcher = || Matcher::builder().all(proxy.uri().to_string()).no(host).build();
             *exempt_port == port && matcher().intercept(&target).is_none()
         });
@@ -193,7 +193,7 @@ fn proxy_error(variable: &str, proxy: &Intercept, error: &dyn std::fmt::Display)
 }
 
 /// Alternates between the address families (RFC 8305 §4).
-fn interleave(addresses: &[IpAddr]) -> impl Iterator<Item = IpAddr> + use<> {
+fn interleave_families(addresses: &[IpAddr]) -> impl Iterator<Item = IpAddr> + use<> {
     let (v4, v6): (Vec<_>, Vec<_>) = addresses.iter().copied().partition(IpAddr::is_ipv4);
     (0..v4.len().max(v6.len()))
         .flat_map(move |index| [v4.get(index).copied(), v6.get(index).copied()])
@@ -238,7 +238,7 @@ mod tests {
         Connector::with_environment(&[], value)
     }
 
-    fn bound() -> TcpSocket {
+    fn bound_socket() -> TcpSocket {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
         socket
@@ -246,7 +246,7 @@ mod tests {
 
     #[tokio::test]
     async fn addresses_that_refuse_or_drop_connections_are_passed_over() {
-        let (refusing, full, working) = (bound(), bound().listen(0).unwrap(), bound().listen(1).unwrap());
+        let (refusing, full, working) = (bound_socket(), bound_socket().listen(0).unwrap(), bound_socket().listen(1).unwrap());
         let addresses = [refusing.local_addr(), full.local_addr(), working.local_addr()].map(Result::unwrap);
         // Linux ignores further SYNs once the backlog is full.
         let _queued = TcpStream::connect(addresses[1]).await.unwrap();

@@ -106,7 +106,7 @@ fn to_conversion(
 /// As [`convert`].
 pub fn convert_tree(tree: &Item, policies: PolicyMapping) -> Result<TreeConversion, ConfigErrors> {
     let mut root = tree.clone().into_node();
-    input::forbid_vaults(&mut root);
+    input::forbid_vault_refs(&mut root);
     convert_root("", &root, policies, Diagnostics::default(), &|_| None).map(|(result, _)| result)
 }
 
@@ -119,7 +119,7 @@ fn translate(
     let model = Model::read(root, notes);
     let converter = Converter::new(&model, notes);
     let document = converter.document(name, &root.origin, policies);
-    (document, converter.outlines())
+    (document, converter.route_outlines())
 }
 
 fn convert_root(

@@ -29,7 +29,7 @@ mod upstreams;
 
 pub use conversion::{Conversion, TreeConversion, convert, convert_all, convert_tree, export};
 pub use input::{KONG_FILE_BYTES_MAX, KongFile, Variables};
-pub use model::{LIMIT_PLUGINS, OBSERVABILITY};
+pub use model::{LIMIT_PLUGINS, OBSERVER_PLUGINS};
 pub use plugins::{PolicyMapping, redirect_to};
 pub use routes::prefix_regex;
 pub use summary::Summary;

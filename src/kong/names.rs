@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 /// The maximum length of a name, which leaves room for a numeric suffix. Counters are keyed by rule name, so changing this
 /// would reset the counters of rules with truncated names.
-const CHARS_MAX: usize = 58;
+const NAME_CHARS_MAX: usize = 58;
 
 /// The names already used by routes, upstreams or rules.
 #[derive(Default)]
@@ -20,7 +20,7 @@ impl UniqueNames {
                 '-'
             }
         };
-        let mut name: String = text.chars().take(CHARS_MAX).map(sanitize).collect();
+        let mut name: String = text.chars().take(NAME_CHARS_MAX).map(sanitize).collect();
         if name.is_empty() {
             "unnamed".clone_into(&mut name);
         }

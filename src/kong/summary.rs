@@ -20,7 +20,7 @@ pub struct Summary {
 pub(super) struct RouteOutline {
     pub(super) key_paths: Vec<String>,
     /// The cause that closes the route, if any.
-    pub(super) closed_by: Option<String>,
+    pub(super) closed_reason: Option<String>,
 }
 
 impl Summary {
@@ -34,7 +34,7 @@ impl Summary {
                     .iter()
                     .any(|parent| is_within(&finding.key, parent))
             };
-            match &route.closed_by {
+            match &route.closed_reason {
                 Some(cause) => *summary.closed.entry(cause.clone()).or_default() += 1,
                 None if findings.iter().any(|finding| concerns(&finding)) => summary.different += 1,
                 None => summary.same += 1,
@@ -100,7 +100,7 @@ mod tests {
         };
         let route = |key_paths: &[&str], closed_by: Option<&str>| RouteOutline {
             key_paths: key_paths.iter().map(ToString::to_string).collect(),
-            closed_by: closed_by.map(str::to_owned),
+            closed_reason: closed_by.map(str::to_owned),
         };
         let routes = [
             route(&["services[0]", "services[0].routes[0]"], None),

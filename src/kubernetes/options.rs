@@ -113,7 +113,7 @@ impl Options {
     }
 
     /// Returns the configuration sections that rule validation depends on.
-    pub(crate) fn sync_sections(&self) -> Item {
+    pub(crate) fn sync_config(&self) -> Item {
         let sync = section_of(&Origin::Nowhere, &[("mode", &self.mode)]);
         let bounded = section_of(
             &Origin::Nowhere,

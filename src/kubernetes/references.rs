@@ -50,13 +50,13 @@ pub fn references(objects: &Objects, options: &Options) -> BTreeSet<(Kind, Name)
         found.extend(authorities.map(|one| (Kind::ConfigMap, one.target(&policy.name.namespace))));
     }
     for kind in [Kind::KongPlugin, Kind::KongClusterPlugin] {
-        for plugin in objects.parse_all_flat::<Plugin>(kind, notes) {
+        for plugin in objects.parse_all_top_level::<Plugin>(kind, notes) {
             let patches = plugin.spec.config_patches.iter().map(|patch| &patch.value_from);
             let sources = plugin.spec.config_from.iter().chain(patches);
             found.extend(sources.map(|source| (Kind::Secret, source.secret(&plugin.name.namespace))));
         }
     }
-    for consumer in objects.parse_all_flat::<Consumer>(Kind::KongConsumer, notes) {
+    for consumer in objects.parse_all_top_level::<Consumer>(Kind::KongConsumer, notes) {
         if options.manages(&consumer.metadata.annotations) {
             let secrets = consumer.spec.credentials.iter();
             found.extend(secrets.map(|name| (Kind::Secret, Name::new(&*consumer.name.namespace, name))));
@@ -64,7 +64,7 @@ pub fn references(objects: &Objects, options: &Options) -> BTreeSet<(Kind, Name)
     }
     for (service, object) in objects.iter(Kind::Service) {
         let annotations = object.metadata().unwrap_or_default().annotations;
-        let named = kong_annotations::references(&annotations);
+        let named = kong_annotations::certificate_refs(&annotations);
         found.extend(named.map(|(_, kind, name)| (kind, Name::new(&*service.namespace, name))));
     }
     found.retain(|(_, name)| is_valid_name(&name.namespace) && is_valid_name(&name.name));
@@ -78,7 +78,7 @@ fn gateway_references(
 ) -> BTreeSet<(Kind, Name)> {
     let grants = Grants::read(objects, notes);
     let classes = gateways::classes(objects, options, notes);
-    let sets = listener_sets::by_parent(objects, notes);
+    let sets = listener_sets::sets_by_parent(objects, notes);
     let mut found = BTreeSet::new();
     for gateway in objects.parse_each::<GatewaySpec>(Kind::Gateway, notes) {
         if classes

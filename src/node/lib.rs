@@ -29,7 +29,7 @@ pub use self::counts::waits::{CompletedWaits, WaitCounts};
 pub use self::counts::{DecisionCounts, DecisionTotals, DenialStats, RuleStats};
 pub use self::decision::{Announcement, AttemptResult, Decider, PendingDecision, WaitBudget};
 pub use self::monitor::{
-    AuditedLimit, CapacityStats, ClusterState, LeaseStats, Monitor, MonitorSources, periods_by_id,
+    ExceededLimit, CapacityStats, ClusterState, LeaseStats, Monitor, MonitorSources, periods_by_id,
 };
 pub use counts::rules::RuleCounters;
 pub use counts::sharded::{Sharded, ShardedMap};
@@ -41,7 +41,7 @@ pub mod admission {
     pub use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_index, micros};
 
     pub use crate::counts::waits::{LeaseWaits, WaitLog, WaitOutcome};
-    pub use crate::decision::announce::{ANNOUNCE_MAX, FlushFuture, GossipWaker};
+    pub use crate::decision::announce::{ANNOUNCE_WAIT_MAX, FlushFuture, GossipWaker};
     pub use crate::decision::pause::resync_after_pause as get_in_touch;
     pub use crate::decision::slots::Slots;
     pub use crate::decision::wait::AdmissionDriver;

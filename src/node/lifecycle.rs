@@ -39,7 +39,7 @@ pub struct Node {
     cluster: Arc<ClusterHandle>,
     monitor: Arc<Monitor>,
     /// Runs the monitor; aborted on drop.
-    _monitoring: JoinSet<()>,
+    _monitor_task: JoinSet<()>,
 }
 
 impl Startup {
@@ -49,7 +49,7 @@ impl Startup {
         let (limits, sync) = (&config.limits, &config.sync);
         let table_size = config.table_size(memory_budget(config));
         let limiter = Limiter::new(rules, sync.mode, sync.significance, table_size);
-        let traits = config.rule_traits();
+        let traits = config.rule_properties();
         if !traits.is_empty() {
             let rules = limiter.rules().iter().map(|(_, rule)| rule.clone()).collect();
             limiter.clients().set_rules(rules, traits, wall_clock());
@@ -144,7 +144,7 @@ impl Startup {
             gossip_waker: self.gossip_waker,
             cluster,
             monitor,
-            _monitoring: monitoring,
+            _monitor_task: monitoring,
         })
     }
 }

@@ -66,16 +66,16 @@ impl ClientLookup<'_> {
     /// Returns whether this node has state for `key` under `rule`: hits in a current window, used bucket tokens or concurrency
     /// slots, or a ban.
     #[must_use]
-    pub fn has_counted(&self, rule: &Rule, key: KeyHash) -> bool {
+    pub fn has_usage(&self, rule: &Rule, key: KeyHash) -> bool {
         let mut rows = rule.counted_windows().map(|window| RowKey {
             rule: rule.id(window.period),
             window: window.period.window_at(self.now),
             key,
         });
-        rows.any(|row| self.limiter.counters().find(&row).is_some()) || self.uses_other_limit(rule, key)
+        rows.any(|row| self.limiter.counters().find(&row).is_some()) || self.uses_extra_limit(rule, key)
     }
 
-    fn uses_other_limit(&self, rule: &Rule, key: KeyHash) -> bool {
+    fn uses_extra_limit(&self, rule: &Rule, key: KeyHash) -> bool {
         if rule.has_only_windows() {
             return false;
         }
@@ -98,7 +98,7 @@ impl ClientLookup<'_> {
     /// value that the client sent.
     fn key_by_display_name(&self, rule: &Rule, name: &str) -> Result<Option<KeyHash>, ClientLookupError> {
         let mut keys = self.limiter.names().keys(name);
-        keys.retain(|key| self.has_counted(rule, *key));
+        keys.retain(|key| self.has_usage(rule, *key));
         match *keys {
             [] => Ok(None),
             [key] => Ok(Some(key)),

@@ -17,7 +17,7 @@ const REQUEST_KEYS_MAX: usize = 32_768;
 /// The maximum number of keys of any kind.
 const KEYS_MAX: usize = 4 * REQUEST_KEYS_MAX;
 /// The idle time after which a key from a request can be evicted from a full table. It far exceeds scrape and flush intervals.
-const IDLE_MAX: Duration = Duration::from_secs(3600);
+const KEY_IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The minimum time between two sweeps for idle keys. A sweep blocks calls.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum length of a key; longer keys are truncated.
@@ -26,7 +26,7 @@ const KEY_BYTES_MAX: usize = 2048;
 const RESPONSE_MILLIS_MAX: usize = 250;
 
 /// The statsd name of the response time.
-pub(super) const RESPONSE_TIME: &str = "ratelimit_server.ShouldRateLimit.response_time";
+pub(super) const RESPONSE_TIME_STAT: &str = "ratelimit_server.ShouldRateLimit.response_time";
 
 /// A counter that is reported for each limit.
 #[derive(Clone, Copy)]
@@ -40,7 +40,7 @@ pub(crate) enum LimitStat {
     DomainNotFound,
 }
 
-pub(super) const LIMIT_STATS: [&str; 7] = [
+pub(super) const LIMIT_STAT_NAMES: [&str; 7] = [
     "total_hits",
     "over_limit",
     "near_limit",
@@ -60,7 +60,7 @@ pub(crate) enum ServiceStat {
     GlobalShadowMode,
 }
 
-const SERVICE_STATS: [&str; 5] = [
+const SERVICE_STAT_NAMES: [&str; 5] = [
     "ratelimit_server.ShouldRateLimit.total_requests",
     "ratelimit.service.call.should_rate_limit.service_error",
     "ratelimit.service.config_load_success",
@@ -71,7 +71,7 @@ const SERVICE_STATS: [&str; 5] = [
 /// The counters of one key, such as `edge.path_/login`.
 #[derive(Default)]
 pub(crate) struct LimitStats {
-    counts: [AtomicU64; LIMIT_STATS.len()],
+    counts: [AtomicU64; LIMIT_STAT_NAMES.len()],
     used_at: AtomicU64,
 }
 
@@ -79,7 +79,7 @@ pub(crate) struct LimitStats {
 struct LimitStatsTable {
     by_key: HashMap<Arc<str>, Arc<LimitStats>>,
     /// The keys of the configured descriptors, whose counters are never evicted.
-    configured: HashSet<String>,
+    configured_keys: HashSet<String>,
     swept_at: UnixMillis,
 }
 
@@ -87,18 +87,18 @@ struct LimitStatsTable {
 pub(crate) struct EnvoyStats {
     near_limit_ratio: f32,
     limits: RwLock<LimitStatsTable>,
-    service: [AtomicU64; SERVICE_STATS.len()],
-    response_millis: [AtomicU64; RESPONSE_MILLIS_MAX + 1],
-    response_micros: AtomicU64,
+    service_counts: [AtomicU64; SERVICE_STAT_NAMES.len()],
+    response_histogram: [AtomicU64; RESPONSE_MILLIS_MAX + 1],
+    response_sum_micros: AtomicU64,
 }
 
 /// The hits of one descriptor, and the counter's value after they were added.
 #[derive(Clone, Copy)]
 pub(crate) struct HitSample {
     pub(crate) hits: u64,
-    pub(crate) count: u64,
+    pub(crate) count_after: u64,
     pub(crate) limit: u64,
-    pub(crate) is_over: bool,
+    pub(crate) is_over_limit: bool,
     pub(crate) shadow_mode: bool,
 }
 
@@ -107,9 +107,9 @@ impl EnvoyStats {
         Self {
             near_limit_ratio,
             limits: RwLock::default(),
-            service: Default::default(),
-            response_millis: std::array::from_fn(|_| AtomicU64::new(0)),
-            response_micros: AtomicU64::new(0),
+            service_counts: Default::default(),
+            response_histogram: std::array::from_fn(|_| AtomicU64::new(0)),
+            response_sum_micros: AtomicU64::new(0),
         }
     }
 
@@ -121,21 +121,21 @@ impl EnvoyStats {
 
     fn set_configured(&self, keys: HashSet<String>) {
         let limits = &mut *self.limits.write().unwrap_or_else(PoisonError::into_inner);
-        for removed in limits.configured.difference(&keys) {
+        for removed in limits.configured_keys.difference(&keys) {
             limits.by_key.remove(removed.as_str());
         }
-        limits.configured = keys;
+        limits.configured_keys = keys;
     }
 
     pub(crate) fn increment(&self, stat: ServiceStat) {
-        self.service[stat as usize].fetch_add(1, Relaxed);
+        self.service_counts[stat as usize].fetch_add(1, Relaxed);
     }
 
     pub(super) fn record_response(&self, time: Duration) {
         self.increment(ServiceStat::TotalRequests);
         let millis = usize::try_from(time.as_millis()).unwrap_or(usize::MAX);
-        self.response_millis[millis.min(RESPONSE_MILLIS_MAX)].fetch_add(1, Relaxed);
-        self.response_micros
+        self.response_histogram[millis.min(RESPONSE_MILLIS_MAX)].fetch_add(1, Relaxed);
+        self.response_sum_micros
             .fetch_add(weir_telemetry::metrics::micros(time), Relaxed);
     }
 
@@ -215,17 +215,17 @@ impl EnvoyStats {
     pub(crate) fn record(&self, stats: &LimitStats, hit: HitSample) {
         let HitSample { hits, limit, .. } = hit;
         // A denial can come from a peer's count that has not been replicated yet.
-        let after = if hit.is_over {
-            hit.count.max(limit + 1)
+        let after = if hit.is_over_limit {
+            hit.count_after.max(limit + 1)
         } else {
-            hit.count.min(limit)
+            hit.count_after.min(limit)
         };
         let before = after.saturating_sub(hits);
         let near = (limit as f32 * self.near_limit_ratio) as u64;
         stats.add(LimitStat::TotalHits, hits);
         let near_hits = after.min(limit).saturating_sub(before.max(near));
         stats.add(LimitStat::NearLimit, near_hits);
-        if hit.is_over {
+        if hit.is_over_limit {
             let over = after - before.max(limit);
             stats.add(LimitStat::OverLimit, over);
             stats.add(LimitStat::ShadowMode, if hit.shadow_mode { over } else { 0 });
@@ -240,13 +240,13 @@ impl EnvoyStats {
         let table = self.limits.read().unwrap_or_else(PoisonError::into_inner);
         let limits = table.by_key.clone();
         drop(table);
-        let mut counters: Vec<_> = above_zero(&SERVICE_STATS, &self.service)
+        let mut counters: Vec<_> = nonzero_counts(&SERVICE_STAT_NAMES, &self.service_counts)
             .map(|(name, count)| (name.to_owned(), count))
             .collect();
         for (key, stats) in limits {
             let key = sanitize(&key);
             let named = |(name, count)| (format!("ratelimit.service.rate_limit.{key}.{name}"), count);
-            counters.extend(above_zero(&LIMIT_STATS, &stats.counts).map(named));
+            counters.extend(nonzero_counts(&LIMIT_STAT_NAMES, &stats.counts).map(named));
         }
         counters.sort_unstable();
         // Different keys can have the same sanitized name.
@@ -260,9 +260,9 @@ impl EnvoyStats {
 
     /// Returns the number of calls for each whole number of milliseconds, and their total time.
     pub(super) fn response_times(&self) -> (Vec<u64>, Duration) {
-        let counts = self.response_millis.iter().map(|count| count.load(Relaxed));
+        let counts = self.response_histogram.iter().map(|count| count.load(Relaxed));
         let counts = counts.collect();
-        (counts, Duration::from_micros(self.response_micros.load(Relaxed)))
+        (counts, Duration::from_micros(self.response_sum_micros.load(Relaxed)))
     }
 }
 
@@ -273,9 +273,9 @@ impl LimitStatsTable {
 
     fn evict_idle(&mut self, now: UnixMillis) {
         self.swept_at = now;
-        let is_recent = |stats: &LimitStats| stats.used_at.load(Relaxed) > now.minus(IDLE_MAX).0;
+        let is_recent = |stats: &LimitStats| stats.used_at.load(Relaxed) > now.minus(KEY_IDLE_TIMEOUT).0;
         self.by_key
-            .retain(|key, stats| is_recent(stats) || self.configured.contains(&**key));
+            .retain(|key, stats| is_recent(stats) || self.configured_keys.contains(&**key));
     }
 }
 
@@ -287,7 +287,7 @@ impl LimitStats {
     }
 }
 
-fn above_zero<'a>(
+fn nonzero_counts<'a>(
     names: &'a [&'static str],
     counts: &'a [AtomicU64],
 ) -> impl Iterator<Item = (&'static str, u64)> + 'a {

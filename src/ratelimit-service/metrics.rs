@@ -150,7 +150,7 @@ impl RatelimitMetrics {
             "ratelimit_concurrency_not_enforced",
             &[],
             "Rate limit service admissions under a concurrency limit, which the service does not enforce",
-            |it, to| to.one(it.decisions.totals().without_slot),
+            |it, to| to.one(it.decisions.totals().admitted_without_slot),
         ),
         counter(
             "ratelimit_checks_incomplete",

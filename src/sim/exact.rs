@@ -54,7 +54,7 @@ impl ExactLimiter {
     }
 
     /// Returns whether a request that arrives at `at` is admitted. Times must not decrease.
-    pub fn admits(&mut self, at: Duration) -> bool {
+    pub fn try_admit(&mut self, at: Duration) -> bool {
         match self {
             Self::Bucket {
                 rate,
@@ -117,7 +117,7 @@ mod tests {
         let mut limiter = ExactLimiter::new(limit.parse().unwrap(), Duration::from_millis(100)).unwrap();
         let arrivals = arrivals.iter().copied();
         arrivals
-            .filter(|at| limiter.admits(Duration::from_millis(*at)))
+            .filter(|at| limiter.try_admit(Duration::from_millis(*at)))
             .collect()
     }
 

@@ -231,32 +231,32 @@ impl HistogramSnapshot {
 mod tests {
     use super::*;
 
-    struct Door {
-        opened: u64,
+    struct TestSource {
+        total: u64,
         by_user: Vec<(&'static str, u64)>,
-        bell: Option<u64>,
+        optional_value: Option<u64>,
     }
 
-    const DOOR_METRICS: &[Metric<Door>] = &[
+    const TEST_METRICS: &[Metric<TestSource>] = &[
         counter("opened", &[], "Times that it was opened", |it, to| {
-            to.one(it.opened);
+            to.one(it.total);
         }),
         counter("opened_by", &["who"], "By whom", |it, to| to.each(&it.by_user)),
-        gauge("bell", &["side", "button"], "How it rings", |it: &Door, to| {
-            to.labeled([Some("front"), None], it.bell.unwrap_or_default());
+        gauge("bell", &["side", "button"], "How it rings", |it: &TestSource, to| {
+            to.labeled([Some("front"), None], it.optional_value.unwrap_or_default());
         })
-        .only_where(|it| it.bell.is_some()),
+        .only_where(|it| it.optional_value.is_some()),
     ];
 
     #[test]
     fn a_metric_reads_its_samples_from_its_source() {
-        let door = Door {
-            opened: 3,
+        let door = TestSource {
+            total: 3,
             by_user: vec![("a", 1), ("b", 2)],
-            bell: Some(7),
+            optional_value: Some(7),
         };
         let mut seen = Vec::new();
-        for metric in DOOR_METRICS {
+        for metric in TEST_METRICS {
             metric.read(&door, |labels, value| {
                 seen.push(format!("{} {labels:?} {value:?}", metric.name));
             });
@@ -270,9 +270,9 @@ mod tests {
                 "bell [(\"side\", \"front\")] Whole(7)",
             ]
         );
-        let silent = Door { bell: None, ..door };
+        let silent = TestSource { optional_value: None, ..door };
         assert_eq!(
-            DOOR_METRICS
+            TEST_METRICS
                 .iter()
                 .map(|it| it.is_there(&silent))
                 .collect::<Vec<_>>(),

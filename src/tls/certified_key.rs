@@ -6,7 +6,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys};
 
-use crate::errors::{SUPPORTED_KEYS, rejection};
+use crate::errors::{SUPPORTED_KEYS, certificate_error};
 use crate::{provider, public_key};
 
 /// The largest RSA key size with which ring can sign.
@@ -35,15 +35,15 @@ pub fn certified_key(
     private: PrivateKeyDer<'static>,
 ) -> Result<Arc<CertifiedKey>, Error> {
     let certificate = public_key::parse(chain.first().ok_or(Error::NoCertificatesPresented)?)?;
-    if let Some(kind) = public_key::unsupported_type(&certificate, RSA_SIGNING_BITS_MAX) {
-        return Err(rejection(format!(
+    if let Some(kind) = public_key::unsupported_key_type(&certificate, RSA_SIGNING_BITS_MAX) {
+        return Err(certificate_error(format!(
             "{kind} keys are not supported; use {SUPPORTED_KEYS}"
         )));
     }
     let signer = provider()
         .key_provider
         .load_private_key(private)
-        .map_err(|_| rejection(UNREADABLE_KEY.to_owned()))?;
+        .map_err(|_| certificate_error(UNREADABLE_KEY.to_owned()))?;
     if signer.public_key() != Some(public_key::public_key(&certificate)?) {
         return Err(InconsistentKeys::KeyMismatch.into());
     }

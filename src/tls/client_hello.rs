@@ -4,15 +4,15 @@
 
 const HANDSHAKE_RECORD: u8 = 22;
 const CLIENT_HELLO: u8 = 1;
-const SERVER_NAME: [u8; 2] = [0, 0];
-const HOST_NAME: u8 = 0;
+const SNI_EXTENSION: [u8; 2] = [0, 0];
+const HOST_NAME_TYPE: u8 = 0;
 
 /// Reassembles a ClientHello from its records. The caller bounds the input.
 #[derive(Debug, Default)]
 pub struct HelloReader {
     message: Vec<u8>,
     /// The number of input bytes whose records have been added to `message`.
-    consumed: usize,
+    consumed_bytes: usize,
 }
 
 /// The result of reading a ClientHello.
@@ -30,14 +30,14 @@ impl HelloReader {
     /// Continues parsing. `received` must contain all bytes that the client has sent so far.
     pub fn read(&mut self, received: &[u8]) -> HelloState {
         loop {
-            let mut rest = Input(received.get(self.consumed..).unwrap_or_default());
+            let mut rest = Input(received.get(self.consumed_bytes..).unwrap_or_default());
             if rest.0.first().is_some_and(|kind| *kind != HANDSHAKE_RECORD) {
                 return HelloState::Invalid;
             }
             let Some(fragment) = rest.take(3).and_then(|_| rest.vector(2)) else {
                 return HelloState::Incomplete;
             };
-            self.consumed = received.len() - rest.0.len();
+            self.consumed_bytes = received.len() - rest.0.len();
             self.message.extend_from_slice(fragment.0);
             let mut message = Input(&self.message);
             if message.take(1) != Some(&[CLIENT_HELLO]) {
@@ -58,8 +58,8 @@ fn server_name(mut body: Input<'_>) -> Option<String> {
     }
     let mut extensions = body.vector(2)?;
     let mut all = std::iter::from_fn(|| Some((extensions.take(2)?, extensions.vector(2)?)));
-    let mut names = all.find(|(kind, _)| *kind == SERVER_NAME)?.1.vector(2)?;
-    names.take(1).filter(|kind| *kind == [HOST_NAME])?;
+    let mut names = all.find(|(kind, _)| *kind == SNI_EXTENSION)?.1.vector(2)?;
+    names.take(1).filter(|kind| *kind == [HOST_NAME_TYPE])?;
     let name = std::str::from_utf8(names.vector(2)?.0).ok()?;
     name.bytes()
         .all(|byte| byte.is_ascii_graphic())
@@ -100,8 +100,8 @@ mod tests {
     /// A hello of TLS 1.0 with one CBC cipher suite, in records of `record_bytes`.
     fn hello(name: Option<&str>, record_bytes: usize) -> Vec<u8> {
         let extensions = name.map(|name| {
-            let list = vector(2, &[&[HOST_NAME], &*vector(2, name.as_bytes())].concat());
-            vector(2, &[&[0, 35, 0, 0], &SERVER_NAME[..], &vector(2, &list)].concat())
+            let list = vector(2, &[&[HOST_NAME_TYPE], &*vector(2, name.as_bytes())].concat());
+            vector(2, &[&[0, 35, 0, 0], &SNI_EXTENSION[..], &vector(2, &list)].concat())
         });
         let body = [
             &[3, 1][..],

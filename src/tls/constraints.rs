@@ -6,8 +6,8 @@ use rustls::{CertificateError, Error};
 use x509_cert::der::DateTime;
 use x509_cert::der::asn1::ObjectIdentifier as Oid;
 
-use crate::errors::rejection;
-use crate::x509_fields::{CertFields, DIRECTORY, DNS, EMAIL, Subtree};
+use crate::errors::certificate_error;
+use crate::x509_fields::{CertFields, DIRECTORY_TAG, DNS_TAG, EMAIL_TAG, Subtree};
 
 const COMMON_NAME: Oid = Oid::new_unwrap("2.5.4.3");
 const EMAIL_ADDRESS: Oid = Oid::new_unwrap("1.2.840.113549.1.9.1");
@@ -72,7 +72,7 @@ pub(crate) fn check_chain(
         });
         checked.map_err(|reason| {
             let name = issuer.display_name();
-            rejection(format!("`{name}` cannot issue the peer's certificate: {reason}"))
+            certificate_error(format!("`{name}` cannot issue the peer's certificate: {reason}"))
         })?;
     }
     Ok(())
@@ -89,16 +89,16 @@ pub(crate) fn check_issuer(issuer: &CertFields, purpose: Purpose, now: UnixTime)
     let (start, end) = issuer.validity.clone().into_inner();
     let reason = if !extensions.is_ca.unwrap_or(is_legacy_ca) {
         "it is not marked as a CA (basicConstraints CA:TRUE)"
-    } else if !allows_any(extensions.key_usage, KEY_CERT_SIGN) {
+    } else if !allows_any_usage(extensions.key_usage, KEY_CERT_SIGN) {
         "its keyUsage lacks keyCertSign"
     } else if !has_extended_usage(issuer, purpose) {
         match purpose {
             Purpose::Server => "its extendedKeyUsage lacks serverAuth",
             Purpose::Client => "its extendedKeyUsage lacks clientAuth",
         }
-    } else if extensions.has_unsupported {
+    } else if extensions.has_unsupported_extension {
         "it has an unsupported critical extension"
-    } else if subtrees.any(|subtree| subtree.form == DIRECTORY) {
+    } else if subtrees.any(|subtree| subtree.name_tag == DIRECTORY_TAG) {
         // A limit of rustls.
         "its directoryName constraints are not supported"
     } else if now < start {
@@ -125,10 +125,10 @@ pub(crate) fn check_leaf(
         Err(CertificateError::NotValidYetContext { time, not_before })
     } else if time > not_after {
         Err(CertificateError::ExpiredContext { time, not_after })
-    } else if leaf.extensions.has_unsupported {
+    } else if leaf.extensions.has_unsupported_extension {
         Err(CertificateError::UnhandledCriticalExtension)
-    } else if allows_any(leaf.extensions.key_usage, key_usages)
-        && allows_any(leaf.extensions.netscape_type, netscape_type)
+    } else if allows_any_usage(leaf.extensions.key_usage, key_usages)
+        && allows_any_usage(leaf.extensions.netscape_type, netscape_type)
         && has_extended_usage(leaf, purpose)
     {
         Ok(())
@@ -137,7 +137,7 @@ pub(crate) fn check_leaf(
     }
 }
 
-fn allows_any(bits: Option<u8>, any_of: u8) -> bool {
+fn allows_any_usage(bits: Option<u8>, any_of: u8) -> bool {
     bits.is_none_or(|bits| bits & any_of != 0)
 }
 
@@ -172,11 +172,11 @@ fn permits_common_names(subtrees: &[Subtree], leaf: &CertFields) -> bool {
         })
     };
     let forms = leaf.extensions.san_types.as_ref();
-    forms.is_some_and(|forms| forms.contains(&DNS))
+    forms.is_some_and(|forms| forms.contains(&DNS_TAG))
         || leaf.attributes(COMMON_NAME).is_some_and(|names| {
             names
                 .iter()
-                .all(|name| !is_host(name) || permits(subtrees, DNS, |base| is_within(name, base)))
+                .all(|name| !is_host(name) || permits_name(subtrees, DNS_TAG, |base| is_within(name, base)))
         })
 }
 
@@ -196,15 +196,15 @@ fn permits_emails(subtrees: &[Subtree], certificate: &CertFields) -> bool {
     certificate.attributes(EMAIL_ADDRESS).is_some_and(|addresses| {
         addresses
             .iter()
-            .all(|address| permits(subtrees, EMAIL, |base| is_within(address, base)))
+            .all(|address| permits_name(subtrees, EMAIL_TAG, |base| is_within(address, base)))
     })
 }
 
 /// Whether a name is in no excluded subtree of its form, and in a permitted one if there are any.
-fn permits(subtrees: &[Subtree], form: u32, is_within: impl Fn(&[u8]) -> bool) -> bool {
+fn permits_name(subtrees: &[Subtree], form: u32, is_within: impl Fn(&[u8]) -> bool) -> bool {
     let (permitted, excluded): (Vec<&Subtree>, Vec<&Subtree>) = subtrees
         .iter()
-        .filter(|subtree| subtree.form == form)
+        .filter(|subtree| subtree.name_tag == form)
         .partition(|subtree| subtree.is_permitted);
     let matches = |subtrees: &[&Subtree]| subtrees.iter().any(|subtree| is_within(&subtree.base));
     (permitted.is_empty() || matches(&permitted)) && !matches(&excluded)

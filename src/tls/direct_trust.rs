@@ -11,7 +11,7 @@ use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::{Decode as _, Encode as _};
 
 use crate::constraints::check_chain;
-use crate::errors::rejection;
+use crate::errors::certificate_error;
 use crate::provider;
 use crate::public_key::{self, Certificate};
 use crate::trust_anchors::{Anchor, PeerRole};
@@ -44,7 +44,7 @@ pub(crate) fn verify_fallback(
             .filter(|anchor| anchor.fields.subject == leaf.issuer && has_signed(anchor, &parsed, der));
         let results = issuers.map(|issuer| check_chain(&leaf, &[&issuer.fields], role.purpose(), now));
         results.reduce(Result::or).unwrap_or_else(|| {
-            Err(rejection(format!(
+            Err(certificate_error(format!(
                 "the peer's certificate {form}, so the configured CA file must contain the certificate itself if it is \
                  self-signed, or else its direct issuer, without name constraints and with a supported signature algorithm"
             )))
@@ -69,7 +69,7 @@ fn is_name_mismatch(error: &Error) -> bool {
 
 fn missing_san_error() -> Error {
     let text = "the server's certificate has no subjectAltName, and its common name is not used; reissue it with a subjectAltName";
-    rejection(text.to_owned())
+    certificate_error(text.to_owned())
 }
 
 /// Whether `anchor` has signed `leaf`, whose encoding is `der`. Name constraints on alternative names are not evaluated here, so
@@ -108,7 +108,7 @@ fn check_common_name(leaf: &Certificate, name: &ServerName<'_>) -> Result<(), Er
         _ => common.eq_ignore_ascii_case(&host),
     };
     if !is_match {
-        return Err(rejection(format!(
+        return Err(certificate_error(format!(
             "the server's certificate is for the common name {common:?}, not for {host:?}"
         )));
     }

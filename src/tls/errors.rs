@@ -7,7 +7,7 @@ use rustls::{AlertDescription, CertificateError, Error};
 pub(crate) const SUPPORTED_KEYS: &str = "RSA with 2048, 3072 or 4096 bits, ECDSA P-256 or P-384, or Ed25519";
 
 /// Creates a certificate error whose `text` [`explain`] returns unchanged.
-pub(crate) fn rejection(text: String) -> Error {
+pub(crate) fn certificate_error(text: String) -> Error {
     let error: Box<dyn std::error::Error + Send + Sync> = text.into();
     CertificateError::Other(rustls::OtherError(error.into())).into()
 }
@@ -26,11 +26,11 @@ pub(crate) fn from_webpki(error: webpki::Error) -> Error {
         Webpki::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
         Webpki::UnsupportedSignatureAlgorithmContext(_)
         | Webpki::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
-            return rejection(format!(
+            return certificate_error(format!(
                 "a certificate is signed with an unsupported algorithm, such as SHA-1 or ECDSA P-521; use a CA with {SUPPORTED_KEYS}"
             ));
         }
-        other => return rejection(format!("invalid peer certificate: {other}")),
+        other => return certificate_error(format!("invalid peer certificate: {other}")),
     })
 }
 

@@ -17,7 +17,7 @@ const P384: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.34");
 const P521: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.35");
 
 /// The first byte of an uncompressed curve point (SEC 1, section 2.3.3).
-const UNCOMPRESSED: u8 = 4;
+const UNCOMPRESSED_POINT: u8 = 4;
 
 /// The largest RSA key size with which ring can verify signatures.
 const RSA_VERIFIED_BITS_MAX: usize = 8192;
@@ -37,10 +37,10 @@ pub(crate) fn public_key(certificate: &Certificate) -> Result<SubjectPublicKeyIn
 /// Names the key type of a certificate if Weir cannot verify its signatures, as in "ECDSA P-521".
 #[must_use]
 pub fn unsupported_key(certificate: &CertificateDer<'_>) -> Option<String> {
-    unsupported_type(&parse(certificate).ok()?, RSA_VERIFIED_BITS_MAX)
+    unsupported_key_type(&parse(certificate).ok()?, RSA_VERIFIED_BITS_MAX)
 }
 
-pub(crate) fn unsupported_type(certificate: &Certificate, rsa_bits_max: usize) -> Option<String> {
+pub(crate) fn unsupported_key_type(certificate: &Certificate, rsa_bits_max: usize) -> Option<String> {
     let key = certificate.tbs_certificate().subject_public_key_info();
     let curve = || {
         key.algorithm
@@ -54,7 +54,7 @@ pub(crate) fn unsupported_type(certificate: &Certificate, rsa_bits_max: usize) -
         ED448 => Some("Ed448".to_owned()),
         RSA_PSS => Some("RSA-PSS".to_owned()),
         ECDSA => match curve() {
-            Some(P256 | P384) if key.subject_public_key.raw_bytes().first() != Some(&UNCOMPRESSED) => {
+            Some(P256 | P384) if key.subject_public_key.raw_bytes().first() != Some(&UNCOMPRESSED_POINT) => {
                 Some("compressed ECDSA".to_owned())
             }
             Some(P256 | P384) => None,

@@ -12,7 +12,7 @@ use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 
 use crate::constraints::{Purpose, check_chain};
-use crate::errors::{from_webpki, rejection};
+use crate::errors::{from_webpki, certificate_error};
 use crate::x509_fields::CertFields;
 use crate::{direct_trust, provider};
 
@@ -75,7 +75,7 @@ impl Anchors {
             }
         }
         if anchors.is_empty() {
-            return Err(rejection("no valid CA certificate found".to_owned()));
+            return Err(certificate_error("no valid CA certificate found".to_owned()));
         }
         Ok(Self {
             store,

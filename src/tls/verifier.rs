@@ -27,7 +27,7 @@ impl ServerVerifier {
     ///
     /// # Errors
     /// None of them is usable.
-    pub fn private(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
+    pub fn from_ca_file(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
         Ok(Self(Some(Anchors::new(certificates, AnchorSource::CaFile)?)))
     }
 
@@ -35,7 +35,7 @@ impl ServerVerifier {
     ///
     /// # Errors
     /// None of them is usable.
-    pub fn public(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
+    pub fn from_system_cas(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
         Ok(Self(Some(Anchors::new(certificates, AnchorSource::System)?)))
     }
 

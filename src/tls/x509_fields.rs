@@ -33,9 +33,9 @@ const IGNORED_EXTENSIONS: [Oid; 8] = [
 ];
 
 /// The tags of name forms (RFC 5280 §4.2.1.6).
-pub(crate) const EMAIL: u32 = 1;
-pub(crate) const DNS: u32 = 2;
-pub(crate) const DIRECTORY: u32 = 4;
+pub(crate) const EMAIL_TAG: u32 = 1;
+pub(crate) const DNS_TAG: u32 = 2;
+pub(crate) const DIRECTORY_TAG: u32 = 4;
 
 /// The fields of one certificate. `None` stands for an absent extension.
 #[derive(Debug)]
@@ -62,14 +62,14 @@ pub(crate) struct Extensions {
     pub(crate) san_types: Option<Vec<u32>>,
     pub(crate) name_constraints: Option<Vec<Subtree>>,
     /// Whether there is an unknown critical extension, or that of a proxy certificate (RFC 3820).
-    pub(crate) has_unsupported: bool,
+    pub(crate) has_unsupported_extension: bool,
 }
 
 /// One name constraint (RFC 5280 §4.2.1.10).
 #[derive(Debug)]
 pub(crate) struct Subtree {
     pub(crate) is_permitted: bool,
-    pub(crate) form: u32,
+    pub(crate) name_tag: u32,
     pub(crate) base: Vec<u8>,
 }
 
@@ -135,7 +135,7 @@ impl Extensions {
         let bits = || Some(value()?.value().get(1).copied().unwrap_or(0));
         if is(&BASIC_CONSTRAINTS) {
             let parts = elements(value()?)?;
-            self.is_ca = Some(has_true(&parts));
+            self.is_ca = Some(has_true_boolean(&parts));
             let length = parts.iter().find(|part| part.tag() == Tag::Integer);
             self.path_length_max = length.map(|length| length.decode_as::<u64>()).transpose().ok()?;
         } else if is(&KEY_USAGE) {
@@ -150,8 +150,8 @@ impl Extensions {
         } else if is(&NAME_CONSTRAINTS) {
             self.name_constraints = Some(subtrees(value()?)?);
         } else {
-            self.has_unsupported |=
-                is(&PROXY_CERTIFICATE) || has_true(&parts) && !IGNORED_EXTENSIONS.iter().any(is);
+            self.has_unsupported_extension |=
+                is(&PROXY_CERTIFICATE) || has_true_boolean(&parts) && !IGNORED_EXTENSIONS.iter().any(is);
         }
         Some(())
     }
@@ -164,7 +164,7 @@ fn subtrees(constraints: AnyRef<'_>) -> Option<Vec<Subtree>> {
             let base = *elements(subtree)?.first()?;
             subtrees.push(Subtree {
                 is_permitted: tag_number(list) == 0,
-                form: tag_number(base),
+                name_tag: tag_number(base),
                 base: base.value().to_vec(),
             });
         }
@@ -185,7 +185,7 @@ fn tag_number(value: AnyRef<'_>) -> u32 {
     value.tag().number().value()
 }
 
-fn has_true(parts: &[AnyRef<'_>]) -> bool {
+fn has_true_boolean(parts: &[AnyRef<'_>]) -> bool {
     parts
         .iter()
         .any(|part| part.tag() == Tag::Boolean && part.value() != [0])

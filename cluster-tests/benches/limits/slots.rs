@@ -6,8 +6,8 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use cluster_tests::clients::probes::{take_exactly, take_slots};
-use cluster_tests::clients::raw_connection::{RawConnection, WEBSOCKET};
+use cluster_tests::clients::probes::{take_exact_slots, take_slots};
+use cluster_tests::clients::raw_connection::{RawConnection, WEBSOCKET_HEADERS};
 use cluster_tests::upstream::DELAY_HEADER;
 use cluster_tests::{Cluster, DEADLINE, wait_until, while_progressing};
 use futures_util::future::join_all;
@@ -49,7 +49,7 @@ pub(crate) async fn crashes(cluster: &mut Cluster) -> Column {
     for (name, victim) in [("newest", cluster.nodes.len() - 1), ("oldest", 0)] {
         let (identity, mut others) = (format!("crash-{name}"), cluster.addresses());
         let holder = [others.remove(victim)];
-        let take_all = async || take_exactly(&holder, "slots", &identity, SLOTS).await;
+        let take_all = async || take_exact_slots(&holder, "slots", &identity, SLOTS).await;
         let _held = wait_until("one node holds all slots", DEADLINE, take_all).await;
         let (killed, mut taken) = (Instant::now(), Vec::new());
         cluster.nodes[victim].kill();
@@ -130,7 +130,7 @@ async fn call(nodes: Vec<SocketAddr>, progress: Arc<Progress>, mut rng: StdRng) 
         while sent.fetch_add(1, Relaxed) < REQUESTS {
             let (route, identity) = KEYS[rng.random_range(0..KEYS.len())];
             let headers = if rng.random_bool(UPGRADING) {
-                WEBSOCKET.to_owned()
+                WEBSOCKET_HEADERS.to_owned()
             } else {
                 format!("{DELAY_HEADER}: {}\r\n", rng.random_range(0..20))
             };

@@ -54,7 +54,7 @@ impl Contestant {
         }
         let limited = limited.start().await;
         if mode == "bounded" {
-            limited.shared_window(window, 3).await;
+            limited.await_window_shares(window, 3).await;
         }
         Ok(Self::Weir(Box::new(Weir { limited, unlimited })))
     }

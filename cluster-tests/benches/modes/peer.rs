@@ -33,7 +33,7 @@ impl Peers {
             processes: Vec::new(),
         };
         for _ in 0..count {
-            let mut command = Command::new(binary::weir());
+            let mut command = Command::new(binary::weir_path());
             command.args(["reference", "--upstream", &upstream.to_string()]);
             if let Some((port, limit, window)) = counter {
                 command.args(["--redis", &format!("127.0.0.1:{port}")]);

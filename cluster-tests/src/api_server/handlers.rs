@@ -9,8 +9,8 @@ use hyper::body::{Frame, Incoming};
 use serde_json::{Value, json};
 
 use super::resource::Name;
-use crate::api_server::responses::{ApiResponse, code, is_selected, json_response, representation, text};
-use crate::api_server::store::{Call, Fault};
+use crate::api_server::responses::{ApiResponse, code, is_selected, json_response, object_or_metadata, text};
+use crate::api_server::store::{ApiCall, Fault};
 use crate::api_server::watch::Watch;
 use crate::api_server::{Server, resource};
 
@@ -24,8 +24,8 @@ impl Server {
             .unwrap_or_default();
         let segments: Vec<&str> = parts.uri.path().split('/').skip(1).collect();
         let (group_version, rest) = match segments[..] {
-            ["apis"] => return self.groups(),
-            ["apis", group, version] => return self.resources(&format!("{group}/{version}")),
+            ["apis"] => return self.list_groups(),
+            ["apis", group, version] => return self.list_resources(&format!("{group}/{version}")),
             ["apis", group, version, ref rest @ ..] => (format!("{group}/{version}"), rest),
             ["api", version, ref rest @ ..] => (version.to_owned(), rest),
             _ => return code(StatusCode::NOT_FOUND),
@@ -35,7 +35,7 @@ impl Server {
             rest => ("", rest),
         };
         let query = parts.uri.query().unwrap_or_default();
-        let call = Call {
+        let call = ApiCall {
             method: parts.method.clone(),
             is_metadata_only: parts
                 .headers
@@ -82,7 +82,7 @@ impl Server {
         response
     }
 
-    fn groups(&self) -> ApiResponse {
+    fn list_groups(&self) -> ApiResponse {
         let served = self.served_resources();
         let groups = served.iter().filter_map(|(group_version, _)| {
             let (group, _) = group_version.split_once('/')?;
@@ -94,7 +94,7 @@ impl Server {
         )
     }
 
-    fn resources(&self, group_version: &str) -> ApiResponse {
+    fn list_resources(&self, group_version: &str) -> ApiResponse {
         let served = self.served_resources();
         let resources = served.iter().filter(|(of, _)| of == group_version);
         let resources: Vec<_> = resources.map(|(_, plural)| json!({"name": plural})).collect();
@@ -127,21 +127,21 @@ impl Server {
             .collect()
     }
 
-    fn list(&self, call: &Call, namespace: &str, group_version: &str) -> ApiResponse {
+    fn list(&self, call: &ApiCall, namespace: &str, group_version: &str) -> ApiResponse {
         let mut store = self.store();
         let (revision, mut rest) = match call.query.get("continue") {
             Some(_) if store.faults.get(&call.plural) == Some(&Fault::ExpiredPages) => {
                 store.record_fault(&call.plural);
                 return code(StatusCode::GONE);
             }
-            Some(token) => store.pages.remove(token).expect("each page is asked for once"),
+            Some(token) => store.list_pages.remove(token).expect("each page is asked for once"),
             None => {
                 let objects = store.objects.iter();
                 let objects = objects.filter(|((plural, _), object)| {
                     *plural == call.plural && is_selected(call, namespace, object)
                 });
                 let objects = objects.map(|(_, object)| {
-                    let mut object = representation(call, object);
+                    let mut object = object_or_metadata(call, object);
                     // Lists of built-in resources omit `kind` and `apiVersion` from their items.
                     if !group_version.contains("gateway") {
                         let object = object.as_object_mut().unwrap();
@@ -161,7 +161,7 @@ impl Server {
         if !next.is_empty() {
             let token = format!("page {}", store.calls.len());
             metadata["continue"] = json!(token);
-            store.pages.insert(token, (revision, next));
+            store.list_pages.insert(token, (revision, next));
         }
         json_response(
             StatusCode::OK,
@@ -169,7 +169,7 @@ impl Server {
         )
     }
 
-    fn watch(&self, call: &Call, namespace: &str) -> ApiResponse {
+    fn watch(&self, call: &ApiCall, namespace: &str) -> ApiResponse {
         let watch = Watch {
             server: self.clone(),
             call: call.clone(),
@@ -177,7 +177,7 @@ impl Server {
             sent_revision: call.query["resourceVersion"].parse().unwrap(),
             scanned_revision: 0,
             revisions: self.state.revision.subscribe(),
-            end: None,
+            termination: None,
         };
         let lines = stream::unfold(watch, |mut watch| async {
             let frame = watch.next().await?;
@@ -188,7 +188,7 @@ impl Server {
 
     fn handle_object(
         &self,
-        call: &Call,
+        call: &ApiCall,
         subresource: Option<&str>,
         body: &Bytes,
         namespace: &str,

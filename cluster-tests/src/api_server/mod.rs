@@ -22,4 +22,4 @@ mod watch;
 
 pub use resource::Name;
 pub use server::{Server, kubeconfig};
-pub use store::{Call, Fault};
+pub use store::{ApiCall, Fault};

@@ -1,7 +1,7 @@
 //! The resources that the API server serves. They are listed here, not taken from Weir, so that a wrong name in Weir fails a test.
 
-const GATEWAY_API: &str = "gateway.networking.k8s.io";
-const KONG: &str = "configuration.konghq.com";
+const GATEWAY_API_GROUP: &str = "gateway.networking.k8s.io";
+const KONG_GROUP: &str = "configuration.konghq.com";
 
 /// A Kubernetes resource type and the kind of its objects.
 #[derive(Clone, Copy, Debug)]
@@ -23,18 +23,18 @@ pub(super) const RESOURCES: [Resource; 19] = [
     namespaced("EndpointSlice", "discovery.k8s.io", "v1", "endpointslices"),
     cluster_scoped("IngressClass", "networking.k8s.io", "v1", "ingressclasses"),
     namespaced("Ingress", "networking.k8s.io", "v1", "ingresses"),
-    cluster_scoped("GatewayClass", GATEWAY_API, "v1", "gatewayclasses"),
-    namespaced("Gateway", GATEWAY_API, "v1", "gateways"),
-    namespaced("ListenerSet", GATEWAY_API, "v1", "listenersets"),
-    namespaced("HTTPRoute", GATEWAY_API, "v1", "httproutes"),
-    namespaced("GRPCRoute", GATEWAY_API, "v1", "grpcroutes"),
-    namespaced("ReferenceGrant", GATEWAY_API, "v1beta1", "referencegrants"),
-    namespaced("BackendTLSPolicy", GATEWAY_API, "v1", "backendtlspolicies"),
+    cluster_scoped("GatewayClass", GATEWAY_API_GROUP, "v1", "gatewayclasses"),
+    namespaced("Gateway", GATEWAY_API_GROUP, "v1", "gateways"),
+    namespaced("ListenerSet", GATEWAY_API_GROUP, "v1", "listenersets"),
+    namespaced("HTTPRoute", GATEWAY_API_GROUP, "v1", "httproutes"),
+    namespaced("GRPCRoute", GATEWAY_API_GROUP, "v1", "grpcroutes"),
+    namespaced("ReferenceGrant", GATEWAY_API_GROUP, "v1beta1", "referencegrants"),
+    namespaced("BackendTLSPolicy", GATEWAY_API_GROUP, "v1", "backendtlspolicies"),
     namespaced("LimitPolicy", "weir-gateway.github.io", "v1alpha1", "limitpolicies"),
-    namespaced("KongPlugin", KONG, "v1", "kongplugins"),
-    cluster_scoped("KongClusterPlugin", KONG, "v1", "kongclusterplugins"),
-    namespaced("KongConsumer", KONG, "v1", "kongconsumers"),
-    namespaced("KongConsumerGroup", KONG, "v1beta1", "kongconsumergroups"),
+    namespaced("KongPlugin", KONG_GROUP, "v1", "kongplugins"),
+    cluster_scoped("KongClusterPlugin", KONG_GROUP, "v1", "kongclusterplugins"),
+    namespaced("KongConsumer", KONG_GROUP, "v1", "kongconsumers"),
+    namespaced("KongConsumerGroup", KONG_GROUP, "v1beta1", "kongconsumergroups"),
 ];
 
 const fn namespaced(

@@ -6,13 +6,13 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full};
 use serde_json::{Value, json};
 
-use crate::api_server::store::Call;
+use crate::api_server::store::ApiCall;
 
 type Body = UnsyncBoxBody<Bytes, &'static str>;
 
 pub(super) type ApiResponse = Response<Body>;
 
-pub(super) fn is_selected(call: &Call, namespace: &str, object: &Value) -> bool {
+pub(super) fn is_selected(call: &ApiCall, namespace: &str, object: &Value) -> bool {
     let selector = call
         .query
         .get("fieldSelector")
@@ -26,14 +26,14 @@ pub(super) fn is_selected(call: &Call, namespace: &str, object: &Value) -> bool 
 }
 
 /// Returns `object`, or only its metadata if `call` requests that.
-pub(super) fn representation(call: &Call, object: &Value) -> Value {
+pub(super) fn object_or_metadata(call: &ApiCall, object: &Value) -> Value {
     if call.is_metadata_only {
         return json!({"kind": "PartialObjectMetadata", "metadata": object["metadata"]});
     }
     object.clone()
 }
 
-pub(super) fn line(r#type: &str, object: &Value) -> Bytes {
+pub(super) fn event_line(r#type: &str, object: &Value) -> Bytes {
     format!("{}\n", json!({"type": r#type, "object": object})).into()
 }
 

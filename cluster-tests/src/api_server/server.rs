@@ -16,7 +16,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::resource::Name;
 use crate::api_server::resource;
-use crate::api_server::store::{Call, Fault, Store};
+use crate::api_server::store::{ApiCall, Fault, Store};
 
 /// A handle to a fake Kubernetes API server. Clones share the same server.
 #[derive(Clone)]
@@ -155,7 +155,7 @@ impl Server {
     pub fn compact(&self) {
         let mut store = self.store();
         store.revision += 1;
-        store.compacted = store.revision;
+        store.compacted_revision = store.revision;
         store.events.clear();
     }
 
@@ -222,7 +222,7 @@ impl Server {
     }
 
     /// Returns all resource requests received so far.
-    pub fn calls(&self) -> Vec<Call> {
+    pub fn calls(&self) -> Vec<ApiCall> {
         self.store().calls.clone()
     }
 }

@@ -23,7 +23,7 @@ pub enum Fault {
     /// Each watch ends in the middle of its next event.
     TruncatedWatch,
     /// Each watch ends after its next event.
-    ShortWatch,
+    SingleEventWatch,
     /// Watches stay open but send nothing.
     SilentWatch,
     /// Another client modifies the object just before the next status write, which fails with 409.
@@ -36,12 +36,12 @@ pub(super) struct Store {
     pub(super) objects: BTreeMap<(String, Name), Value>,
     pub(super) events: Vec<Event>,
     /// The revision up to which events have been discarded.
-    pub(super) compacted: u64,
-    pub(super) pages: BTreeMap<String, (u64, Vec<Value>)>,
+    pub(super) compacted_revision: u64,
+    pub(super) list_pages: BTreeMap<String, (u64, Vec<Value>)>,
     pub(super) faults: BTreeMap<String, Fault>,
     /// The number of times that a fault was triggered, by plural resource name.
     pub(super) fault_counts: BTreeMap<String, usize>,
-    pub(super) calls: Vec<Call>,
+    pub(super) calls: Vec<ApiCall>,
     pub(super) write_fault: Option<u16>,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct Event {
 
 /// A request that the API server received.
 #[derive(Clone, Debug)]
-pub struct Call {
+pub struct ApiCall {
     /// The HTTP method.
     pub method: Method,
     /// The plural name of the requested resource.

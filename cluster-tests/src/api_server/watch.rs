@@ -8,8 +8,8 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::api_server::Server;
-use crate::api_server::responses::{is_selected, line, representation};
-use crate::api_server::store::{Call, Fault};
+use crate::api_server::responses::{is_selected, event_line, object_or_metadata};
+use crate::api_server::store::{ApiCall, Fault};
 
 /// The idle time after which a watch sends a bookmark.
 const BOOKMARK_INTERVAL: Duration = Duration::from_millis(50);
@@ -17,7 +17,7 @@ const BOOKMARK_INTERVAL: Duration = Duration::from_millis(50);
 /// The state of one watch request.
 pub(super) struct Watch {
     pub(super) server: Server,
-    pub(super) call: Call,
+    pub(super) call: ApiCall,
     pub(super) namespace: String,
     /// The revision up to which events have been sent to the client.
     pub(super) sent_revision: u64,
@@ -25,13 +25,13 @@ pub(super) struct Watch {
     pub(super) scanned_revision: u64,
     pub(super) revisions: watch::Receiver<u64>,
     /// Set after the last line: `Some(None)` ends the response, and `Some(Some(error))` breaks the connection.
-    pub(super) end: Option<Option<&'static str>>,
+    pub(super) termination: Option<Option<&'static str>>,
 }
 
 impl Watch {
     pub(super) async fn next(&mut self) -> Option<Result<Bytes, &'static str>> {
         loop {
-            if let Some(end) = self.end {
+            if let Some(end) = self.termination {
                 return end.map(Err);
             }
             // Changes after this point trigger a new notification.
@@ -58,11 +58,11 @@ impl Watch {
             store.record_fault(plural);
             return None;
         }
-        if self.sent_revision < store.compacted {
+        if self.sent_revision < store.compacted_revision {
             store.record_fault(plural);
-            self.end = Some(None);
+            self.termination = Some(None);
             let status = json!({"kind": "Status", "code": 410, "reason": "Expired", "message": "too old resource version"});
-            return Some(line("ERROR", &status));
+            return Some(event_line("ERROR", &status));
         }
         // Skip the scanned events, so that thousands of events of other kinds are each examined only once.
         let seen = self.sent_revision.max(self.scanned_revision);
@@ -77,20 +77,20 @@ impl Watch {
             }
             self.sent_revision = store.revision;
             let bookmark = json!({"metadata": {"resourceVersion": store.revision.to_string()}});
-            return Some(line("BOOKMARK", &bookmark));
+            return Some(event_line("BOOKMARK", &bookmark));
         };
         self.sent_revision = event.revision;
-        let line = line(event.r#type, &representation(&self.call, &event.object));
+        let line = event_line(event.r#type, &object_or_metadata(&self.call, &event.object));
         match fault {
             Some(Fault::TruncatedWatch) => {
                 store.record_fault(plural);
                 // Alternate between ending the response normally and breaking the connection.
-                self.end = Some((store.fault_counts[plural].is_multiple_of(2)).then_some("cut"));
+                self.termination = Some((store.fault_counts[plural].is_multiple_of(2)).then_some("cut"));
                 Some(line.slice(..line.len() / 2))
             }
-            Some(Fault::ShortWatch) => {
+            Some(Fault::SingleEventWatch) => {
                 store.record_fault(plural);
-                self.end = Some(None);
+                self.termination = Some(None);
                 Some(line)
             }
             _ => Some(line),

@@ -33,7 +33,7 @@ pub struct FailoverClient {
     nodes: Vec<NodeAddresses>,
     next_node: usize,
     /// The number of responses, by node ID and by whether the request was admitted.
-    responses: BTreeMap<(String, bool), u64>,
+    response_counts: BTreeMap<(String, bool), u64>,
     /// The number of times that a node was not ready or its connection broke.
     failovers: u64,
 }
@@ -47,15 +47,15 @@ impl FailoverClient {
             client: Client::new(identity),
             nodes: nodes.iter().map(NodeAddresses::new).collect(),
             next_node: 0,
-            responses: BTreeMap::new(),
+            response_counts: BTreeMap::new(),
             failovers: 0,
         }
     }
 
     /// Returns the number of responses, by node ID and by whether the request was admitted.
     #[must_use]
-    pub fn responses(&self) -> &BTreeMap<(String, bool), u64> {
-        &self.responses
+    pub fn response_counts(&self) -> &BTreeMap<(String, bool), u64> {
+        &self.response_counts
     }
 
     /// Returns the number of times that a node was not ready or its connection broke.
@@ -69,7 +69,7 @@ impl FailoverClient {
     ///
     /// # Panics
     /// No node accepts a request, a response is neither 200 nor 429, or an admitted request got no response.
-    pub async fn call_until_denied(
+    pub async fn send_until_denied(
         &mut self,
         denying_nodes: usize,
         upstream: &Upstream,
@@ -77,14 +77,14 @@ impl FailoverClient {
         replicated: &watch::Sender<u64>,
     ) {
         let denials = |caller: &Self| {
-            let denied = caller.responses.iter().filter(|((_, admitted), _)| !admitted);
+            let denied = caller.response_counts.iter().filter(|((_, admitted), _)| !admitted);
             denied.filter(|(_, count)| **count >= 3).count()
         };
         while denials(self) < denying_nodes {
             let admitted = self.admitted();
             let more = allowance.wait_for(|allowed| *allowed > admitted).await;
             drop(more.expect("the sender outlives the calls"));
-            self.call().await;
+            self.send_one().await;
             assert_eq!(
                 self.admitted(),
                 upstream.count(self.client.identity()),
@@ -96,7 +96,7 @@ impl FailoverClient {
     }
 
     /// Sends one request to the next ready node, which must respond with 200 or 429.
-    async fn call(&mut self) {
+    async fn send_one(&mut self) {
         for _ in 0..self.nodes.len() * 2 {
             let node = self.nodes[self.next_node % self.nodes.len()];
             self.next_node += 1;
@@ -112,7 +112,7 @@ impl FailoverClient {
                         StatusCode::TOO_MANY_REQUESTS => false,
                         other => panic!("node {id} answered {other}"),
                     };
-                    *self.responses.entry((id, admitted)).or_default() += 1;
+                    *self.response_counts.entry((id, admitted)).or_default() += 1;
                     return;
                 }
                 Err(_) => self.failovers += 1,
@@ -124,7 +124,7 @@ impl FailoverClient {
     /// Returns the number of admitted requests.
     #[must_use]
     pub fn admitted(&self) -> u64 {
-        let admitted = self.responses.iter().filter(|((_, admitted), _)| *admitted);
+        let admitted = self.response_counts.iter().filter(|((_, admitted), _)| *admitted);
         admitted.map(|(_, count)| count).sum()
     }
 

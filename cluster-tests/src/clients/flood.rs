@@ -11,7 +11,7 @@ use super::tally::Tally;
 use crate::host::clock::Window;
 
 /// A client stops this many milliseconds before the window ends, so that its last request still counts in that window.
-const END_MARGIN_MS: u64 = 250;
+const WINDOW_END_MARGIN_MS: u64 = 250;
 
 /// Requests of one identity over many connections, all within one window.
 #[derive(Clone, Debug)]
@@ -88,7 +88,7 @@ async fn send(
     window.await_start().await;
     let mut send_at = Instant::now();
     for _ in 0..requests {
-        if window.remaining_ms() <= END_MARGIN_MS {
+        if window.remaining_ms() <= WINDOW_END_MARGIN_MS {
             break;
         }
         match client.try_get(address).await {

@@ -21,7 +21,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A load balancer in front of a set of nodes. Dropping it stops its readiness probes.
 #[derive(Debug)]
-pub struct Service {
+pub struct LoadBalancer {
     endpoints: Arc<Endpoints>,
     _probes: JoinSet<()>,
 }
@@ -43,7 +43,7 @@ struct Endpoint {
 impl Endpoints {
     /// Creates endpoints for `addresses` that are always ready.
     #[must_use]
-    pub fn fixed(addresses: &[SocketAddr]) -> Arc<Self> {
+    pub fn always_ready(addresses: &[SocketAddr]) -> Arc<Self> {
         let endpoint = |address: &SocketAddr| Endpoint {
             listen: *address,
             admin: *address,
@@ -56,7 +56,7 @@ impl Endpoints {
     }
 }
 
-impl Service {
+impl LoadBalancer {
     /// Creates a service in front of `nodes`. Nodes that have been started are initially ready.
     #[must_use]
     pub fn new(nodes: &[Node]) -> Self {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use tokio::time::timeout;
 
-use super::raw_connection::{RawConnection, WEBSOCKET};
+use super::raw_connection::{RawConnection, WEBSOCKET_HEADERS};
 use crate::DEADLINE;
 
 /// The YAML fields of a rule for [`ban`]. Only a ban denies a request without a cost, so [`is_banned`] cannot cause a ban.
@@ -14,12 +14,12 @@ pub const BAN_RULE: &str =
 /// Returns a configuration with a route and a per-client rule for each pair of a name and extra YAML fields.
 #[must_use]
 pub fn configuration(rules: &[(&str, &str)]) -> String {
-    let (routes, rules): (String, String) = rules.iter().map(|(name, keys)| yaml(name, keys)).unzip();
+    let (routes, rules): (String, String) = rules.iter().map(|(name, keys)| route_and_rule_yaml(name, keys)).unzip();
     format!("routes:\n{routes}rules:\n{rules}")
 }
 
 /// Returns the YAML list items for the route `/name` and for its rule.
-pub(crate) fn yaml(name: &str, keys: &str) -> (String, String) {
+pub(crate) fn route_and_rule_yaml(name: &str, keys: &str) -> (String, String) {
     (
         format!("- {{name: {name}, path_prefix: /{name}, upstream: default}}\n"),
         format!("- {{name: {name}, by: 'header:x-client', route: {name}, {keys}}}\n"),
@@ -58,7 +58,7 @@ pub async fn take_slots(
 ) -> Result<Vec<RawConnection>, String> {
     let mut sockets = Vec::new();
     for &node in nodes.iter().cycle().take(attempts) {
-        match request(node, route, identity, WEBSOCKET).await? {
+        match request(node, route, identity, WEBSOCKET_HEADERS).await? {
             (101, socket) => sockets.push(socket),
             (429, _) => {}
             (status, _) => return Err(format!("/{route} at {node}: status {status}")),
@@ -71,7 +71,7 @@ pub async fn take_slots(
 ///
 /// # Errors
 /// There are more or fewer.
-pub async fn take_exactly(
+pub async fn take_exact_slots(
     nodes: &[SocketAddr],
     route: &str,
     identity: &str,
@@ -111,7 +111,7 @@ pub async fn is_banned(node: SocketAddr, route: &str, identity: &str) -> Result<
 ///
 /// # Errors
 /// One of them admits it.
-pub async fn banned_on_all(nodes: &[SocketAddr], route: &str, identity: &str) -> Result<(), String> {
+pub async fn check_banned_on_all(nodes: &[SocketAddr], route: &str, identity: &str) -> Result<(), String> {
     for &node in nodes {
         if !is_banned(node, route, identity).await? {
             return Err(format!("{node} admits {identity}"));

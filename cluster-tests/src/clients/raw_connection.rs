@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use crate::http_client::CLIENT_HEADER;
 
 /// The header lines of a WebSocket handshake.
-pub const WEBSOCKET: &str = "connection: upgrade\r\nupgrade: websocket\r\n";
+pub const WEBSOCKET_HEADERS: &str = "connection: upgrade\r\nupgrade: websocket\r\n";
 
 /// A minimal HTTP/1.1 client connection. Dropping it disconnects.
 #[derive(Debug)]
@@ -41,12 +41,12 @@ impl RawConnection {
     ///
     /// # Errors
     /// The connection is broken, or the response is malformed.
-    pub async fn status(&mut self) -> io::Result<u16> {
-        let line = self.line().await?;
+    pub async fn read_status(&mut self) -> io::Result<u16> {
+        let line = self.read_line().await?;
         let status = line.split(' ').nth(1).unwrap_or_default();
         let status = status.parse().map_err(io::Error::other)?;
         let mut length = 0;
-        while let Some((name, value)) = self.line().await?.split_once(':') {
+        while let Some((name, value)) = self.read_line().await?.split_once(':') {
             if name.eq_ignore_ascii_case("content-length") {
                 length = value.trim().parse().map_err(io::Error::other)?;
             }
@@ -61,10 +61,10 @@ impl RawConnection {
     /// The connection is broken, or the response is malformed.
     pub async fn get(&mut self, route: &str, identity: &str, headers: &str) -> io::Result<u16> {
         self.send(route, identity, headers).await?;
-        self.status().await
+        self.read_status().await
     }
 
-    async fn line(&mut self) -> io::Result<String> {
+    async fn read_line(&mut self) -> io::Result<String> {
         let mut line = String::new();
         match self.0.read_line(&mut line).await? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),

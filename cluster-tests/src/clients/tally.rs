@@ -22,7 +22,7 @@ pub struct WindowCount {
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
     windows: BTreeMap<u64, WindowCount>,
-    unexpected: Vec<StatusCode>,
+    unexpected_statuses: Vec<StatusCode>,
     unanswered: u64,
 }
 
@@ -33,7 +33,7 @@ impl Tally {
     /// A 200 or 429 response reports no window, because the node runs without `--debug-headers`.
     pub fn record(&mut self, response: &HttpResponse) {
         if !matches!(response.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS) {
-            self.unexpected.push(response.status);
+            self.unexpected_statuses.push(response.status);
             return;
         }
         let window = response.window().expect("a limited response names its window");
@@ -56,7 +56,7 @@ impl Tally {
             let sum = self.windows.entry(window).or_default();
             *sum = [*sum, count].into_iter().sum();
         }
-        self.unexpected.extend(other.unexpected);
+        self.unexpected_statuses.extend(other.unexpected_statuses);
         self.unanswered += other.unanswered;
     }
 
@@ -74,8 +74,8 @@ impl Tally {
 
     /// Returns the statuses that were neither 200 nor 429.
     #[must_use]
-    pub fn unexpected(&self) -> &[StatusCode] {
-        &self.unexpected
+    pub fn unexpected_statuses(&self) -> &[StatusCode] {
+        &self.unexpected_statuses
     }
 
     /// Returns the number of admitted requests in the only window of this tally.
@@ -98,9 +98,9 @@ impl Tally {
 
     fn single_window(&self) -> WindowCount {
         assert!(
-            self.unexpected.is_empty(),
+            self.unexpected_statuses.is_empty(),
             "unexpected statuses: {:?}",
-            self.unexpected
+            self.unexpected_statuses
         );
         assert_eq!(
             self.windows.len(),

@@ -20,11 +20,11 @@ use super::load_balancer::Endpoints;
 use crate::http_client::CLIENT_HEADER;
 
 /// The pause between two requests of a client, long enough that a debug build has time for its other work.
-const PAUSE: Duration = Duration::from_millis(5);
+const REQUEST_PAUSE: Duration = Duration::from_millis(5);
 /// The maximum wait for a response.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of connections on which a client tries to send one request.
-const ATTEMPTS_MAX: usize = 10;
+const SEND_ATTEMPTS_MAX: usize = 10;
 
 /// The HTTP version and connection reuse of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl ClientKind {
 pub struct ClientStats {
     answered: AtomicU64,
     connections: AtomicU64,
-    unsent: AtomicU64,
+    unsent_requests: AtomicU64,
 }
 
 impl ClientStats {
@@ -66,8 +66,8 @@ impl ClientStats {
     /// Returns how often a connection closed before any byte of a request was written. No server can have received such a
     /// request, so it is sent on another connection.
     #[must_use]
-    pub fn unsent(&self) -> u64 {
-        self.unsent.load(Relaxed)
+    pub fn unsent_requests(&self) -> u64 {
+        self.unsent_requests.load(Relaxed)
     }
 }
 
@@ -98,7 +98,7 @@ impl Traffic {
                     kind,
                     endpoints: Arc::clone(endpoints),
                     stats: Arc::clone(stats),
-                    idle: None,
+                    idle_connection: None,
                 };
                 traffic.clients.spawn(client.run(Arc::clone(&traffic.is_stopped)));
             }
@@ -126,11 +126,11 @@ impl Traffic {
     ///
     /// # Panics
     /// A request fails.
-    pub async fn await_more(&mut self, requests: u64) {
+    pub async fn await_more_responses(&mut self, requests: u64) {
         let enough = self.answered() + requests;
         while self.answered() < enough {
             self.assert_no_failure();
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(REQUEST_PAUSE).await;
         }
     }
 
@@ -138,10 +138,10 @@ impl Traffic {
     ///
     /// # Panics
     /// A request fails.
-    pub async fn await_total(&mut self, per_kind: u64) {
+    pub async fn await_total_responses(&mut self, per_kind: u64) {
         while self.stats.iter().any(|stats| stats.answered() < per_kind) {
             self.assert_no_failure();
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(REQUEST_PAUSE).await;
         }
     }
 
@@ -205,7 +205,7 @@ struct Client {
     kind: ClientKind,
     endpoints: Arc<Endpoints>,
     stats: Arc<ClientStats>,
-    idle: Option<Connection>,
+    idle_connection: Option<Connection>,
 }
 
 impl Client {
@@ -217,7 +217,7 @@ impl Client {
                 .flatten()
                 .with_context(|| format!("{:?}", self.kind))?;
             self.stats.answered.fetch_add(1, Relaxed);
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(REQUEST_PAUSE).await;
         }
         Ok(())
     }
@@ -228,13 +228,13 @@ impl Client {
             .header(CLIENT_HEADER, Traffic::IDENTITY)
             .header("host", "app.example")
             .body(Empty::new())?;
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..SEND_ATTEMPTS_MAX {
             let mut connection = self.connection().await?;
             let response = match connection.send(request).await {
                 Ok(response) => response,
                 Err(mut error) => match error.take_message() {
                     Some(unsent) => {
-                        self.stats.unsent.fetch_add(1, Relaxed);
+                        self.stats.unsent_requests.fetch_add(1, Relaxed);
                         request = unsent;
                         continue;
                     }
@@ -247,15 +247,15 @@ impl Client {
                 bail!("{status}: {}", String::from_utf8_lossy(&body.to_bytes()));
             }
             if self.kind != ClientKind::NewConnection {
-                self.idle = Some(connection);
+                self.idle_connection = Some(connection);
             }
             return Ok(());
         }
-        bail!("{ATTEMPTS_MAX} connections took no request")
+        bail!("{SEND_ATTEMPTS_MAX} connections took no request")
     }
 
     async fn connection(&mut self) -> anyhow::Result<Connection> {
-        if let Some(mut idle) = self.idle.take()
+        if let Some(mut idle) = self.idle_connection.take()
             && idle.is_open().await
         {
             return Ok(idle);

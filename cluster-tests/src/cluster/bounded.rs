@@ -8,7 +8,7 @@ use crate::clients::tally::Tally;
 use crate::host::clock::Window;
 
 /// The maximum clock skew between members in these tests. It is short, because a starting node waits this long.
-pub const SKEW: Duration = Duration::from_millis(500);
+pub const CLOCK_SKEW_MAX: Duration = Duration::from_millis(500);
 
 /// The configuration of the nodes. Like a supervisor, the scenarios ensure that a process has exited before it is restarted.
 /// Requests wait 100 times longer than the default for tokens from other nodes, so that the admitted count does not depend on
@@ -16,7 +16,7 @@ pub const SKEW: Duration = Duration::from_millis(500);
 const CONFIG: &str = "bounded: {skew: 500ms, retire_on_restart: true, wait: 2s}\n";
 
 /// The maximum number of windows until nodes that are not blocked have a share again.
-pub const WINDOWS_MAX: usize = 3;
+pub const RECOVERY_WINDOWS_MAX: usize = 3;
 
 /// Returns a builder for three nodes in bounded mode that admit `limit` requests per window of `length`, in whole seconds.
 #[must_use]
@@ -37,9 +37,9 @@ pub fn cluster(limit: u64, length: Duration) -> ClusterBuilder {
 pub fn check_tally(cluster: &Cluster, identity: &str, tally: &Tally, limit: u64, window: Window) -> u64 {
     println!("{identity}: {tally:?}");
     assert!(
-        tally.unexpected().is_empty(),
+        tally.unexpected_statuses().is_empty(),
         "unexpected statuses: {:?}",
-        tally.unexpected()
+        tally.unexpected_statuses()
     );
     for (start, count) in tally.windows() {
         assert!(
@@ -70,7 +70,7 @@ pub fn check_tally(cluster: &Cluster, identity: &str, tally: &Tally, limit: u64,
 ///
 /// # Panics
 /// Fewer requests were admitted.
-pub fn assert_used(admitted: u64, limit: u64) {
+pub fn assert_limit_used(admitted: u64, limit: u64) {
     assert!(
         admitted * 100 >= limit * 99,
         "only {admitted} of {limit} were admitted"

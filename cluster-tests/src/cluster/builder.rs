@@ -14,9 +14,9 @@ use crate::{Cluster, Node, Upstream};
 pub(crate) const CONFIG_FILE: &str = "weir.yaml";
 
 /// The mount point of each host's disk, in the cluster's directory.
-const DISK: &str = "disk";
+const DISK_DIR: &str = "disk";
 /// The placeholder in a configuration that is replaced with the mount point of the host's disk.
-pub const DISK_MARKER: &str = "DISK";
+pub const DISK_PLACEHOLDER: &str = "DISK";
 
 /// The Kong configuration file, in the cluster's directory.
 const KONG_FILE: &str = "kong.yml";
@@ -37,11 +37,11 @@ pub struct ClusterBuilder {
     /// Whether the configuration file sets the listen address, instead of a flag.
     has_config_listener: bool,
     /// The Kong configuration that every node runs instead of the upstream and limit flags.
-    kong: Option<String>,
+    kong_yaml: Option<String>,
     proxy_seed: Option<u64>,
     hosts: usize,
     /// The size of each host's disk in bytes, if hosts have disks.
-    disks: Option<usize>,
+    disk_bytes: Option<usize>,
     /// Environment variables by node index.
     environments: HashMap<usize, Vec<(String, String)>>,
 }
@@ -58,10 +58,10 @@ impl ClusterBuilder {
             args: Vec::new(),
             config: String::new(),
             has_config_listener: false,
-            kong: None,
+            kong_yaml: None,
             proxy_seed: None,
             hosts: 0,
-            disks: None,
+            disk_bytes: None,
             environments: HashMap::new(),
         }
     }
@@ -69,7 +69,7 @@ impl ClusterBuilder {
     /// Creates a builder for three nodes that run the Kong configuration `yaml`.
     pub(crate) fn with_kong(yaml: &str) -> Self {
         Self {
-            kong: Some(yaml.to_owned()),
+            kong_yaml: Some(yaml.to_owned()),
             ..Self::with_limit(1)
         }
     }
@@ -150,11 +150,11 @@ impl ClusterBuilder {
     }
 
     /// Gives every host a [disk](crate::host::network::Host::disk) of the given size. A configuration refers to its mount point
-    /// as [`DISK_MARKER`].
+    /// as [`DISK_PLACEHOLDER`].
     #[must_use]
-    pub fn disks(self, bytes: usize) -> Self {
+    pub fn disk_bytes(self, bytes: usize) -> Self {
         let disks = Some(bytes);
-        Self { disks, ..self }
+        Self { disk_bytes: disks, ..self }
     }
 
     /// Sets the environment variables of the node at `index`.
@@ -196,23 +196,23 @@ impl ClusterBuilder {
     /// They cannot be started.
     pub async fn launch(self) -> Cluster {
         let directory = tempfile::tempdir().expect("the temporary directory is writable");
-        let disk = directory.path().join(DISK);
-        let config = self.config.replace(DISK_MARKER, &disk.display().to_string());
+        let disk = directory.path().join(DISK_DIR);
+        let config = self.config.replace(DISK_PLACEHOLDER, &disk.display().to_string());
         fs::write(directory.path().join(CONFIG_FILE), config).expect("the temporary directory is writable");
         let mut network = (self.hosts > 0).then(|| Network::with_hosts(self.hosts));
-        if let (Some(network), Some(bytes)) = (&mut network, self.disks) {
+        if let (Some(network), Some(bytes)) = (&mut network, self.disk_bytes) {
             fs::create_dir(&disk).expect("the temporary directory is writable");
             network.add_disks(&disk, bytes);
         }
         let upstream = match network {
-            Some(_) => Upstream::start_at(Network::TEST.into()).await,
+            Some(_) => Upstream::start_at(Network::BRIDGE_IPV4.into()).await,
             None => Upstream::start().await,
         };
-        if let Some(yaml) = &self.kong {
+        if let Some(yaml) = &self.kong_yaml {
             Self::write_kong(yaml, directory.path(), &upstream);
         }
         let proxy_ip = upstream.address().ip();
-        let mut proxy = self.proxy_seed.map(|seed| GossipProxy::at(proxy_ip, seed));
+        let mut proxy = self.proxy_seed.map(|seed| GossipProxy::bind(proxy_ip, seed));
         let nodes: Vec<Node> = (0..self.nodes)
             .map(|index| {
                 self.node(
@@ -224,18 +224,18 @@ impl ClusterBuilder {
                 )
             })
             .collect();
-        let seeds = seeds(&nodes);
+        let seed_flags = seed_flags(&nodes);
         let mut cluster = Cluster {
             nodes: nodes
                 .into_iter()
-                .map(|node| node.with_args(seeds.clone()))
+                .map(|node| node.with_args(seed_flags.clone()))
                 .collect(),
             upstream,
             proxy,
             builder: self,
             directory,
             network,
-            keys: Mutex::default(),
+            key_hashes: Mutex::default(),
         };
         cluster.nodes.iter_mut().for_each(Node::start);
         cluster
@@ -261,7 +261,7 @@ impl ClusterBuilder {
             node = node.listen_from_config();
         }
         if let Some(proxy) = proxy {
-            let advertised = proxy.connect(node.gossip());
+            let advertised = proxy.register_node(node.gossip());
             node = node.with_advertised(advertised);
         }
         if let Some(variables) = self.environments.get(&index) {
@@ -277,13 +277,13 @@ impl ClusterBuilder {
         let mut flag = |name: &str, value: String| flags.extend([name.to_owned(), value]);
         flag("--workers", self.workers.to_string());
         flag("--drain-delay", self.drain_delay.to_owned());
-        if self.kong.is_some() {
+        if self.kong_yaml.is_some() {
             flag("--kong", directory.join(KONG_FILE).display().to_string());
         } else {
             flag("--upstream", format!("http://{}", upstream.address()));
             flag("--sync-mode", self.mode.to_owned());
         }
-        if let Some(limit) = self.limit.as_ref().filter(|_| self.kong.is_none()) {
+        if let Some(limit) = self.limit.as_ref().filter(|_| self.kong_yaml.is_none()) {
             flag("--limit", limit.clone());
             flag("--limit-by", format!("header:{CLIENT_HEADER}"));
         }
@@ -295,9 +295,9 @@ impl ClusterBuilder {
 }
 
 /// Returns a `--seed` flag for each of `nodes`.
-pub(crate) fn seeds(nodes: &[Node]) -> Vec<String> {
+pub(crate) fn seed_flags(nodes: &[Node]) -> Vec<String> {
     nodes
         .iter()
-        .flat_map(|node| ["--seed".to_owned(), node.advertised().to_string()])
+        .flat_map(|node| ["--seed".to_owned(), node.advertised_addr().to_string()])
         .collect()
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use crate::cluster::builder::{self, ClusterBuilder, seeds};
+use crate::cluster::builder::{self, ClusterBuilder, seed_flags};
 use crate::gossip::proxy::GossipProxy;
 use crate::host::clock::Window;
 use crate::host::network::Network;
@@ -29,7 +29,7 @@ pub struct Cluster {
     pub(crate) directory: TempDir,
     pub(crate) network: Option<Network>,
     /// The key hash of each client, by identity.
-    pub(crate) keys: Mutex<HashMap<String, Value>>,
+    pub(crate) key_hashes: Mutex<HashMap<String, Value>>,
 }
 
 impl Cluster {
@@ -99,7 +99,7 @@ impl Cluster {
     ///
     /// # Panics
     /// It cannot be started.
-    pub fn join(&mut self) -> &mut Node {
+    pub fn add_node(&mut self) -> &mut Node {
         let args = self.builder.extra_args();
         self.start_node(args)
     }
@@ -108,7 +108,7 @@ impl Cluster {
     ///
     /// # Panics
     /// The node cannot be started.
-    pub fn join_with(&mut self, args: &[&str]) -> &mut Node {
+    pub fn add_node_with(&mut self, args: &[&str]) -> &mut Node {
         self.start_node(args.iter().map(|&arg| arg.to_owned()).collect())
     }
 
@@ -130,7 +130,7 @@ impl Cluster {
                     .flat_map(|view| view["limits"].as_array().into_iter().flatten())
             };
             // A node that first learned of a client through gossip knows only its hash.
-            let mut keys = self.keys.lock().expect("no holder of this lock panics");
+            let mut keys = self.key_hashes.lock().expect("no holder of this lock panics");
             if let Some(named) = limits().find(|limit| limit["name"] == identity) {
                 keys.insert(identity.to_owned(), named["key"].clone());
             }
@@ -153,13 +153,13 @@ impl Cluster {
     ///
     /// # Panics
     /// A node still has no share after that; the message gives the reason.
-    pub async fn shared_window(&self, length: Duration, windows: usize) -> Window {
+    pub async fn await_window_shares(&self, length: Duration, windows: usize) -> Window {
         let mut window = Window::current(length);
         let mut missing = Vec::new();
         for _ in 0..=windows {
             window = window.next();
             window.await_start().await;
-            missing = self.missing_shares(window).await;
+            missing = self.nodes_without_share(window).await;
             if missing.is_empty() {
                 return window;
             }
@@ -169,11 +169,11 @@ impl Cluster {
 
     /// Returns the started nodes that have no share of the current `window`, with the reasons. Shares are decided at the start
     /// of a window, but slow nodes get until its midpoint.
-    async fn missing_shares(&self, window: Window) -> Vec<String> {
+    async fn nodes_without_share(&self, window: Window) -> Vec<String> {
         loop {
             let mut missing = Vec::new();
             for node in self.nodes.iter().filter(|node| node.is_started()) {
-                if let Err(why) = node.has_share(window).await {
+                if let Err(why) = node.check_has_share(window).await {
                     missing.push(format!("{}: {why}", node.id()));
                 }
             }
@@ -189,7 +189,7 @@ impl Cluster {
         let index = self.nodes.len();
         let (directory, network) = (self.directory.path(), self.network.as_ref());
         let node = builder.node(index, directory, &self.upstream, self.proxy.as_mut(), network);
-        self.nodes.push(node.with_args(seeds(&self.nodes)));
+        self.nodes.push(node.with_args(seed_flags(&self.nodes)));
         let node = self.nodes.last_mut().expect("a node was just added");
         node.start();
         node

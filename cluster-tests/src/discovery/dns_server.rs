@@ -16,8 +16,8 @@ use crate::host::network::Network;
 use crate::prerequisite::Prerequisite;
 use crate::{DEADLINE, wait_until};
 
-/// The search path for tools, independent of the `PATH` of the calling shell.
-const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
+/// The search path for tools, independent of the `TOOL_PATH` of the calling shell.
+const TOOL_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The DNS zone, which Kubernetes calls the cluster domain.
 const ZONE: &str = "cluster.local";
@@ -61,7 +61,7 @@ impl NameServer {
         let process = Command::new("knotd")
             .arg("--config")
             .arg(&config)
-            .env("PATH", PATH)
+            .env("PATH", TOOL_PATH)
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a file handle can be cloned"))
             .stderr(log)
@@ -161,7 +161,7 @@ impl NameServer {
     ///
     /// # Panics
     /// The server rejects the update.
-    pub fn publish_targets(&self, service: &str, targets: &[SocketAddr]) {
+    pub fn publish_srv(&self, service: &str, targets: &[SocketAddr]) {
         let name = fqdn(service);
         let mut commands = format!("del {name}\n");
         for (index, target) in targets.iter().enumerate() {
@@ -200,7 +200,7 @@ impl NameServer {
         };
         let mut update = Command::new("knsupdate")
             .args(["-t", "2", "-r", "0"])
-            .env("PATH", PATH)
+            .env("PATH", TOOL_PATH)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -255,6 +255,6 @@ fn zone(origin: &str) -> String {
     format!(
         "$ORIGIN {origin}.\n$TTL {TTL}\n@ SOA ns.dns hostmaster 1 7200 1800 86400 {TTL}\n@ NS ns.dns\n\
          ns.dns A {}\n",
-        Network::TEST
+        Network::BRIDGE_IPV4
     )
 }

@@ -54,13 +54,13 @@ pub struct PodSettings {
     /// The sync mode.
     pub mode: &'static str,
     /// The listen address for gossip.
-    pub gossip: &'static str,
+    pub gossip_listen: &'static str,
     /// The gossip port that is configured with the DNS name of the Service.
-    pub port: u16,
+    pub gossip_port: u16,
     /// The DNS name of the upstream, if the pods use it instead of the address.
     pub upstream_host: Option<&'static str>,
     /// The IP version of the pods' addresses.
-    pub family: IpFamily,
+    pub ip_family: IpFamily,
 }
 
 impl Default for PodSettings {
@@ -69,10 +69,10 @@ impl Default for PodSettings {
             limit: 1_000,
             period: "year",
             mode: "gossip",
-            gossip: "0.0.0.0:7946",
-            port: 7946,
+            gossip_listen: "0.0.0.0:7946",
+            gossip_port: 7946,
             upstream_host: None,
-            family: IpFamily::Ipv4,
+            ip_family: IpFamily::Ipv4,
         }
     }
 }
@@ -85,7 +85,7 @@ impl Pods {
     pub async fn prepare(hosts: usize, settings: PodSettings) -> Self {
         let directory = tempfile::tempdir().expect("the temporary directory is writable");
         let mut network = Network::with_hosts(hosts);
-        if settings.family == IpFamily::Ipv6 {
+        if settings.ip_family == IpFamily::Ipv6 {
             network.change_to_ipv6();
         }
         let dns = NameServer::start(&network).await;
@@ -243,10 +243,10 @@ fn configuration(settings: PodSettings, upstream: &Upstream) -> String {
         limit,
         period,
         mode,
-        gossip,
-        port,
+        gossip_listen: gossip,
+        gossip_port: port,
         upstream_host,
-        family: _,
+        ip_family: _,
     } = settings;
     let (address, traffic) = (upstream.address(), Traffic::IDENTITY);
     let upstream = upstream_host.map_or_else(

@@ -12,16 +12,16 @@ pub struct WindowKey {
     /// The identity of the client.
     pub client: String,
     /// The start of the window as reported by the node, in Unix milliseconds.
-    pub window: u64,
+    pub start_ms: u64,
 }
 
 /// A request that reached the upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Admission {
     /// The time of arrival at the upstream, in Unix milliseconds.
-    pub arrived: u64,
+    pub arrived_ms: u64,
     /// The time at which the client sent the request, in Unix milliseconds.
-    pub sent: u64,
+    pub sent_ms: u64,
     /// The index of the node that forwarded the request.
     pub node: usize,
 }
@@ -35,7 +35,7 @@ pub struct History {
     /// The number of requests that got no response, or one that neither admits nor denies them.
     pub failed: u64,
     /// The number of requests that reached the upstream but got no response, and whose window is unknown.
-    pub unknown_window: u64,
+    pub unknown_window_hits: u64,
     /// Descriptions of outcomes that no fault can explain, such as a denied request that reached the upstream.
     pub contradictions: Vec<String>,
 }
@@ -49,20 +49,20 @@ impl History {
     /// Records a request that reached the upstream through a node that died before reporting its window. The window is inferred
     /// if the request was sent and arrived within the same one.
     pub fn record_unanswered(&mut self, rule: TestRule, client: &str, admission: Admission) {
-        let window = rule.window_start(admission.sent);
-        if window == rule.window_start(admission.arrived) {
+        let window = rule.window_start(admission.sent_ms);
+        if window == rule.window_start(admission.arrived_ms) {
             let client = client.to_owned();
-            self.record(WindowKey { rule, client, window }, admission);
+            self.record(WindowKey { rule, client, start_ms: window }, admission);
         } else {
-            self.unknown_window += 1;
+            self.unknown_window_hits += 1;
         }
     }
 
     /// Removes and returns the windows that have ended at `now`, each with its sorted admissions. Windows of
-    /// [`TestRule::Quota`] are always returned, because their client lasts only one round.
+    /// [`TestRule::HourlyQuota`] are always returned, because their client lasts only one round.
     pub fn take_completed(&mut self, now: u64) -> Vec<(WindowKey, Vec<Admission>)> {
         let is_over =
-            |key: &WindowKey| key.rule == TestRule::Quota || key.window + key.rule.window_ms() <= now;
+            |key: &WindowKey| key.rule == TestRule::HourlyQuota || key.start_ms + key.rule.window_ms() <= now;
         let (closed, open) = std::mem::take(&mut self.windows)
             .into_iter()
             .partition::<BTreeMap<_, _>, _>(|(key, _)| is_over(key));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::load::Load;
+use super::load::LoadGenerator;
 use super::plan::{Fault, FaultKind, node_letter};
 use crate::gossip::proxy::Impairment;
 use crate::host::clock::SettableClock;
@@ -25,8 +25,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(250);
 pub struct FaultInjector {
     clocks: Vec<SettableClock>,
     impairment: Impairment,
-    exhausted: HashMap<usize, FileExhaustion>,
-    confirmed: BTreeMap<FaultKind, u64>,
+    file_exhaustions: HashMap<usize, FileExhaustion>,
+    confirmed_faults: BTreeMap<FaultKind, u64>,
 }
 
 /// The state of a fault that leaves a process unable to open more files.
@@ -46,8 +46,8 @@ impl FaultInjector {
         Self {
             clocks: (0..nodes).map(clock).collect(),
             impairment: Impairment::default(),
-            exhausted: HashMap::new(),
-            confirmed: BTreeMap::new(),
+            file_exhaustions: HashMap::new(),
+            confirmed_faults: BTreeMap::new(),
         }
     }
 
@@ -59,13 +59,13 @@ impl FaultInjector {
 
     /// Returns how often each kind of fault was confirmed to have taken effect.
     #[must_use]
-    pub fn confirmed(&self) -> &BTreeMap<FaultKind, u64> {
-        &self.confirmed
+    pub fn confirmed_faults(&self) -> &BTreeMap<FaultKind, u64> {
+        &self.confirmed_faults
     }
 
     /// Injects `fault`.
-    pub async fn begin(&mut self, fault: Fault, cluster: &mut Cluster, load: &Load) {
-        let Fault { kind, node, amount } = fault;
+    pub async fn begin(&mut self, fault: Fault, cluster: &mut Cluster, load: &LoadGenerator) {
+        let Fault { kind, node, magnitude: amount } = fault;
         match kind {
             FaultKind::Partition => {
                 let island: Vec<_> = cluster.nodes[..=node].iter().map(Node::gossip).collect();
@@ -74,34 +74,34 @@ impl FaultInjector {
             FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => {
                 self.set_impairment(kind, amount, cluster);
             }
-            FaultKind::Replay => cluster.proxy().replay(size(amount)),
+            FaultKind::Replay => cluster.proxy().replay(to_usize(amount)),
             FaultKind::Pause => cluster.nodes[node].pause(),
             FaultKind::Kill => {
                 load.mark_unready(node);
                 cluster.nodes[node].kill();
             }
             FaultKind::Restart => cluster.nodes[node].terminate(),
-            FaultKind::SmallSkew | FaultKind::LargeSkew => self.clocks[node].set_ahead(amount),
+            FaultKind::SmallSkew | FaultKind::LargeSkew => self.clocks[node].set_offset_ms(amount),
             FaultKind::DiskFull => {
                 cluster.network().host(node).disk().fill();
                 self.confirm(kind);
             }
             FaultKind::FileLimit => {
                 let exhausted = FileExhaustion::begin(&cluster.nodes[node]).await;
-                self.exhausted.insert(node, exhausted);
+                self.file_exhaustions.insert(node, exhausted);
             }
         }
     }
 
     /// Removes `fault`, and records whether it took effect.
-    pub async fn end(&mut self, fault: Fault, cluster: &mut Cluster, load: &Load) {
-        let Fault { kind, node, amount } = fault;
+    pub async fn end(&mut self, fault: Fault, cluster: &mut Cluster, load: &LoadGenerator) {
+        let Fault { kind, node, magnitude: amount } = fault;
         match kind {
             FaultKind::Partition => cluster.proxy().partition(&[]),
             FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => {
                 self.set_impairment(kind, 0, cluster);
             }
-            FaultKind::Replay => cluster.proxy().replay(size(amount)),
+            FaultKind::Replay => cluster.proxy().replay(to_usize(amount)),
             FaultKind::Pause => {
                 if cluster.nodes[node].process().is_stopped() {
                     self.confirm(kind);
@@ -124,11 +124,11 @@ impl FaultInjector {
                 if is_skew_detected(amount, node, cluster).await {
                     self.confirm(kind);
                 }
-                self.clocks[node].set_ahead(0);
+                self.clocks[node].set_offset_ms(0);
             }
             FaultKind::DiskFull => cluster.network().host(node).disk().free(),
             FaultKind::FileLimit => {
-                let exhausted = self.exhausted.remove(&node).expect("it began");
+                let exhausted = self.file_exhaustions.remove(&node).expect("it began");
                 let process = cluster.nodes[node].process();
                 if process.open_files() >= exhausted.file_limit {
                     self.confirm(kind);
@@ -148,11 +148,11 @@ impl FaultInjector {
             (FaultKind::Duplicate, traffic.duplicated),
             (FaultKind::Replay, traffic.replayed),
         ];
-        self.confirmed.extend(seen);
+        self.confirmed_faults.extend(seen);
     }
 
     fn confirm(&mut self, kind: FaultKind) {
-        *self.confirmed.entry(kind).or_default() += 1;
+        *self.confirmed_faults.entry(kind).or_default() += 1;
     }
 
     fn set_impairment(&mut self, kind: FaultKind, amount: i64, cluster: &Cluster) {
@@ -206,6 +206,6 @@ async fn is_skew_detected(ahead: i64, node: usize, cluster: &Cluster) -> bool {
     false
 }
 
-fn size(amount: i64) -> usize {
+fn to_usize(amount: i64) -> usize {
     usize::try_from(amount).expect("a count")
 }

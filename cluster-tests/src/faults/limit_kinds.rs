@@ -20,23 +20,23 @@ use crate::clients::raw_connection::RawConnection;
 use crate::upstream::DELAY_HEADER;
 
 /// The refill rate of both buckets, in tokens per second.
-const RATE: f64 = 4.0;
-const BURST: f64 = 5.0;
-const SLOTS: usize = 6;
+const REFILL_RATE: f64 = 4.0;
+const BUCKET_SIZE: f64 = 5.0;
+const CONCURRENCY_SLOTS: usize = 6;
 /// The slots that the first node holds throughout a round.
 const HELD_SLOTS: usize = 2;
-/// The pause between two requests of a client. It is short enough that each node alone receives more than `RATE`.
-const PAUSE: Duration = Duration::from_millis(150);
+/// The pause between two requests of a client. It is short enough that each node alone receives more than `REFILL_RATE`.
+const REQUEST_PAUSE: Duration = Duration::from_millis(150);
 const DISCONNECT_CHANCE: f64 = 0.2;
 
 /// Returns the YAML of the route and the rule for each kind of limit.
 pub(super) fn yaml() -> [(String, String); 4] {
-    let bucket = format!("rate: {RATE}/second, burst: {BURST}");
+    let bucket = format!("rate: {REFILL_RATE}/second, burst: {BUCKET_SIZE}");
     [
-        probes::yaml("bucket", &bucket),
-        probes::yaml("queue", &format!("{bucket}, queue: {{wait: 1s}}")),
-        probes::yaml("slots", &format!("concurrent: {SLOTS}")),
-        probes::yaml("ban", probes::BAN_RULE),
+        probes::route_and_rule_yaml("bucket", &bucket),
+        probes::route_and_rule_yaml("queue", &format!("{bucket}, queue: {{wait: 1s}}")),
+        probes::route_and_rule_yaml("slots", &format!("concurrent: {CONCURRENCY_SLOTS}")),
+        probes::route_and_rule_yaml("ban", probes::BAN_RULE),
     ]
 }
 
@@ -44,7 +44,7 @@ pub(super) fn yaml() -> [(String, String); 4] {
 #[derive(Debug)]
 pub(super) struct RoundClients {
     round: usize,
-    began: Instant,
+    started_at: Instant,
     tasks: JoinSet<()>,
     held_slots: Result<Vec<RawConnection>, String>,
     ban_task: JoinSet<Result<(), String>>,
@@ -62,7 +62,7 @@ impl RoundClients {
                 tasks.spawn(send_requests(node, route, identity(route, number), rng));
             }
         }
-        let during_fault = round.faults.first().map_or(0, |one| one.from.midpoint(one.until));
+        let during_fault = round.faults.first().map_or(0, |one| one.start_ms.midpoint(one.end_ms));
         let mut ban_task = JoinSet::new();
         ban_task.spawn(async move {
             sleep(Duration::from_millis(during_fault)).await;
@@ -74,7 +74,7 @@ impl RoundClients {
         });
         Self {
             round: number,
-            began,
+            started_at: began,
             tasks,
             held_slots: held,
             ban_task,
@@ -87,8 +87,8 @@ impl RoundClients {
         let (nodes, mut violations) = (cluster.addresses(), Vec::new());
         for route in ["bucket", "queue"] {
             let admitted = cluster.upstream.count(&identity(route, self.round));
-            let seconds = self.began.elapsed().as_secs_f64();
-            let (least, most) = (RATE * seconds / 2.0, max_admitted(round, seconds));
+            let seconds = self.started_at.elapsed().as_secs_f64();
+            let (least, most) = (REFILL_RATE * seconds / 2.0, max_admitted(round, seconds));
             if !(least..=most).contains(&(admitted as f64)) {
                 let side = if (admitted as f64) < least {
                     "under"
@@ -103,7 +103,7 @@ impl RoundClients {
         let client = identity("slots", self.round);
         let slots = match &self.held_slots {
             Ok(_) => {
-                eventually(async || probes::take_exactly(&nodes, "slots", &client, SLOTS - HELD_SLOTS).await)
+                eventually(async || probes::take_exact_slots(&nodes, "slots", &client, CONCURRENCY_SLOTS - HELD_SLOTS).await)
                     .await
             }
             Err(why) => Err(why.clone()),
@@ -112,7 +112,7 @@ impl RoundClients {
         let mut bans = self.ban_task.join_all().await;
         // The ban of the first round has been through every fault since.
         for client in [1, self.round].map(|round| identity("ban", round)) {
-            bans.push(eventually(async || probes::banned_on_all(&nodes, "ban", &client).await).await);
+            bans.push(eventually(async || probes::check_banned_on_all(&nodes, "ban", &client).await).await);
         }
         violations.extend(
             bans.into_iter()
@@ -139,7 +139,7 @@ fn max_admitted(round: &Round, seconds: f64) -> f64 {
     };
     let is_split = round.faults.iter().any(|one| splits(one.fault.kind));
     let sides = if is_split { 2.0 } else { 1.0 };
-    sides * (RATE * seconds + 2.0 * BURST) + 2.0 * BURST * round.faults.len() as f64
+    sides * (REFILL_RATE * seconds + 2.0 * BUCKET_SIZE) + 2.0 * BUCKET_SIZE * round.faults.len() as f64
 }
 
 /// Sends requests to `node` until it is cancelled.
@@ -154,6 +154,6 @@ async fn send_requests(node: SocketAddr, route: &'static str, identity: String, 
         let headers = format!("{DELAY_HEADER}: {delay}\r\n");
         // The upstream counts the admitted requests, and faults break connections.
         let _ = timeout(wait_max, probes::request(node, route, &identity, &headers)).await;
-        sleep(PAUSE).await;
+        sleep(REQUEST_PAUSE).await;
     }
 }

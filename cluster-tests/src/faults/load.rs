@@ -19,11 +19,11 @@ use super::oracle::Stall;
 use super::rules::TestRule;
 use crate::host::clock::now;
 use crate::http_client::{CLIENT_HEADER, HttpResponse, connect, fetch, read};
-use crate::upstream::{Arrivals, NUMBER_HEADER};
+use crate::upstream::{Arrivals, REQUEST_ID_HEADER};
 use crate::{Node, Upstream};
 
 /// The pause between two requests for the same rule at the same node. Five nodes then receive five times the limit.
-const PAUSE: Duration = Duration::from_millis(200);
+const REQUEST_PAUSE: Duration = Duration::from_millis(200);
 /// The maximum number of requests in flight per rule and node: as many as arrive while the node is paused for a few seconds.
 const IN_FLIGHT_MAX: usize = 24;
 /// The request timeout. It exceeds every pause fault, so that requests queued at a paused node get their response.
@@ -31,11 +31,11 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// The interval between readiness probes of each node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// The sleep interval of the thread that detects stalls of the test machine.
-const STALL_TICK: Duration = Duration::from_millis(20);
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Clients that send requests for every rule to every node. Dropping this stops them.
 #[derive(Debug)]
-pub struct Load {
+pub struct LoadGenerator {
     shared: Arc<Shared>,
     _tasks: JoinSet<()>,
 }
@@ -45,13 +45,13 @@ struct Shared {
     arrivals: Arrivals,
     targets: Vec<Target>,
     history: Mutex<History>,
-    /// The current round, which is part of the client name for [`TestRule::Quota`].
+    /// The current round, which is part of the client name for [`TestRule::HourlyQuota`].
     round: AtomicUsize,
-    next_number: AtomicU64,
+    next_request_id: AtomicU64,
     is_paused: AtomicBool,
     /// The number of requests that await a response.
     in_flight: AtomicUsize,
-    /// The stalls detected since the last call of [`Load::take_stalls`].
+    /// The stalls detected since the last call of [`LoadGenerator::take_stalls`].
     stalls: Mutex<Vec<Stall>>,
 }
 
@@ -62,10 +62,10 @@ struct Target {
     is_ready: AtomicBool,
     /// Counts the node's restarts, so that a late probe response from the previous process is ignored.
     incarnation: AtomicUsize,
-    idle: Mutex<Vec<SendRequest<Empty<Bytes>>>>,
+    idle_connections: Mutex<Vec<SendRequest<Empty<Bytes>>>>,
 }
 
-impl Load {
+impl LoadGenerator {
     /// Starts sending requests to `nodes`, which forward to `upstream`.
     #[must_use]
     pub fn start(nodes: &[Node], upstream: &Upstream) -> Self {
@@ -74,14 +74,14 @@ impl Load {
             admin: node.admin(),
             is_ready: AtomicBool::new(false),
             incarnation: AtomicUsize::new(0),
-            idle: Mutex::default(),
+            idle_connections: Mutex::default(),
         };
         let shared = Arc::new(Shared {
             arrivals: upstream.arrivals(),
             targets: nodes.iter().map(target).collect(),
             history: Mutex::default(),
             round: AtomicUsize::new(0),
-            next_number: AtomicU64::new(0),
+            next_request_id: AtomicU64::new(0),
             is_paused: AtomicBool::new(false),
             in_flight: AtomicUsize::new(0),
             stalls: Mutex::default(),
@@ -127,12 +127,12 @@ impl Load {
         self.shared.is_paused.store(true, Relaxed);
         let answered = async {
             while self.shared.in_flight.load(Relaxed) > 0 {
-                sleep(STALL_TICK).await;
+                sleep(STALL_CHECK_INTERVAL).await;
             }
         };
         let all = timeout(TIMEOUT + PROBE_INTERVAL, answered).await.is_ok();
         for target in &self.shared.targets {
-            target.idle().clear();
+            target.idle_connections().clear();
         }
         all
     }
@@ -156,8 +156,8 @@ impl Load {
 }
 
 impl Target {
-    fn idle(&self) -> MutexGuard<'_, Vec<SendRequest<Empty<Bytes>>>> {
-        self.idle.lock().expect("no holder of this lock panics")
+    fn idle_connections(&self) -> MutexGuard<'_, Vec<SendRequest<Empty<Bytes>>>> {
+        self.idle_connections.lock().expect("no holder of this lock panics")
     }
 }
 
@@ -168,7 +168,7 @@ impl Shared {
 
     fn client(&self, rule: TestRule) -> String {
         match rule {
-            TestRule::Quota => format!("quota-{}", self.round.load(Relaxed)),
+            TestRule::HourlyQuota => format!("quota-{}", self.round.load(Relaxed)),
             _ => "client".to_owned(),
         }
     }
@@ -176,7 +176,7 @@ impl Shared {
     /// Sends one request and records its outcome in the history.
     async fn send(&self, node: usize, rule: TestRule) {
         let (client, sent) = (self.client(rule), now());
-        let number = self.next_number.fetch_add(1, Relaxed);
+        let number = self.next_request_id.fetch_add(1, Relaxed);
         let response = timeout(TIMEOUT, self.exchange(node, rule, &client, number)).await;
         let response = response.ok().and_then(Result::ok);
         if response.is_none() {
@@ -186,7 +186,7 @@ impl Shared {
         let admission = self
             .arrivals
             .take(number)
-            .map(|arrived| Admission { arrived, sent, node });
+            .map(|arrived| Admission { arrived_ms: arrived, sent_ms: sent, node });
         let mut history = self.history();
         let window = response.as_ref().and_then(HttpResponse::window);
         let status = response.as_ref().map(|response| response.status);
@@ -199,7 +199,7 @@ impl Shared {
                     .push(format!("{what}; the upstream: {admission:?}"));
             }
             (_, Some(admission), Some(window)) => {
-                history.record(WindowKey { rule, client, window }, admission);
+                history.record(WindowKey { rule, client, start_ms: window }, admission);
             }
             (_, Some(admission), None) => history.record_unanswered(rule, &client, admission),
             (_, None, _) => history.failed += 1,
@@ -217,22 +217,22 @@ impl Shared {
         let request = Request::get(format!("/{}", rule.name()))
             .header(HOST, "app.example")
             .header(CLIENT_HEADER, client)
-            .header(NUMBER_HEADER, number)
+            .header(REQUEST_ID_HEADER, number)
             .body(Empty::new())?;
-        let idle = target.idle().pop().filter(SendRequest::is_ready);
+        let idle = target.idle_connections().pop().filter(SendRequest::is_ready);
         let mut connection = match idle {
             Some(idle) => idle,
             None => connect(target.listen).await?,
         };
         let response = read(connection.send_request(request).await?).await?;
-        target.idle().push(connection);
+        target.idle_connections().push(connection);
         Ok(response)
     }
 }
 
 async fn send_loop(shared: Arc<Shared>, node: usize, rule: TestRule) {
     let in_flight = Arc::new(AtomicUsize::new(0));
-    let mut ticks = interval(PAUSE);
+    let mut ticks = interval(REQUEST_PAUSE);
     // Do not send extra requests to catch up after a stall.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut requests = JoinSet::new();
@@ -275,14 +275,14 @@ async fn probe(shared: Arc<Shared>, node: usize) {
 fn detect_stalls(shared: &Weak<Shared>) {
     loop {
         let before = Instant::now();
-        std::thread::sleep(STALL_TICK);
+        std::thread::sleep(STALL_CHECK_INTERVAL);
         let Some(shared) = shared.upgrade() else {
             return;
         };
-        let late = before.elapsed().saturating_sub(STALL_TICK);
-        if late >= STALL_TICK {
+        let late = before.elapsed().saturating_sub(STALL_CHECK_INTERVAL);
+        if late >= STALL_CHECK_INTERVAL {
             let stall = Stall {
-                until: now(),
+                end_ms: now(),
                 duration_ms: u64::try_from(late.as_millis()).expect("a short time"),
             };
             let stalls = shared.stalls.lock();

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use super::history::{Admission, WindowKey};
 use super::plan::FaultKind;
 use super::rules::TestRule;
-use super::run::NODES;
+use super::run::NODE_COUNT;
 
 /// The maximum time for a count to reach a connected peer, in milliseconds. It is generous, because a busy machine must not
 /// fail a run; an idle one needs less than a millisecond.
 pub const PROPAGATION_MS: u64 = 250;
 /// The additional propagation time under packet loss, in milliseconds. Anti-entropy detects a loss within a few ticks.
-const REPAIR_MS: u64 = 1_500;
+const LOSS_REPAIR_MS: u64 = 1_500;
 
 /// An injected fault and the time span that it affected, in Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,18 +21,18 @@ pub struct FaultSpan {
     /// The index of the affected node, as in [`Fault`](super::plan::Fault).
     pub node: usize,
     /// The magnitude of the fault: a percentage, a number of datagrams or milliseconds, depending on its kind.
-    pub amount: i64,
+    pub magnitude: i64,
     /// The time at which the fault began.
-    pub from: u64,
+    pub start_ms: u64,
     /// The time at which the cluster had recovered from the fault.
-    pub until: u64,
+    pub end_ms: u64,
 }
 
 /// An interval in which the test machine did not schedule runnable threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
     /// The end of the stall, in Unix milliseconds.
-    pub until: u64,
+    pub end_ms: u64,
     /// The length of the stall, in milliseconds.
     pub duration_ms: u64,
 }
@@ -43,16 +43,16 @@ pub struct WindowResult {
     /// The number of hits that reached the upstream.
     pub admitted: u64,
     /// The maximum number of hits that the guarantee allows.
-    pub allowed: u64,
+    pub allowed_hits: u64,
     /// The kinds of faults that overlapped the window's admissions.
-    pub kinds: BTreeSet<FaultKind>,
+    pub fault_kinds: BTreeSet<FaultKind>,
 }
 
 impl WindowResult {
     /// Returns whether the admitted hits are within the guarantee.
     #[must_use]
     pub fn is_valid(&self) -> bool {
-        self.admitted <= self.allowed
+        self.admitted <= self.allowed_hits
     }
 }
 
@@ -77,10 +77,10 @@ pub enum Guarantee {
 pub fn guarantee(rule: TestRule, kind: Option<FaultKind>) -> Guarantee {
     match (rule, kind) {
         (TestRule::Local, _) => Guarantee::PerNode,
-        (TestRule::Gossip | TestRule::Quota, Some(FaultKind::Partition)) => Guarantee::PerPartition,
+        (TestRule::Gossip | TestRule::HourlyQuota, Some(FaultKind::Partition)) => Guarantee::PerPartition,
         // A clock that steps back reopens completed windows, whose counts have been discarded.
         (TestRule::Gossip, Some(FaultKind::LargeSkew)) => Guarantee::DoubleLimit,
-        (TestRule::Gossip | TestRule::Quota, _) => Guarantee::ClusterWide,
+        (TestRule::Gossip | TestRule::HourlyQuota, _) => Guarantee::ClusterWide,
         // Bounded mode assumes that clocks differ by at most `bounded.skew`.
         (TestRule::Bounded, Some(FaultKind::LargeSkew)) => Guarantee::DoubleLimit,
         (TestRule::Bounded, _) => Guarantee::Strict,
@@ -96,8 +96,8 @@ pub fn check_window(
     stalls: &[Stall],
 ) -> WindowResult {
     let used = admissions.first().zip(admissions.last());
-    let used = used.map_or(0..=0, |(first, last)| first.sent..=last.arrived);
-    let touches = |span: &&FaultSpan| span.from <= *used.end() && *used.start() <= span.until;
+    let used = used.map_or(0..=0, |(first, last)| first.sent_ms..=last.arrived_ms);
+    let touches = |span: &&FaultSpan| span.start_ms <= *used.end() && *used.start() <= span.end_ms;
     let faults: Vec<FaultSpan> = faults.iter().filter(touches).copied().collect();
     let window = WindowHistory {
         limit: key.rule.limit(),
@@ -111,8 +111,8 @@ pub fn check_window(
         .map(|guarantee| window.max_admitted(guarantee));
     WindowResult {
         admitted: count(admissions.iter()),
-        allowed: allowed.max().unwrap_or_default(),
-        kinds: faults.iter().map(|span| span.kind).collect(),
+        allowed_hits: allowed.max().unwrap_or_default(),
+        fault_kinds: faults.iter().map(|span| span.kind).collect(),
     }
 }
 
@@ -152,14 +152,14 @@ impl WindowHistory<'_> {
     /// Returns the maximum propagation time of a count that a node sends at `instant`, in milliseconds.
     fn propagation_ms(&self, instant: u64) -> u64 {
         let slowest = self.faults.iter().map(|span| match span.kind {
-            FaultKind::Loss => REPAIR_MS,
-            FaultKind::Delay => 2 * span.amount.unsigned_abs(),
+            FaultKind::Loss => LOSS_REPAIR_MS,
+            FaultKind::Delay => 2 * span.magnitude.unsigned_abs(),
             _ => 0,
         });
         let delay = PROPAGATION_MS + slowest.max().unwrap_or_default();
         let overlaps = |stall: &&Stall| {
-            let began = stall.until.saturating_sub(stall.duration_ms);
-            began <= instant + delay && instant <= stall.until
+            let began = stall.end_ms.saturating_sub(stall.duration_ms);
+            began <= instant + delay && instant <= stall.end_ms
         };
         let stalled = self.stalls.iter().filter(overlaps).map(|stall| stall.duration_ms);
         delay + stalled.sum::<u64>()
@@ -172,7 +172,7 @@ impl WindowHistory<'_> {
             return 0;
         };
         let beyond = self.admissions[limit..].iter();
-        count(beyond.take_while(|one| one.arrived <= last.arrived + self.propagation_ms(last.arrived)))
+        count(beyond.take_while(|one| one.arrived_ms <= last.arrived_ms + self.propagation_ms(last.arrived_ms)))
     }
 
     /// Returns the hits that a node admitted so shortly before it was killed or paused that its peers may lack them.
@@ -180,10 +180,10 @@ impl WindowHistory<'_> {
         let ends = self.faults.iter();
         let ends = ends.filter(|span| matches!(span.kind, FaultKind::Kill | FaultKind::Pause));
         let last_moments = |span: &FaultSpan| {
-            let (from, node) = (span.from, span.node);
+            let (from, node) = (span.start_ms, span.node);
             let moments = from.saturating_sub(self.propagation_ms(from))..=from;
             let last = self.admissions.iter();
-            count(last.filter(|one| one.node == node && moments.contains(&one.sent)))
+            count(last.filter(|one| one.node == node && moments.contains(&one.sent_ms)))
         };
         ends.map(last_moments).sum()
     }
@@ -191,7 +191,7 @@ impl WindowHistory<'_> {
     /// Returns the excess allowed for membership changes. Peers learn of a join or leave at different times and divide the
     /// remaining hits by different node counts, so each may admit one extra hit.
     fn rebalance_excess(&self) -> u64 {
-        let others = u64::try_from(NODES - 1).expect("few nodes");
+        let others = u64::try_from(NODE_COUNT - 1).expect("few nodes");
         self.restarts(|_| true) * others
     }
 

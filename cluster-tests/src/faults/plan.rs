@@ -85,16 +85,16 @@ pub struct Fault {
     pub node: usize,
     /// The magnitude: a percentage of datagrams, a number of datagrams or milliseconds, depending on the kind. Some kinds
     /// ignore it.
-    pub amount: i64,
+    pub magnitude: i64,
 }
 
 /// A fault with its start and end, in milliseconds since the start of its round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimedFault {
     /// The time at which the fault is injected.
-    pub from: u64,
+    pub start_ms: u64,
     /// The time at which the fault is removed.
-    pub until: u64,
+    pub end_ms: u64,
     /// The fault to inject.
     pub fault: Fault,
 }
@@ -115,7 +115,7 @@ pub struct FaultPlan {
     rng: StdRng,
     nodes: usize,
     unused_kinds: Vec<FaultKind>,
-    is_single: bool,
+    is_single_fault: bool,
 }
 
 impl FaultPlan {
@@ -127,7 +127,7 @@ impl FaultPlan {
             rng: StdRng::seed_from_u64(seed),
             nodes,
             unused_kinds: Vec::new(),
-            is_single: true,
+            is_single_fault: true,
         }
     }
 
@@ -151,7 +151,7 @@ impl FaultPlan {
             FaultKind::Partition => rng.random_range(0..self.nodes - 1),
             _ => node,
         };
-        Fault { kind, node, amount }
+        Fault { kind, node, magnitude: amount }
     }
 }
 
@@ -162,9 +162,9 @@ impl Iterator for FaultPlan {
         if self.unused_kinds.is_empty() {
             self.unused_kinds = FaultKind::ALL.to_vec();
             self.unused_kinds.shuffle(&mut self.rng);
-            self.is_single = !self.is_single;
+            self.is_single_fault = !self.is_single_fault;
         }
-        let count = if self.is_single {
+        let count = if self.is_single_fault {
             1
         } else {
             self.rng.random_range(2..=4)
@@ -182,8 +182,8 @@ impl Iterator for FaultPlan {
                 _ => self.rng.random_range(2_500..6_000),
             };
             TimedFault {
-                from,
-                until: from + lasts,
+                start_ms: from,
+                end_ms: from + lasts,
                 fault: self.fault(kind, node),
             }
         });
@@ -199,9 +199,9 @@ pub(super) fn node_letter(index: usize) -> char {
 
 impl fmt::Display for TimedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Fault { kind, node, amount } = self.fault;
+        let Fault { kind, node, magnitude: amount } = self.fault;
         let (node, name) = (node_letter(node), kind.name());
-        write!(f, "{}..{} {name} {node} {amount}", self.from, self.until)
+        write!(f, "{}..{} {name} {node} {amount}", self.start_ms, self.end_ms)
     }
 }
 
@@ -219,12 +219,12 @@ impl FromStr for TimedFault {
         let kind = FaultKind::ALL.into_iter().find(|kind| kind.name() == name);
         let node = node.bytes().next().and_then(|letter| letter.checked_sub(b'a'));
         Ok(Self {
-            from: from.parse().map_err(|_| wrong())?,
-            until: until.parse().map_err(|_| wrong())?,
+            start_ms: from.parse().map_err(|_| wrong())?,
+            end_ms: until.parse().map_err(|_| wrong())?,
             fault: Fault {
                 kind: kind.ok_or_else(wrong)?,
                 node: usize::from(node.ok_or_else(wrong)?),
-                amount: amount.parse().map_err(|_| wrong())?,
+                magnitude: amount.parse().map_err(|_| wrong())?,
             },
         })
     }
@@ -248,4 +248,4 @@ impl FromStr for Round {
 }
 
 /// The number of nodes in a run, which matches the figures in the documentation.
-pub const NODES: usize = 5;
+pub const NODE_COUNT: usize = 5;

@@ -24,7 +24,7 @@ pub type RecoveryTimes = BTreeMap<TestRule, u64>;
 ///
 /// # Errors
 /// The deadline has passed; the message describes the unmet condition.
-pub async fn recover(cluster: &Cluster) -> Result<RecoveryTimes, String> {
+pub async fn await_recovery(cluster: &Cluster) -> Result<RecoveryTimes, String> {
     let since = now();
     let mut recovery = RecoveryTimes::new();
     loop {
@@ -59,7 +59,7 @@ async fn check_recovered(rule: TestRule, cluster: &Cluster) -> Result<(), String
                     return Err(why(String::from_utf8_lossy(&response.body).into_owned()));
                 }
             }
-            TestRule::Gossip | TestRule::Quota => {
+            TestRule::Gossip | TestRule::HourlyQuota => {
                 let live = node.peers("live").await.map_err(why)?;
                 if live.len() + 1 != cluster.nodes.len() {
                     return Err(why(format!("sees only {live:?}")));
@@ -67,7 +67,7 @@ async fn check_recovered(rule: TestRule, cluster: &Cluster) -> Result<(), String
             }
             TestRule::Bounded => {
                 let length = Duration::from_millis(rule.window_ms());
-                node.has_share(Window::current(length)).await.map_err(why)?;
+                node.check_has_share(Window::current(length)).await.map_err(why)?;
             }
         }
     }
@@ -75,12 +75,12 @@ async fn check_recovered(rule: TestRule, cluster: &Cluster) -> Result<(), String
 }
 
 /// Waits until all nodes report the same total for each replicated counter, and returns the total of `client` under
-/// [`TestRule::Quota`].
+/// [`TestRule::HourlyQuota`].
 ///
 /// # Errors
 /// The deadline has passed; the message describes the difference.
-pub async fn await_agreement(cluster: &Cluster, client: &str) -> Result<u64, String> {
-    eventually(async || totals(cluster, client).await).await
+pub async fn await_equal_totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
+    eventually(async || check_equal_totals(cluster, client).await).await
 }
 
 /// Retries `probe` until it succeeds, for as long as replicated state can take to converge after the nodes reconnect.
@@ -94,7 +94,7 @@ pub(super) async fn eventually<T>(probe: impl AsyncFn() -> Result<T, String>) ->
     }
 }
 
-async fn totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
+async fn check_equal_totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
     type Totals = HashMap<(String, String, String), u64>;
     let mut views: Vec<Totals> = Vec::new();
     let mut key = None;
@@ -102,7 +102,7 @@ async fn totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
         let view = node.json("/v1/limits?limit=1000").await?;
         let limits = view["limits"].as_array().ok_or("/v1/limits: no list")?;
         let text = |limit: &Value, field: &str| limit[field].as_str().unwrap_or_default().to_owned();
-        let rules = [TestRule::Gossip, TestRule::Bounded, TestRule::Quota].map(TestRule::name);
+        let rules = [TestRule::Gossip, TestRule::Bounded, TestRule::HourlyQuota].map(TestRule::name);
         let shared = limits
             .iter()
             .filter(|limit| rules.iter().any(|rule| limit["rule"] == *rule));

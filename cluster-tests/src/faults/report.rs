@@ -27,7 +27,7 @@ pub struct Report {
     /// The violations, each with the faults of its round. Empty if all guarantees held.
     pub violations: Vec<String>,
     /// The number of times that each kind of fault was confirmed to have taken effect.
-    pub confirmed: BTreeMap<FaultKind, u64>,
+    pub confirmed_faults: BTreeMap<FaultKind, u64>,
     /// The number of rounds that were run.
     pub rounds: usize,
     /// The memory in kilobytes and the open files of the first node after each round. That node is never restarted.
@@ -40,7 +40,7 @@ pub struct Report {
 struct ModeStats {
     windows: u64,
     /// The highest number of hits admitted in a window, as a percentage of the limit.
-    worst_percent: u64,
+    peak_usage_percent: u64,
     /// The longest recovery, in milliseconds.
     recovery_ms: u64,
 }
@@ -85,9 +85,9 @@ impl FaultRow {
 impl Report {
     /// Records the result of one window.
     pub fn record_window(&mut self, rule: TestRule, result: &WindowResult) {
-        let cell = self.cell(FaultRow::from_kinds(result.kinds.iter().copied()), rule);
+        let cell = self.cell(FaultRow::from_kinds(result.fault_kinds.iter().copied()), rule);
         cell.windows += 1;
-        cell.worst_percent = cell.worst_percent.max(result.admitted * 100 / rule.limit());
+        cell.peak_usage_percent = cell.peak_usage_percent.max(result.admitted * 100 / rule.limit());
     }
 
     /// Records the recovery times after faults of the given `kinds`.
@@ -101,7 +101,7 @@ impl Report {
 
     fn cell(&mut self, row: FaultRow, rule: TestRule) -> &mut ModeStats {
         // The hourly quota rule uses gossip mode.
-        let mode = if rule == TestRule::Quota {
+        let mode = if rule == TestRule::HourlyQuota {
             TestRule::Gossip
         } else {
             rule
@@ -141,7 +141,7 @@ impl fmt::Display for Report {
                 };
                 let label = if mode == MODES[0] { row.label() } else { "" };
                 let (name, bound, windows) = (mode.name(), guarantee_label(row, mode), cell.windows);
-                let (whole, part) = (cell.worst_percent / 100, cell.worst_percent % 100);
+                let (whole, part) = (cell.peak_usage_percent / 100, cell.peak_usage_percent % 100);
                 let (seconds, tenth) = (cell.recovery_ms / 1_000, cell.recovery_ms % 1_000 / 100);
                 writeln!(
                     f,

@@ -11,12 +11,12 @@ pub enum TestRule {
     Bounded,
     /// An hourly limit in gossip mode. Each round uses a new client, so the nodes must retain the counts of all rounds in the
     /// hour.
-    Quota,
+    HourlyQuota,
 }
 
 impl TestRule {
     /// All rules under test.
-    pub const ALL: [Self; 4] = [Self::Local, Self::Gossip, Self::Bounded, Self::Quota];
+    pub const ALL: [Self; 4] = [Self::Local, Self::Gossip, Self::Bounded, Self::HourlyQuota];
 
     /// The name of the rule.
     #[must_use]
@@ -25,7 +25,7 @@ impl TestRule {
             Self::Local => "local",
             Self::Gossip => "gossip",
             Self::Bounded => "bounded",
-            Self::Quota => "quota",
+            Self::HourlyQuota => "quota",
         }
     }
 
@@ -35,7 +35,7 @@ impl TestRule {
         match self {
             Self::Local => 10,
             Self::Gossip | Self::Bounded => 20,
-            Self::Quota => 100,
+            Self::HourlyQuota => 100,
         }
     }
 
@@ -43,7 +43,7 @@ impl TestRule {
     #[must_use]
     pub fn window_ms(self) -> u64 {
         match self {
-            Self::Quota => 3_600_000,
+            Self::HourlyQuota => 3_600_000,
             _ => 4_000,
         }
     }
@@ -57,7 +57,7 @@ impl TestRule {
     /// Returns the YAML list items for the route and the rule.
     pub(super) fn yaml(self) -> (String, String) {
         let (name, limit, seconds) = (self.name(), self.limit(), self.window_ms() / 1_000);
-        let mode = if self == Self::Quota { "gossip" } else { name };
+        let mode = if self == Self::HourlyQuota { "gossip" } else { name };
         (
             format!("- {{name: {name}, path_prefix: /{name}, upstream: default}}\n"),
             format!(

@@ -14,18 +14,18 @@ use tokio::time::sleep;
 use super::history::{Admission, WindowKey};
 use super::injection::FaultInjector;
 use super::limit_kinds::{self, RoundClients};
-use super::load::Load;
+use super::load::LoadGenerator;
 use super::oracle::{FaultSpan, Stall, check_window};
 use super::plan::{FaultKind, Round, node_letter};
-use super::recovery::{RecoveryTimes, await_agreement, recover};
+use super::recovery::{RecoveryTimes, await_equal_totals, await_recovery};
 use super::report::Report;
 use super::rules::TestRule;
 use crate::admin::{json, metric};
-use crate::cluster::builder::DISK_MARKER;
+use crate::cluster::builder::DISK_PLACEHOLDER;
 use crate::host::clock::{now, wait_until_ms};
 use crate::{Cluster, binary};
 
-pub use super::plan::NODES;
+pub use super::plan::NODE_COUNT;
 
 /// The upper bound of an injected clock offset, in milliseconds.
 const SKEW_MAX_MS: u64 = 10_000;
@@ -41,13 +41,13 @@ const STALL_RETENTION_MS: u64 = 120_000;
 /// The number of rounds before the baseline for memory and open files is taken, so that everything has been used once.
 const WARMUP_ROUNDS: usize = 12;
 /// The allowed growth of the first node over the baseline: memory in kilobytes, and open files.
-const GROWTH_MAX: [u64; 2] = [16_384, 32];
+const RESOURCE_GROWTH_MAX: [u64; 2] = [16_384, 32];
 
 /// A cluster under load into which rounds of faults are injected.
 #[derive(Debug)]
 pub struct FaultRun {
     cluster: Cluster,
-    load: Load,
+    load: LoadGenerator,
     injector: FaultInjector,
     fault_spans: Vec<FaultSpan>,
     stalls: Vec<Stall>,
@@ -76,14 +76,14 @@ impl FaultRun {
     /// The nodes do not form a cluster.
     pub async fn start_with(seed: u64, change: impl Fn(String) -> String) -> Self {
         let folder = tempfile::tempdir().expect("the temporary directory is writable");
-        let injector = FaultInjector::new(NODES, folder.path());
+        let injector = FaultInjector::new(NODE_COUNT, folder.path());
         let mut builder = Cluster::with_limit(1)
             .unlimited()
-            .nodes(NODES)
+            .nodes(NODE_COUNT)
             .workers(1)
             .drain_delay("500ms")
-            .on_hosts(NODES)
-            .disks(DISK_BYTES)
+            .on_hosts(NODE_COUNT)
+            .disk_bytes(DISK_BYTES)
             .with_proxy(seed)
             .config(&change(configuration()));
         let key = String::from_utf8(binary::run(&["keygen"]).stdout).expect("a key is text");
@@ -93,11 +93,11 @@ impl FaultRun {
             builder = builder.environment(node, environment);
         }
         let cluster = builder.start().await;
-        cluster.proxy().record();
+        cluster.proxy().start_recording();
         let reported = Arc::new(Mutex::new(BTreeMap::new()));
         let audit_task = tokio::spawn(poll_audit(cluster.nodes[0].admin(), Arc::clone(&reported)));
         let mut run = Self {
-            load: Load::start(&cluster.nodes, &cluster.upstream),
+            load: LoadGenerator::start(&cluster.nodes, &cluster.upstream),
             cluster,
             injector,
             fault_spans: Vec::new(),
@@ -108,7 +108,7 @@ impl FaultRun {
             report: Report::default(),
             _clock_dir: folder,
         };
-        if let Err(why) = recover(&run.cluster).await {
+        if let Err(why) = await_recovery(&run.cluster).await {
             run.add_violation(&format!("not well before any fault: {why}"), &Round::default());
         }
         run
@@ -120,8 +120,8 @@ impl FaultRun {
         self.load.begin_round(self.report.rounds);
         let clients = RoundClients::start(&self.cluster, self.report.rounds, round).await;
         let began = now();
-        let begins = round.faults.iter().map(|one| (one.from, true, one.fault));
-        let ends = round.faults.iter().map(|one| (one.until, false, one.fault));
+        let begins = round.faults.iter().map(|one| (one.start_ms, true, one.fault));
+        let ends = round.faults.iter().map(|one| (one.end_ms, false, one.fault));
         let mut events: Vec<_> = begins.chain(ends).collect();
         events.sort_by_key(|(time, ..)| *time);
         for (time, begins, fault) in events {
@@ -135,14 +135,14 @@ impl FaultRun {
         if round.faults.is_empty() {
             wait_until_ms(began + 2 * TestRule::Gossip.window_ms()).await;
         }
-        let recovery = match recover(&self.cluster).await {
+        let recovery = match await_recovery(&self.cluster).await {
             Ok(recovery) => recovery,
             Err(why) => {
                 self.add_violation(&format!("needs help: {why}"), round);
                 RecoveryTimes::new()
             }
         };
-        self.record_spans(round, began);
+        self.record_fault_spans(round, began);
         let kinds = round.faults.iter().map(|one| one.fault.kind);
         self.report.record_recovery(kinds, &recovery);
         for violation in clients.finish(&self.cluster, round).await {
@@ -153,16 +153,16 @@ impl FaultRun {
 
     /// Records the time span of each fault of `round`. All spans last until the cluster has recovered, because the nodes must
     /// first reconnect.
-    fn record_spans(&mut self, round: &Round, began: u64) {
+    fn record_fault_spans(&mut self, round: &Round, began: u64) {
         let recovered = now();
         for one in &round.faults {
             let fault = one.fault;
             self.fault_spans.push(FaultSpan {
                 kind: fault.kind,
                 node: fault.node,
-                amount: fault.amount,
-                from: began + one.from,
-                until: recovered,
+                magnitude: fault.magnitude,
+                start_ms: began + one.start_ms,
+                end_ms: recovered,
             });
         }
     }
@@ -172,16 +172,16 @@ impl FaultRun {
         if !self.load.drain().await {
             self.add_violation("requests are never answered", round);
         }
-        let client = self.load.client(TestRule::Quota);
-        let admitted = self.load.history().admitted(TestRule::Quota, &client);
+        let client = self.load.client(TestRule::HourlyQuota);
+        let admitted = self.load.history().admitted(TestRule::HourlyQuota, &client);
         let admitted = u64::try_from(admitted).expect("few requests");
-        match await_agreement(&self.cluster, &client).await {
+        match await_equal_totals(&self.cluster, &client).await {
             Err(why) => self.add_violation(&format!("the nodes disagree: {why}"), round),
             Ok(total) => {
                 // A killed node loses the counts that it had not sent yet.
                 let is_lossy = round.faults.iter().any(|one| one.fault.kind == FaultKind::Kill);
                 // Nodes report the counts of the current hour, and their clocks may have been ahead.
-                let hour = |instant| TestRule::Quota.window_start(instant);
+                let hour = |instant| TestRule::HourlyQuota.window_start(instant);
                 let is_one_window = hour(began) == hour(now() + SKEW_MAX_MS);
                 if total < admitted && is_one_window && !is_lossy {
                     self.add_violation(
@@ -193,7 +193,7 @@ impl FaultRun {
         }
         // The current window is checked after the next round.
         self.stalls
-            .retain(|stall| stall.until + STALL_RETENTION_MS > now());
+            .retain(|stall| stall.end_ms + STALL_RETENTION_MS > now());
         self.stalls.extend(self.load.take_stalls());
         let (closed, contradictions) = {
             let mut history = self.load.history();
@@ -208,7 +208,7 @@ impl FaultRun {
         for (key, admissions) in closed {
             self.check_window(&key, &admissions, round);
         }
-        for node in 0..NODES {
+        for node in 0..NODE_COUNT {
             self.cluster.network().host(node).disk().truncate(ACCESS_LOG);
         }
         let process = self.cluster.nodes[0].process();
@@ -220,9 +220,9 @@ impl FaultRun {
         let result = check_window(key, admissions, &self.fault_spans, &self.stalls);
         self.report.record_window(key.rule, &result);
         let limit = key.rule.limit();
-        let WindowKey { rule, client, window } = key;
+        let WindowKey { rule, client, start_ms: window } = key;
         if !result.is_valid() {
-            let (admitted, promised) = (result.admitted, result.allowed);
+            let (admitted, promised) = (result.admitted, result.allowed_hits);
             let (name, by_node) = (rule.name(), node_summary(admissions));
             let message = format!(
                 "over: {name} admitted {admitted} to {client} in the window at {window} ({by_node}); promised were {promised}, the limit is {limit}"
@@ -232,7 +232,7 @@ impl FaultRun {
         // A node that was killed, or repeated a window after a clock step, reports fewer hits than it admitted.
         let underreports = [FaultKind::Kill, FaultKind::LargeSkew]
             .iter()
-            .any(|kind| result.kinds.contains(kind));
+            .any(|kind| result.fault_kinds.contains(kind));
         if *rule == TestRule::Gossip && result.admitted > limit && !underreports {
             let excess = f64::from(u32::try_from(result.admitted - limit).expect("few requests"));
             let limit = f64::from(u32::try_from(limit).expect("a small limit"));
@@ -245,14 +245,14 @@ impl FaultRun {
         self.check_audit().await;
         self.audit_task.abort();
         self.check_leaks();
-        for node in 0..NODES {
+        for node in 0..NODE_COUNT {
             let log = self.cluster.nodes[node].log();
             if let Some(line) = log.lines().find(|line| line.contains("panicked at")) {
                 self.add_violation(line, &Round::default());
             }
         }
         self.injector.count_datagrams(&self.cluster);
-        self.report.confirmed = self.injector.confirmed().clone();
+        self.report.confirmed_faults = self.injector.confirmed_faults().clone();
         if !self.report.violations.is_empty() {
             self.report.logs = Some(self.cluster.keep_logs());
         }
@@ -281,13 +281,13 @@ impl FaultRun {
         }
     }
 
-    /// Checks that memory and open files have not grown by more than `GROWTH_MAX`.
+    /// Checks that memory and open files have not grown by more than `RESOURCE_GROWTH_MAX`.
     fn check_leaks(&mut self) {
         let usage = &self.report.resource_usage;
         let (Some(&settled), Some(&last)) = (usage.get(WARMUP_ROUNDS), usage.last()) else {
             return;
         };
-        if (0..2).any(|which| last[which] > settled[which] + GROWTH_MAX[which]) {
+        if (0..2).any(|which| last[which] > settled[which] + RESOURCE_GROWTH_MAX[which]) {
             let message = format!("memory in kB and open files grew from {settled:?} to {last:?}");
             self.add_violation(&message, &Round::default());
         }
@@ -306,7 +306,7 @@ impl FaultRun {
 fn node_summary(admissions: &[Admission]) -> String {
     let mut nodes: BTreeMap<usize, Vec<u64>> = BTreeMap::new();
     for one in admissions {
-        nodes.entry(one.node).or_default().push(one.arrived);
+        nodes.entry(one.node).or_default().push(one.arrived_ms);
     }
     let spans = nodes.iter().map(|(node, arrivals)| {
         let (count, node) = (arrivals.len(), node_letter(*node));
@@ -349,8 +349,8 @@ fn configuration() -> String {
     let (routes, rules): (String, String) = windows.chain(limit_kinds::yaml()).unzip();
     format!(
         "bounded: {{skew: 500ms, retire_on_restart: true}}\n\
-         limits: {{snapshot: {{path: {DISK_MARKER}/counts, interval: 1s}}}}\n\
-         access_log: {{format: json, path: {DISK_MARKER}/{ACCESS_LOG}}}\n\
+         limits: {{snapshot: {{path: {DISK_PLACEHOLDER}/counts, interval: 1s}}}}\n\
+         access_log: {{format: json, path: {DISK_PLACEHOLDER}/{ACCESS_LOG}}}\n\
          routes:\n{routes}rules:\n{rules}"
     )
 }

@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use super::sender::DATAGRAM_BYTES_MAX;
 
 /// The maximum number of datagrams in a recording, which amounts to a few megabytes.
-const RECORDED_MAX: usize = 4_000;
+const RECORDING_LEN_MAX: usize = 4_000;
 
 /// The UDP proxy between the nodes of one cluster. Dropping it stops all forwarding.
 #[derive(Debug)]
@@ -60,9 +60,9 @@ pub struct ProxyStats {
     /// The number of recorded datagrams that were replayed.
     pub replayed: u64,
     /// The size of the largest datagram that any node sent, in bytes.
-    pub largest_bytes: usize,
+    pub datagram_bytes_peak: usize,
     /// The number of unencrypted datagrams on each channel: frames, whole messages, fragments.
-    pub channels: [u64; 3],
+    pub datagrams_by_channel: [u64; 3],
 }
 
 /// A datagram that was recorded.
@@ -84,7 +84,7 @@ struct Shared {
 struct State {
     rng: StdRng,
     impairment: Impairment,
-    isolated: Vec<SocketAddr>,
+    isolated_nodes: Vec<SocketAddr>,
     blocked_link: Option<[SocketAddr; 2]>,
     bytes_max: usize,
     stats: ProxyStats,
@@ -97,7 +97,7 @@ struct State {
 #[derive(Debug, Default)]
 struct Recording {
     datagrams: Vec<RecordedDatagram>,
-    total: usize,
+    datagrams_seen: usize,
 }
 
 /// The source socket and the delays with which a datagram is forwarded.
@@ -114,7 +114,7 @@ impl GossipProxy {
     /// No thread can be started.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self::at(Ipv4Addr::LOCALHOST.into(), seed)
+        Self::bind(Ipv4Addr::LOCALHOST.into(), seed)
     }
 
     /// Like [`GossipProxy::new`], but binds to `address` in the network namespace of the calling thread.
@@ -122,11 +122,11 @@ impl GossipProxy {
     /// # Panics
     /// No thread can be started.
     #[must_use]
-    pub fn at(address: IpAddr, seed: u64) -> Self {
+    pub fn bind(address: IpAddr, seed: u64) -> Self {
         let state = State {
             rng: StdRng::seed_from_u64(seed),
             impairment: Impairment::default(),
-            isolated: Vec::new(),
+            isolated_nodes: Vec::new(),
             blocked_link: None,
             bytes_max: usize::MAX,
             stats: ProxyStats::default(),
@@ -153,7 +153,7 @@ impl GossipProxy {
     ///
     /// # Panics
     /// No port is free.
-    pub fn connect(&mut self, node: SocketAddr) -> SocketAddr {
+    pub fn register_node(&mut self, node: SocketAddr) -> SocketAddr {
         let _inside = self.runtime.enter();
         let socket = std::net::UdpSocket::bind((self.address, 0)).expect("a port is free");
         socket
@@ -180,11 +180,11 @@ impl GossipProxy {
 
     /// Separates the nodes that are bound to `isolated` from all others, replacing any earlier partition.
     pub fn partition(&self, isolated: &[SocketAddr]) {
-        self.shared.state().isolated = isolated.to_vec();
+        self.shared.state().isolated_nodes = isolated.to_vec();
     }
 
     /// Drops the datagrams between the two nodes that are bound to `link`. `None` removes the block.
-    pub fn block(&self, link: Option<[SocketAddr; 2]>) {
+    pub fn block_link(&self, link: Option<[SocketAddr; 2]>) {
         self.shared.state().blocked_link = link;
     }
 
@@ -194,7 +194,7 @@ impl GossipProxy {
     }
 
     /// Starts recording datagrams for [`GossipProxy::replay`].
-    pub fn record(&self) {
+    pub fn start_recording(&self) {
         self.shared.state().recording = Some(Recording::default());
     }
 
@@ -275,10 +275,10 @@ impl State {
     /// Counts a datagram and decides how to forward it. Returns `None` to drop it.
     fn plan_delivery(&mut self, datagram: &[u8], from: SocketAddr, to: SocketAddr) -> Option<Delivery> {
         let sender = Arc::clone(self.sockets.get(&from)?);
-        self.stats.largest_bytes = self.stats.largest_bytes.max(datagram.len());
+        self.stats.datagram_bytes_peak = self.stats.datagram_bytes_peak.max(datagram.len());
         // The channel follows the version byte (0 if unencrypted) and 8 bytes that identify the cluster.
         if let (Some(0), Some(&channel)) = (datagram.first(), datagram.get(9))
-            && let Some(count) = self.stats.channels.get_mut(usize::from(channel))
+            && let Some(count) = self.stats.datagrams_by_channel.get_mut(usize::from(channel))
         {
             *count += 1;
         }
@@ -290,7 +290,7 @@ impl State {
             .is_some_and(|link| link.contains(&from) && link.contains(&to));
         if is_blocked
             || datagram.len() > self.bytes_max
-            || self.isolated.contains(&from) != self.isolated.contains(&to)
+            || self.isolated_nodes.contains(&from) != self.isolated_nodes.contains(&to)
         {
             self.stats.blocked += 1;
             return None;
@@ -329,12 +329,12 @@ impl State {
 impl Recording {
     /// Offers a datagram to the sample, where it may replace another: reservoir sampling (Vitter 1985, algorithm R).
     fn sample(&mut self, rng: &mut StdRng, datagram: &[u8], from: SocketAddr, to: SocketAddr) {
-        self.total += 1;
+        self.datagrams_seen += 1;
         let index = match self.datagrams.len() {
-            fewer if fewer < RECORDED_MAX => fewer,
-            _ => rng.random_range(0..self.total),
+            fewer if fewer < RECORDING_LEN_MAX => fewer,
+            _ => rng.random_range(0..self.datagrams_seen),
         };
-        if index >= RECORDED_MAX {
+        if index >= RECORDING_LEN_MAX {
             return;
         }
         let datagram = datagram.to_vec();

@@ -68,7 +68,7 @@ impl ExternalSender {
 }
 
 /// Returns random bytes of a random length, usually at most 1,500.
-pub fn noise(rng: &mut StdRng) -> Vec<u8> {
+pub fn random_bytes(rng: &mut StdRng) -> Vec<u8> {
     let length_max = if rng.random_ratio(1, 50) {
         DATAGRAM_BYTES_MAX
     } else {
@@ -85,7 +85,7 @@ pub fn truncated(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
 }
 
 /// Returns `genuine` with one random bit flipped.
-pub fn flipped(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
+pub fn with_flipped_bit(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
     let mut bytes = genuine.to_vec();
     let at = rng.random_range(0..bytes.len());
     bytes[at] ^= 1 << rng.random_range(0..8);
@@ -94,11 +94,11 @@ pub fn flipped(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
 
 /// Returns the first `prefix_len` bytes of `genuine`, then bytes that a varint decoder reads as a length of up to 2^64, then
 /// random bytes.
-pub fn huge_length(rng: &mut StdRng, genuine: &[u8], prefix_len: usize) -> Vec<u8> {
+pub fn with_huge_length(rng: &mut StdRng, genuine: &[u8], prefix_len: usize) -> Vec<u8> {
     let mut bytes = genuine[..prefix_len].to_vec();
     let (marker, width) = [(251, 2), (252, 4), (253, 8), (0xff, 9)][rng.random_range(0..4)];
     bytes.push(marker);
     bytes.extend(std::iter::repeat_n(0xff, width));
-    bytes.extend(noise(rng).into_iter().take(200));
+    bytes.extend(random_bytes(rng).into_iter().take(200));
     bytes
 }

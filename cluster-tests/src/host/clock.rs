@@ -77,7 +77,7 @@ pub async fn wait_until_ms(instant: u64) {
 /// # Panics
 /// libfaketime is not installed.
 #[must_use]
-pub fn skewed_env(seconds: f64) -> Vec<(String, String)> {
+pub fn skewed_clock_env(seconds: f64) -> Vec<(String, String)> {
     faketime_env([("FAKETIME", format!("{seconds:+}s"))])
 }
 
@@ -95,7 +95,7 @@ impl SettableClock {
     #[must_use]
     pub fn new(file: PathBuf) -> Self {
         let clock = Self { file };
-        clock.set_ahead(0);
+        clock.set_offset_ms(0);
         clock
     }
 
@@ -103,7 +103,7 @@ impl SettableClock {
     ///
     /// # Panics
     /// The directory of the clock file is not writable.
-    pub fn set_ahead(&self, milliseconds: i64) {
+    pub fn set_offset_ms(&self, milliseconds: i64) {
         let sign = if milliseconds < 0 { '-' } else { '+' };
         let (seconds, rest) = (milliseconds.abs() / 1_000, milliseconds.abs() % 1_000);
         // Write and rename, so that no process reads a partial file.

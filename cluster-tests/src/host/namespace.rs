@@ -5,12 +5,12 @@
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 
-use crate::prerequisite::PATH;
+use crate::prerequisite::TOOL_PATH;
 
 /// A Linux network or mount namespace.
 #[derive(Debug)]
 pub(crate) struct Namespace {
-    holder: Child,
+    holder_process: Child,
 }
 
 impl Namespace {
@@ -26,27 +26,27 @@ impl Namespace {
     }
 
     fn unshare(args: &[&str]) -> Self {
-        let mut holder = Command::new("unshare")
+        let mut holder_process = Command::new("unshare")
             .args(args)
-            .env("PATH", PATH)
+            .env("PATH", TOOL_PATH)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
             .expect("unshare runs: it is part of util-linux");
         // The echo from `cat` proves that the namespace is set up, because `cat` runs only inside it.
         let mut echo = [0];
-        let stdin = holder.stdin.as_mut().expect("a pipe was asked for");
+        let stdin = holder_process.stdin.as_mut().expect("a pipe was asked for");
         let written = stdin.write_all(b".");
-        let stdout = holder.stdout.as_mut().expect("a pipe was asked for");
+        let stdout = holder_process.stdout.as_mut().expect("a pipe was asked for");
         written
             .and_then(|()| stdout.read_exact(&mut echo))
             .expect("a namespace can be made: as root, in a container with CAP_SYS_ADMIN if in any");
-        Self { holder }
+        Self { holder_process }
     }
 
     /// Returns the ID of the process that holds the namespace open.
     pub(crate) fn pid(&self) -> u32 {
-        self.holder.id()
+        self.holder_process.id()
     }
 
     /// Returns the `/proc` path of the namespace. `kind` is `net` or `mnt`.
@@ -58,7 +58,7 @@ impl Namespace {
 impl Drop for Namespace {
     fn drop(&mut self) {
         // Both calls fail only if the process has already exited.
-        let _ = self.holder.kill();
-        let _ = self.holder.wait();
+        let _ = self.holder_process.kill();
+        let _ = self.holder_process.wait();
     }
 }

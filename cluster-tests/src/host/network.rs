@@ -15,11 +15,11 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::disk::Disk;
 use super::namespace::Namespace;
-use crate::prerequisite::{PATH, Prerequisite};
+use crate::prerequisite::{TOOL_PATH, Prerequisite};
 
-const BRIDGE: &str = "bridge0";
-/// The IPv6 address of the bridge, the counterpart of [`Network::TEST`].
-const TEST_IPV6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0x77, 0, 0, 0, 0, 0, 1);
+const BRIDGE_NAME: &str = "bridge0";
+/// The IPv6 address of the bridge, the counterpart of [`Network::BRIDGE_IPV4`].
+const BRIDGE_IPV6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0x77, 0, 0, 0, 0, 0, 1);
 
 /// The private network of one test. The creating thread runs inside it until it is dropped.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ pub struct Host {
 
 impl Network {
     /// The IPv4 address of the bridge, at which the hosts reach the test.
-    pub const TEST: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
+    pub const BRIDGE_IPV4: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 
     /// Creates a network of `hosts` hosts and moves the calling thread into it. Call it from a single-threaded runtime.
     ///
@@ -63,14 +63,14 @@ impl Network {
         );
         let original_netns = File::open("/proc/thread-self/ns/net").expect("/proc is mounted");
         let hub = Namespace::with_network();
-        enter(&File::open(hub.path("net")).expect("the holder runs"));
+        enter_namespace(&File::open(hub.path("net")).expect("the holder runs"));
         ip(&["link", "set", "lo", "up"]);
-        ip(&["link", "add", BRIDGE, "type", "bridge"]);
-        ip(&["address", "add", &format!("{}/24", Self::TEST), "dev", BRIDGE]);
-        ip(&["link", "set", BRIDGE, "up"]);
+        ip(&["link", "add", BRIDGE_NAME, "type", "bridge"]);
+        ip(&["address", "add", &format!("{}/24", Self::BRIDGE_IPV4), "dev", BRIDGE_NAME]);
+        ip(&["link", "set", BRIDGE_NAME, "up"]);
         Self {
             hosts: (0..hosts).map(Host::create).collect(),
-            test_address: Self::TEST.into(),
+            test_address: Self::BRIDGE_IPV4.into(),
             original_netns,
             _bridge_netns: hub,
         }
@@ -78,7 +78,7 @@ impl Network {
 
     /// Adds another address at which the hosts reach the test.
     pub(crate) fn add_test_address(&self, address: Ipv4Addr) {
-        ip(&["address", "add", &format!("{address}/24"), "dev", BRIDGE]);
+        ip(&["address", "add", &format!("{address}/24"), "dev", BRIDGE_NAME]);
     }
 
     /// Returns the host at `index`.
@@ -89,8 +89,8 @@ impl Network {
 
     /// Gives every host an IPv6 address, too.
     pub fn add_ipv6(&self) {
-        let address = format!("{TEST_IPV6}/64");
-        ip(&["address", "add", &address, "dev", BRIDGE, "nodad"]);
+        let address = format!("{BRIDGE_IPV6}/64");
+        ip(&["address", "add", &address, "dev", BRIDGE_NAME, "nodad"]);
         for host in &self.hosts {
             let address = format!("{}/64", host.ipv6);
             host.ip(&["address", "add", &address, "dev", "eth0", "nodad"]);
@@ -100,7 +100,7 @@ impl Network {
     /// Replaces every host's IPv4 address with an IPv6 address.
     pub fn change_to_ipv6(&mut self) {
         self.add_ipv6();
-        self.test_address = TEST_IPV6.into();
+        self.test_address = BRIDGE_IPV6.into();
         for host in &mut self.hosts {
             host.ip(&["-4", "address", "flush", "dev", "eth0"]);
             host.address = host.ipv6.into();
@@ -162,7 +162,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        enter(&self.original_netns);
+        enter_namespace(&self.original_netns);
     }
 }
 
@@ -221,7 +221,7 @@ impl Host {
         ip(&[
             "link", "add", &veth, "type", "veth", "peer", "name", "eth0", "netns", &holder,
         ]);
-        ip(&["link", "set", &veth, "master", BRIDGE, "up"]);
+        ip(&["link", "set", &veth, "master", BRIDGE_NAME, "up"]);
         let host = Self {
             namespace,
             address: address.into(),
@@ -253,7 +253,7 @@ impl Host {
     }
 }
 
-fn enter(namespace: &File) {
+fn enter_namespace(namespace: &File) {
     move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
         .expect("root may enter a network namespace");
 }
@@ -265,7 +265,7 @@ fn ip(args: &[&str]) {
 fn run(program: &str, args: &[&str]) -> String {
     let output = Command::new(program)
         .args(args)
-        .env("PATH", PATH)
+        .env("PATH", TOOL_PATH)
         .output()
         .unwrap_or_else(|error| panic!("{program}: {error} (on Debian: apt-get install iproute2 iptables)"));
     assert!(

@@ -21,13 +21,13 @@ static NEXT_OFFSET: AtomicU16 = AtomicU16::new(0);
 /// No port is free.
 #[must_use]
 pub fn reserve() -> SocketAddr {
-    let in_use = in_use();
+    let ports_in_use = ports_in_use();
     let start = std::process::id().wrapping_mul(7919) % u32::from(PORT_COUNT);
     for _ in 0..PORT_COUNT {
         let step = u32::from(NEXT_OFFSET.fetch_add(1, Ordering::Relaxed));
         let offset = u16::try_from((start + step) % u32::from(PORT_COUNT)).expect("below COUNT, a u16");
         let port = FIRST_PORT + offset;
-        if !in_use.contains(&port) {
+        if !ports_in_use.contains(&port) {
             return SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         }
     }
@@ -36,7 +36,7 @@ pub fn reserve() -> SocketAddr {
 
 /// Returns the ports of all sockets that the kernel lists. A trial bind could block the node's own bind, because a process that
 /// another thread forks meanwhile inherits the socket until it calls `exec`.
-fn in_use() -> HashSet<u16> {
+fn ports_in_use() -> HashSet<u16> {
     let mut ports = HashSet::new();
     for protocol in ["tcp", "tcp6", "udp", "udp6"] {
         // Without IPv6, only two of these files exist.

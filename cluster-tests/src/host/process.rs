@@ -30,7 +30,7 @@ impl Process {
     /// Returns the CPU time of its running threads.
     #[must_use]
     pub fn cpu_time(self) -> Duration {
-        let threads = fs::read_dir(self.path("task")).into_iter().flatten().flatten();
+        let threads = fs::read_dir(self.proc_path("task")).into_iter().flatten().flatten();
         let nanos = threads.filter_map(|thread| {
             let stats = fs::read_to_string(thread.path().join("schedstat")).ok()?;
             stats.split(' ').next()?.parse::<u64>().ok()
@@ -44,7 +44,7 @@ impl Process {
     /// The process has exited.
     #[must_use]
     pub fn resident_kilobytes(self) -> u64 {
-        self.kilobytes("VmRSS:")
+        self.status_kilobytes("VmRSS:")
     }
 
     /// Returns the peak resident memory of the process, in kilobytes.
@@ -53,10 +53,10 @@ impl Process {
     /// The process has exited.
     #[must_use]
     pub fn peak_kilobytes(self) -> u64 {
-        self.kilobytes("VmHWM:")
+        self.status_kilobytes("VmHWM:")
     }
 
-    fn kilobytes(self, line: &str) -> u64 {
+    fn status_kilobytes(self, line: &str) -> u64 {
         let size = self.status_field(line);
         let size = size.split_whitespace().next().and_then(|size| size.parse().ok());
         size.expect("a process that runs has memory")
@@ -71,7 +71,7 @@ impl Process {
     /// Returns the number of open files and sockets.
     #[must_use]
     pub fn open_files(self) -> u64 {
-        let files = fs::read_dir(self.path("fd")).map_or(0, Iterator::count);
+        let files = fs::read_dir(self.proc_path("fd")).map_or(0, Iterator::count);
         u64::try_from(files).expect("few files")
     }
 
@@ -91,12 +91,12 @@ impl Process {
     }
 
     fn status_field(self, field: &str) -> String {
-        let status_field = fs::read_to_string(self.path("status")).unwrap_or_default();
+        let status_field = fs::read_to_string(self.proc_path("status")).unwrap_or_default();
         let value = status_field.lines().find_map(|line| line.strip_prefix(field));
         value.unwrap_or_default().trim().to_owned()
     }
 
-    fn path(self, part: &str) -> String {
+    fn proc_path(self, part: &str) -> String {
         format!("/proc/{}/{part}", self.id.as_raw_nonzero())
     }
 }

@@ -14,7 +14,7 @@ use std::io::Write as _;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use cluster_tests::faults::run::NODES;
+use cluster_tests::faults::run::NODE_COUNT;
 use cluster_tests::faults::{FaultKind, FaultPlan, FaultRun, Round};
 
 /// How long it takes if nobody says so: a little longer than it takes until each kind of fault has happened.
@@ -67,7 +67,7 @@ async fn no_random_fault_breaks_a_promise() {
     let mut dealt = Vec::new();
     let mut plan: Box<dyn Iterator<Item = Round>> = match written {
         Some(rounds) => Box::new(rounds.into_iter()),
-        None => Box::new(FaultPlan::new(seed, NODES)),
+        None => Box::new(FaultPlan::new(seed, NODE_COUNT)),
     };
     let is_dealt = |dealt: &[FaultKind]| FaultKind::ALL.iter().all(|kind| dealt.contains(kind));
     while !is_whole || began.elapsed() < time || !is_dealt(&dealt) {
@@ -96,12 +96,12 @@ async fn no_random_fault_breaks_a_promise() {
         write_table(&page, &format!("{run}\n\n{report}"));
     }
     for kind in dealt {
-        let happened = report.confirmed.get(&kind).copied().unwrap_or(0);
+        let happened = report.confirmed_faults.get(&kind).copied().unwrap_or(0);
         assert!(
             happened > 0,
             "no `{}` ever happened: {:?}",
             kind.name(),
-            report.confirmed
+            report.confirmed_faults
         );
     }
     assert!(
@@ -138,7 +138,7 @@ async fn the_judge_sees_nodes_that_count_apart() {
 
 #[test]
 fn a_plan_follows_from_its_seed_and_can_be_read_again() {
-    let rounds = |seed| FaultPlan::new(seed, NODES).take(50).collect::<Vec<_>>();
+    let rounds = |seed| FaultPlan::new(seed, NODE_COUNT).take(50).collect::<Vec<_>>();
     assert_eq!(rounds(7), rounds(7));
     assert_ne!(rounds(7), rounds(8));
     for round in rounds(7) {

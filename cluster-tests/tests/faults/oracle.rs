@@ -13,15 +13,15 @@ fn is_kept(subject: TestRule, through: &[u64], pause: u64, spells: &[FaultSpan])
     let admissions: Vec<Admission> = (0..)
         .zip(nodes)
         .map(|(index, node)| Admission {
-            arrived: index * pause,
-            sent: index * pause,
+            arrived_ms: index * pause,
+            sent_ms: index * pause,
             node,
         })
         .collect();
     let place = WindowKey {
         rule: subject,
         client: "client".to_owned(),
-        window: 0,
+        start_ms: 0,
     };
     check_window(&place, &admissions, spells, &[]).is_valid()
 }
@@ -31,9 +31,9 @@ fn wrong(kind: FaultKind) -> FaultSpan {
     FaultSpan {
         kind,
         node: 1,
-        amount: 100,
-        from: 0,
-        until: 4_000,
+        magnitude: 100,
+        start_ms: 0,
+        end_ms: 4_000,
     }
 }
 
@@ -96,8 +96,8 @@ fn each_side_of_a_cut_may_admit_the_limit_and_a_node_that_stands_still_may_not()
     ));
     assert!(!is_kept(TestRule::Gossip, &both, 100, &[wrong(FaultKind::Pause)]));
     let before = FaultSpan {
-        from: 100_000,
-        until: 200_000,
+        start_ms: 100_000,
+        end_ms: 200_000,
         ..wrong(FaultKind::Partition)
     };
     assert!(

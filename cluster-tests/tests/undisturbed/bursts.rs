@@ -109,7 +109,7 @@ async fn requests_are_served_exactly_while_the_arbiter_is_dead_and_not_yet_decla
     let _alone = ALONE.lock().await;
     let mut cluster = Cluster::with_limit(20).nodes(1).start().await;
     for _ in 0..3 {
-        cluster.join();
+        cluster.add_node();
     }
     cluster.await_formed().await;
     // The oldest node.
@@ -145,7 +145,7 @@ async fn bounded_mode_waits_for_tokens_over_slow_links() {
     .await;
     let mut burst = Burst::connect(&cluster.addresses()[..1], 6).await;
     cluster
-        .shared_window(Duration::from_secs(3), 1)
+        .await_window_shares(Duration::from_secs(3), 1)
         .await
         .await_start()
         .await;

@@ -153,7 +153,7 @@ async fn a_comparison_that_loses_its_terminal_switches_the_cluster_back() {
     // Under `nohup` these tests have the signal ignored, which is for the command to respect.
     let mut compare = Command::new("env")
         .arg("--default-signal=HUP")
-        .arg(binary::weir())
+        .arg(binary::weir_path())
         .args([
             "compare",
             "--modes",

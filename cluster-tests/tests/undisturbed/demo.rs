@@ -78,7 +78,7 @@ async fn a_demo_that_is_interrupted_or_killed_leaves_no_process_behind() {
         // Under `nohup` these tests have it ignored, which is for the demo to respect.
         let mut demo = Command::new("env")
             .arg("--default-signal=HUP")
-            .arg(binary::weir())
+            .arg(binary::weir_path())
             .args(["demo", "--limit", "500/hour"])
             .stdout(Stdio::null())
             .stderr(Stdio::null())

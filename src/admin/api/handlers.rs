@@ -13,7 +13,7 @@ use weir_core::replica::NodeId;
 
 use super::auth::TokenDigest;
 use super::request::{
-    EndpointCall, LIMITS_MAX, read_body, read_change, read_client, read_client_query, read_count, read_json,
+    EndpointCall, ROWS_MAX, read_body, read_limits_change, read_client, read_client_query, read_limit_query, read_json,
     read_mode, read_ranking_query,
 };
 use super::response::{AdminResponse, ApiError, ApiResult, error_response, json, ok, respond};
@@ -34,7 +34,7 @@ pub(crate) struct Api {
     pub(super) node: Arc<dyn Node>,
     pub(super) token: Option<TokenDigest>,
     scanner: TableScanner,
-    reports: ReportCache,
+    report_cache: ReportCache,
 }
 
 impl Api {
@@ -43,7 +43,7 @@ impl Api {
             node,
             token: token.map(|token| TokenDigest::new(token.as_bytes())),
             scanner: TableScanner::new(),
-            reports: ReportCache::default(),
+            report_cache: ReportCache::default(),
         }
     }
 
@@ -64,7 +64,7 @@ impl Api {
         }
     }
 
-    pub(super) fn units(&self) -> AdminResponse {
+    pub(super) fn money_rules(&self) -> AdminResponse {
         let money_rules = money_rules(&*self.node);
         ok(&UnitsView { money_rules })
     }
@@ -87,7 +87,7 @@ impl Api {
     }
 
     /// Returns the state of all limits of the client in the `name` parameter.
-    pub(super) async fn client(&self, call: EndpointCall) -> ApiResult {
+    pub(super) async fn client_report(&self, call: EndpointCall) -> ApiResult {
         let mut parameters = form_urlencoded::parse(call.query.as_bytes());
         match (parameters.next(), parameters.next()) {
             (Some((name, client)), None) if name == "name" && !client.is_empty() => Ok(ok(
@@ -117,7 +117,7 @@ impl Api {
                 rule.ok_or_else(|| AdminError::NotFound(format!("rule `{name}` not found")))?
             }
             Method::DELETE => self.node.set_limits(&name, LimitsChange::TakeBack).await?,
-            _ => match read_change(call.request).await? {
+            _ => match read_limits_change(call.request).await? {
                 (change, None) => self.node.set_limits(&name, change).await?,
                 (change, Some(duration)) => {
                     let until = self.node.now().plus(duration);
@@ -130,7 +130,7 @@ impl Api {
 
     /// Returns the effect that a limit change would have, without applying it.
     pub(super) async fn preview(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
-        let (change, _) = read_change(request).await?;
+        let (change, _) = read_limits_change(request).await?;
         let windows = self.node.windows_after(&rule, change)?;
         Ok(ok(&preview(&self.node, &self.scanner, &rule, windows).await?))
     }
@@ -164,7 +164,7 @@ impl Api {
         let (change, example) = match *call.request.method() {
             Method::POST => (ClientChange::Ban, r#"{"client":"acme","seconds":3600}"#),
             Method::DELETE => (ClientChange::Unset, ""),
-            Method::PATCH => (ClientChange::Amend, r#"{"client":"acme","windows":["12/month"]}"#),
+            Method::PATCH => (ClientChange::Merge, r#"{"client":"acme","windows":["12/month"]}"#),
             _ => (ClientChange::Set, r#"{"client":"acme","windows":["12/month"]}"#),
         };
         let request = match change {
@@ -177,7 +177,7 @@ impl Api {
     }
 
     pub(super) async fn overrides(&self, call: EndpointCall) -> ApiResult {
-        let max_rows = read_count(&call.query, OVERRIDES_MAX)?;
+        let max_rows = read_limit_query(&call.query, OVERRIDES_MAX)?;
         let list = move |limiter: &Limiter, now| client_overrides::list(limiter, now, max_rows);
         let (mut view, keys) = self.scanner.run(&self.node, list).await;
         let mut survey = Survey::default();
@@ -189,7 +189,7 @@ impl Api {
     }
 
     pub(super) async fn usage(&self, call: EndpointCall) -> ApiResult {
-        let page = self.reports.page(&self.node, &self.scanner, &call.query);
+        let page = self.report_cache.page(&self.node, &self.scanner, &call.query);
         Ok(ok(&page.await?))
     }
 
@@ -200,7 +200,7 @@ impl Api {
     }
 
     pub(super) async fn bans(&self, call: EndpointCall) -> ApiResult {
-        let max_rows = read_count(&call.query, LIMITS_MAX)?;
+        let max_rows = read_limit_query(&call.query, ROWS_MAX)?;
         Ok(ok(&bans::list(&self.node, &self.scanner, max_rows).await))
     }
 
@@ -208,7 +208,7 @@ impl Api {
         Ok(ok(&self.node.roster().await.map_err(AdminError::Unavailable)?))
     }
 
-    pub(super) async fn forget(&self, call: EndpointCall) -> ApiResult {
+    pub(super) async fn forget_node(&self, call: EndpointCall) -> ApiResult {
         #[derive(Deserialize)]
         #[serde(deny_unknown_fields)]
         struct ForgetRequest {

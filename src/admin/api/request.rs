@@ -20,12 +20,12 @@ use crate::{AdminError, LimitsChange};
 pub(super) const BODY_BYTES_MAX: usize = 16 << 10;
 
 /// The default number of keys in `/v1/limits`.
-pub(super) const LIMITS_DEFAULT: usize = 100;
+pub(super) const ROWS_DEFAULT: usize = 100;
 
-pub(super) const LIMITS_MAX: usize = 1000;
+pub(super) const ROWS_MAX: usize = 1000;
 
 /// The maximum duration of a temporary limit change. Longer changes belong in the configuration.
-const SECONDS_MAX: u64 = 30 * 86_400;
+const OVERRIDE_SECS_MAX: u64 = 30 * 86_400;
 
 /// A request to an endpoint.
 pub(super) struct EndpointCall {
@@ -38,14 +38,14 @@ pub(super) struct EndpointCall {
 pub(super) type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 
 /// Parses the limit change in a `PUT` or `PATCH` request, and its duration if it is temporary.
-pub(super) async fn read_change(
+pub(super) async fn read_limits_change(
     request: Request<RequestBody>,
 ) -> ApiResult<(LimitsChange, Option<Duration>)> {
     let amends = request.method() == Method::PATCH;
     let expected = "{\"windows\":[\"5/minute\"]}";
     let WindowsRequest { windows, seconds } = read_json(request.into_body(), expected).await?;
-    if seconds.is_some_and(|seconds| !(1..=SECONDS_MAX).contains(&seconds)) {
-        let message = format!("`seconds` must be between 1 and {SECONDS_MAX}");
+    if seconds.is_some_and(|seconds| !(1..=OVERRIDE_SECS_MAX).contains(&seconds)) {
+        let message = format!("`seconds` must be between 1 and {OVERRIDE_SECS_MAX}");
         return Err(AdminError::Invalid(message).into());
     }
     let change = if amends {
@@ -96,12 +96,12 @@ pub(super) async fn read_body(body: RequestBody) -> ApiResult<Bytes> {
 
 /// Parses `limit=N` and `sort=share`. Rejects other parameters, so that a typo does not go unnoticed.
 pub(super) fn read_ranking_query(query: &str) -> Result<(usize, SortOrder), String> {
-    let (mut max_rows, mut order) = (LIMITS_DEFAULT, SortOrder::Total);
+    let (mut max_rows, mut order) = (ROWS_DEFAULT, SortOrder::Hits);
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         if let Some(sort) = parameter.strip_prefix("sort=") {
             order = match sort {
-                "total" => SortOrder::Total,
-                "share" => SortOrder::Share,
+                "total" => SortOrder::Hits,
+                "share" => SortOrder::UsedFraction,
                 _ => return Err("`sort` must be `total` or `share`".to_owned()),
             };
             continue;
@@ -110,15 +110,15 @@ pub(super) fn read_ranking_query(query: &str) -> Result<(usize, SortOrder), Stri
         let number = number.ok_or_else(|| {
             format!("unknown parameter `{parameter}`: supported parameters are `limit=N` and `sort=share`")
         })?;
-        max_rows = read_limit(number, LIMITS_MAX)?;
+        max_rows = read_limit(number, ROWS_MAX)?;
     }
     Ok((max_rows, order))
 }
 
 /// Reads a query whose only parameter is an optional `limit=N`.
-pub(super) fn read_count(query: &str, max: usize) -> Result<usize, AdminError> {
+pub(super) fn read_limit_query(query: &str, max: usize) -> Result<usize, AdminError> {
     let count = match query {
-        "" => Ok(LIMITS_DEFAULT),
+        "" => Ok(ROWS_DEFAULT),
         query => match query.strip_prefix("limit=") {
             Some(number) => read_limit(number, max),
             None => Err("the only supported parameter is `limit=N`".to_owned()),

@@ -18,70 +18,70 @@ use Handler::{Async, Immediate};
 
 /// The path, the allowed methods and the handler of each endpoint.
 pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
-    ("/", GET, Immediate(|_| page())),
+    ("/", READ_METHODS, Immediate(|_| page())),
     (
         "/livez",
-        GET,
+        READ_METHODS,
         Immediate(|_| ok(&serde_json::json!({"alive": true}))),
     ),
     (
         "/readyz",
-        GET,
+        READ_METHODS,
         Immediate(|api| api.readiness(api.node.missing().is_empty())),
     ),
     (
         "/servingz",
-        GET,
+        READ_METHODS,
         Immediate(|api| api.readiness(api.node.serves())),
     ),
-    ("/metrics", GET, Immediate(Api::metrics)),
-    ("/v1/status", GET, Immediate(|api| ok(&api.node.status()))),
-    ("/v1/peers", GET, Immediate(|api| ok(&api.node.peers()))),
-    ("/v1/limits", GET, Async(|api, call| Box::pin(api.limits(call)))),
+    ("/metrics", READ_METHODS, Immediate(Api::metrics)),
+    ("/v1/status", READ_METHODS, Immediate(|api| ok(&api.node.status()))),
+    ("/v1/peers", READ_METHODS, Immediate(|api| ok(&api.node.peers()))),
+    ("/v1/limits", READ_METHODS, Async(|api, call| Box::pin(api.limits(call)))),
     (
-        RULE,
+        RULE_PATH,
         "GET, HEAD, PUT, PATCH, DELETE",
         Async(|api, call| Box::pin(api.rule(call))),
     ),
-    (RESET, "POST", Async(|api, call| Box::pin(api.reset(call)))),
-    (UNBAN, "POST", Async(|api, call| Box::pin(api.unban(call)))),
-    (BAN, "POST", Async(|api, call| Box::pin(api.change_client(call)))),
+    (RESET_PATH, "POST", Async(|api, call| Box::pin(api.reset(call)))),
+    (UNBAN_PATH, "POST", Async(|api, call| Box::pin(api.unban(call)))),
+    (BAN_PATH, "POST", Async(|api, call| Box::pin(api.change_client(call)))),
     (
-        CLIENT,
+        CLIENT_PATH,
         "PUT, PATCH, DELETE",
         Async(|api, call| Box::pin(api.change_client(call))),
     ),
     (
         "/v1/overrides",
-        GET,
+        READ_METHODS,
         Async(|api, call| Box::pin(api.overrides(call))),
     ),
-    ("/v1/usage", GET, Async(|api, call| Box::pin(api.usage(call)))),
-    ("/v1/units", GET, Immediate(Api::units)),
-    ("/v1/traffic", GET, Async(|api, _| Box::pin(api.traffic()))),
-    ("/v1/bans", GET, Async(|api, call| Box::pin(api.bans(call)))),
+    ("/v1/usage", READ_METHODS, Async(|api, call| Box::pin(api.usage(call)))),
+    ("/v1/units", READ_METHODS, Immediate(Api::money_rules)),
+    ("/v1/traffic", READ_METHODS, Async(|api, _| Box::pin(api.traffic()))),
+    ("/v1/bans", READ_METHODS, Async(|api, call| Box::pin(api.bans(call)))),
     (
-        PREVIEW,
+        PREVIEW_PATH,
         "PUT, PATCH",
         Async(|api, call| Box::pin(api.preview(call))),
     ),
-    ("/v1/clients", GET, Async(|api, call| Box::pin(api.client(call)))),
-    ("/v1/config", GET, Async(|api, _| Box::pin(api.config()))),
-    ("/v1/audit", GET, Immediate(Api::audit)),
+    ("/v1/clients", READ_METHODS, Async(|api, call| Box::pin(api.client_report(call)))),
+    ("/v1/config", READ_METHODS, Async(|api, _| Box::pin(api.config()))),
+    ("/v1/audit", READ_METHODS, Immediate(Api::audit)),
     (
         "/v1/mode",
         "GET, HEAD, PUT",
         Async(|api, call| Box::pin(api.mode(call))),
     ),
-    ("/v1/roster", GET, Async(|api, _| Box::pin(api.roster()))),
+    ("/v1/roster", READ_METHODS, Async(|api, _| Box::pin(api.roster()))),
     (
         "/v1/roster/forget",
         "POST",
-        Async(|api, call| Box::pin(api.forget(call))),
+        Async(|api, call| Box::pin(api.forget_node(call))),
     ),
 ];
 
-const GET: &str = "GET, HEAD";
+const READ_METHODS: &str = "GET, HEAD";
 
 pub(super) enum Handler {
     /// A synchronous handler that needs only the node's local state.
@@ -93,16 +93,16 @@ pub(super) enum Handler {
 type ResponseFuture<'a> = Pin<Box<dyn Future<Output = ApiResult> + Send + 'a>>;
 
 /// Templates for the paths of a rule. The actual paths contain its percent-encoded name.
-const RULE: &str = "/v1/limits/RULE";
-pub(super) const RESET: &str = "/v1/limits/RULE/reset";
-const UNBAN: &str = "/v1/limits/RULE/unban";
-const BAN: &str = "/v1/limits/RULE/ban";
-const CLIENT: &str = "/v1/limits/RULE/client";
-const PREVIEW: &str = "/v1/limits/RULE/preview";
+const RULE_PATH: &str = "/v1/limits/RULE";
+pub(super) const RESET_PATH: &str = "/v1/limits/RULE/reset";
+const UNBAN_PATH: &str = "/v1/limits/RULE/unban";
+const BAN_PATH: &str = "/v1/limits/RULE/ban";
+const CLIENT_PATH: &str = "/v1/limits/RULE/client";
+const PREVIEW_PATH: &str = "/v1/limits/RULE/preview";
 
 impl Api {
     /// Handles one request, and logs it with the address of its `caller` if it changed something.
-    pub(crate) async fn handle_logged(
+    pub(crate) async fn handle_and_log(
         &self,
         mut request: Request<Incoming>,
         caller: SocketAddr,
@@ -112,7 +112,7 @@ impl Api {
         let response = self.handle(request).await;
         // Changes for one client log their own line.
         let is_quiet =
-            parse_rule_path(uri.path()).is_some_and(|(path, _)| [PREVIEW, BAN, CLIENT].contains(&path));
+            parse_rule_path(uri.path()).is_some_and(|(path, _)| [PREVIEW_PATH, BAN_PATH, CLIENT_PATH].contains(&path));
         if !method.is_safe() && !is_quiet && response.status().is_success() {
             weir_telemetry::log::info!(%caller, %method, path = uri.path(), "change made through the admin API");
         }
@@ -161,12 +161,12 @@ impl Api {
 pub(super) fn parse_rule_path(path: &str) -> Option<(&'static str, String)> {
     let rest = path.strip_prefix("/v1/limits/").filter(|rest| !rest.is_empty())?;
     let (endpoint, name) = match rest.split_once('/') {
-        None => (RULE, rest),
-        Some((name, "reset")) => (RESET, name),
-        Some((name, "unban")) => (UNBAN, name),
-        Some((name, "ban")) => (BAN, name),
-        Some((name, "client")) => (CLIENT, name),
-        Some((name, "preview")) => (PREVIEW, name),
+        None => (RULE_PATH, rest),
+        Some((name, "reset")) => (RESET_PATH, name),
+        Some((name, "unban")) => (UNBAN_PATH, name),
+        Some((name, "ban")) => (BAN_PATH, name),
+        Some((name, "client")) => (CLIENT_PATH, name),
+        Some((name, "preview")) => (PREVIEW_PATH, name),
         Some(_) => return None,
     };
     // The form decoder reads `+` as a space, but in a path it is literal.

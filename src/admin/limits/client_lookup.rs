@@ -12,16 +12,16 @@ use weir_core::{CountBy, Hits, IpPrefixes, KeyHash, Money, RowKey, Rule, UnixMil
 use super::client_overrides;
 use super::counter_rows::{TableScanner, row_view};
 use super::family::RuleFamily;
-use super::occupancy::{Occupancy, peek};
-use super::peer_state::{Survey, keys_question};
+use super::occupancy::{Occupancy, limit_states};
+use super::peer_state::{Survey, keys_query};
 use crate::Node;
 use crate::node::ClientAdmin;
 use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
 
 /// The maximum number of keys examined for one name. Under `ip+path`, a client has one key per path.
-const MATCHES_MAX: usize = 10_000;
+const KEY_MATCHES_MAX: usize = 10_000;
 /// The maximum number of limits in a report. Exhausted limits take priority.
-const KEYS_MAX: usize = 200;
+const REPORT_LIMITS_MAX: usize = 200;
 
 /// The keys that may belong to a client name under one rule.
 struct CandidateKeys {
@@ -30,7 +30,7 @@ struct CandidateKeys {
     /// The keys that are computed from the name.
     derived: Vec<KeyHash>,
     /// The keys whose recorded names contain the name, or keys that all clients share.
-    others: Vec<KeyHash>,
+    matched_or_shared: Vec<KeyHash>,
 }
 
 /// Returns every limit that the client `name` is counted in.
@@ -42,11 +42,11 @@ pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &TableScanner, name: &
         overrides: Vec::new(),
         notes: Vec::new(),
     };
-    let question = search_question(node.limiter(), name);
+    let question = search_query(node.limiter(), name);
     let mut survey = Survey::from_peers(&**node, question.clone()).await;
     let (task_node, client) = (Arc::clone(node), name.to_owned());
     let found = scanner.run(node, move |limiter, now| {
-        let mut matches = std::mem::take(&mut survey.matches);
+        let mut matches = std::mem::take(&mut survey.matching_keys);
         matches.extend(limiter.names().keys(&client));
         if !question.search_terms.is_empty() {
             let search = SurveyQuery {
@@ -55,36 +55,36 @@ pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &TableScanner, name: &
             };
             let clients = limiter.clients();
             let reply = clients.answer_query(&search, now);
-            matches.extend(reply.matches.into_iter().map(KeyHash));
-            matches.extend(clients.find_shared_keys(|name| search.matches(name), MATCHES_MAX));
+            matches.extend(reply.matching_keys.into_iter().map(KeyHash));
+            matches.extend(clients.find_replicated_keys(|name| search.matches(name), KEY_MATCHES_MAX));
         }
         survey.add_local(limiter, now);
-        let candidates = candidates(&*task_node, &survey, &client, &matches);
-        (survey, candidates)
+        let candidate_keys = candidate_keys(&*task_node, &survey, &client, &matches);
+        (survey, candidate_keys)
     });
-    let (mut survey, candidates) = found.await;
-    add_loads(&**node, &mut survey, &candidates).await;
+    let (mut survey, candidate_keys) = found.await;
+    add_peer_loads(&**node, &mut survey, &candidate_keys).await;
     let (task_node, client) = (Arc::clone(node), name.to_owned());
     let selected = scanner.run(node, move |_, _| {
         let keys = match task_node.client_admin() {
-            Some(admin) => select(&*task_node, admin, &survey, &candidates, &mut report),
+            Some(admin) => select_keys(&*task_node, admin, &survey, &candidate_keys, &mut report),
             None => task_node.keys_of(&client),
         };
         (survey, keys, report)
     });
     let (mut survey, keys, mut report) = selected.await;
-    if !survey.unresponsive.is_empty() {
-        let nodes = survey.unresponsive.join(", ");
+    if !survey.unresponsive_peers.is_empty() {
+        let nodes = survey.unresponsive_peers.join(", ");
         report.notes.push(format!(
             "No answer from {nodes}: requests in flight and recent names there are not included."
         ));
     }
     survey.find_names(node, keys.clone()).await;
-    report.windows = views(&**node, &survey, &keys).await;
+    report.windows = limit_views(&**node, &survey, &keys).await;
     report
 }
 
-fn search_question(limiter: &Limiter, name: &str) -> SurveyQuery {
+fn search_query(limiter: &Limiter, name: &str) -> SurveyQuery {
     let has_parts = |rule: &Rule| {
         matches!(rule.count_by, CountBy::Descriptor | CountBy::Credential)
             || rule.count_by.key_parts().len() > 1
@@ -103,7 +103,7 @@ fn search_question(limiter: &Limiter, name: &str) -> SurveyQuery {
     }
 }
 
-fn candidates(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHash]) -> Vec<CandidateKeys> {
+fn candidate_keys(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHash]) -> Vec<CandidateKeys> {
     let (Some(admin), rules) = (node.client_admin(), node.limiter().rules()) else {
         return Vec::new();
     };
@@ -125,7 +125,7 @@ fn candidates(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHash])
         others.extend(admin.group_key(family.rule, name));
         CandidateKeys {
             rule_index: family.rule_index,
-            others: others.into_iter().filter(|key| !derived.contains(key)).collect(),
+            matched_or_shared: others.into_iter().filter(|key| !derived.contains(key)).collect(),
             derived,
         }
     };
@@ -133,20 +133,20 @@ fn candidates(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHash])
 }
 
 /// Fetches the peers' requests in flight and bucket levels for `candidates`, and adds them to `survey`.
-async fn add_loads(node: &dyn Node, survey: &mut Survey, candidates: &[CandidateKeys]) {
+async fn add_peer_loads(node: &dyn Node, survey: &mut Survey, candidate_keys: &[CandidateKeys]) {
     let rules = node.limiter().rules();
     let families = RuleFamily::all(&rules);
     let mut keys = Vec::new();
-    for it in candidates {
+    for it in candidate_keys {
         let rule = rules.get(it.rule_index);
         let family = rule.and_then(|rule| families.get(&*rule.name));
         let members = family.iter().flat_map(|it| &it.members);
         for (index, _) in members.filter(|(_, rule)| !rule.has_only_windows()) {
-            keys.extend(it.derived.iter().chain(&it.others).map(|key| (*index, *key)));
+            keys.extend(it.derived.iter().chain(&it.matched_or_shared).map(|key| (*index, *key)));
         }
     }
     if !keys.is_empty() {
-        survey.query(node, keys_question(node.limiter(), &keys)).await;
+        survey.query(node, keys_query(node.limiter(), &keys)).await;
     }
 }
 
@@ -165,7 +165,7 @@ fn status(
     key: KeyHash,
     now: UnixMillis,
 ) -> LimitStatus {
-    let windows = peek(limiter, index, key, Hits::ONE, now);
+    let windows = limit_states(limiter, index, key, Hits::ONE, now);
     let usages = Occupancy::read(limiter, (index, rule), key, survey.load(index, key), now);
     let states = windows.iter().copied().filter(WindowState::is_window);
     let states = states.chain(usages.iter().filter_map(|it| it.state));
@@ -185,29 +185,29 @@ fn status(
 }
 
 /// Returns the rule indices and keys that decide the client's next request. Adds its overrides and notes to `report`.
-fn select(
+fn select_keys(
     node: &dyn Node,
     admin: &dyn ClientAdmin,
     survey: &Survey,
-    candidates: &[CandidateKeys],
+    candidate_keys: &[CandidateKeys],
     report: &mut ClientReport,
 ) -> Vec<(usize, KeyHash)> {
     let (limiter, now, name) = (node.limiter(), node.now(), report.client.clone());
     let rules = limiter.rules();
     let (families, mut selected) = (RuleFamily::all(&rules), Vec::new());
-    let has_keys = |it: &&CandidateKeys| it.derived.len() + it.others.len() > 0;
-    for it in candidates.iter().filter(has_keys) {
+    let has_keys = |it: &&CandidateKeys| it.derived.len() + it.matched_or_shared.len() > 0;
+    for it in candidate_keys.iter().filter(has_keys) {
         let rule = rules.get(it.rule_index);
         let Some(family) = rule.and_then(|rule| families.get(&*rule.name)) else {
             continue;
         };
-        let selection = admin.select(family.rule, &name);
+        let selection = admin.select_tiers(family.rule, &name);
         report.rejected_by = report.rejected_by.take().or(selection.rejected_by);
         let member = |tier: &String| family.members.iter().copied().find(|it| it.1.name == *tier);
         let tiers: Vec<_> = selection.tiers.iter().filter_map(member).collect();
         let is_expected = selection.is_configured == Some(true) || family.rule.count_by == CountBy::Ip;
         let derived = it.derived.iter().map(|key| (*key, true));
-        let keys = derived.chain(it.others.iter().map(|key| (*key, false)));
+        let keys = derived.chain(it.matched_or_shared.iter().map(|key| (*key, false)));
         for (key, is_derived) in keys {
             let client = ClientId::new(family_id(family.rule), key);
             let limits = limiter.clients().get(OverrideKind::Limits, client, now);
@@ -230,7 +230,7 @@ fn select(
         }
     }
     selected.sort_unstable();
-    selected.truncate(KEYS_MAX);
+    selected.truncate(REPORT_LIMITS_MAX);
     let mut keys: Vec<_> = selected.into_iter().map(|(_, index, key)| (index, key)).collect();
     keys.sort_by_key(|(index, _)| *index);
     for &(index, key) in &keys {
@@ -258,7 +258,7 @@ fn used_tiers(
     }
     // The usage of a shared counter does not indicate the client's tier.
     let is_evidence = |(at, (_, rule)): &(usize, &(usize, &Rule))| {
-        at + 1 == tiers.len() || !limiter.clients().traits(rule).shares_counters
+        at + 1 == tiers.len() || !limiter.clients().rule_properties(rule).uses_parent_counters
     };
     let evidence = tiers.iter().enumerate().filter(is_evidence);
     let statuses = evidence.map(|(_, tier)| with_status(tier));
@@ -273,7 +273,7 @@ fn cost_note(
     key: KeyHash,
     now: UnixMillis,
 ) -> Option<String> {
-    let states = peek(limiter, index, key, rule.hits, now)
+    let states = limit_states(limiter, index, key, rule.hits, now)
         .into_iter()
         .filter(|state| !state.is_concurrency());
     let least = states.map(|state| state.remaining).min();
@@ -296,7 +296,7 @@ fn cost_note(
 }
 
 /// Returns the limits of `keys`: first their windows, then their other limits.
-async fn views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> Vec<ClientWindowView> {
+async fn limit_views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> Vec<ClientWindowView> {
     let (limiter, now) = (node.limiter(), node.now());
     let rules = limiter.rules();
     let (mut windows, mut others) = (Vec::new(), Vec::new());
@@ -312,7 +312,7 @@ async fn views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> V
             admits,
             reset_seconds,
         };
-        let states = peek(limiter, index, key, rule.hits, now);
+        let states = limit_states(limiter, index, key, rule.hits, now);
         for state in states.into_iter().filter(WindowState::is_window) {
             let (counted, row) = window_view(limiter, rule, key, &state);
             let admits = state.remaining >= u64::from(rule.hits.get());

@@ -15,7 +15,7 @@ use crate::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView,
 use crate::{AdminError, Node};
 
 /// The longest duration of a temporary override.
-const SECONDS_MAX: u64 = 366 * 86_400;
+const OVERRIDE_SECS_MAX: u64 = 366 * 86_400;
 
 /// A change to the runtime limits or the operator ban of one client.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(crate) enum ClientChange {
     /// Replaces the client's runtime limits.
     Set,
     /// Merges limits into the client's runtime limits.
-    Amend,
+    Merge,
     Unset,
     Ban,
     Unban,
@@ -32,7 +32,7 @@ pub(crate) enum ClientChange {
 impl ClientChange {
     fn kind(self) -> OverrideKind {
         match self {
-            Self::Set | Self::Amend | Self::Unset => OverrideKind::Limits,
+            Self::Set | Self::Merge | Self::Unset => OverrideKind::Limits,
             Self::Ban | Self::Unban => OverrideKind::Ban,
         }
     }
@@ -65,7 +65,7 @@ pub(crate) async fn apply(
     let is_counted = members.any(|(index, _)| clients.has_usage(*index, key, now));
     let (limits, until) = if !change.is_removal() {
         check_client(admin, rule, &request, is_counted || previous.is_some())?;
-        let retained = previous.as_ref().filter(|_| change == ClientChange::Amend);
+        let retained = previous.as_ref().filter(|_| change == ClientChange::Merge);
         let rules = (&family, counts_money);
         let limits = read_limits(limiter, rules, key, (change, &request), retained, now)?;
         (limits, read_expiry(change, &request, now)?)
@@ -95,14 +95,14 @@ pub(crate) async fn apply(
         }
     }
     let question = SurveyQuery {
-        change: Some((kind, written.clone())),
+        new_override: Some((kind, written.clone())),
         ..SurveyQuery::default()
     };
-    let (replies, saved) = tokio::join!(admin.query_peers(question), admin.save_changes());
+    let (replies, saved) = tokio::join!(admin.query_peers(question), admin.save_overrides());
     saved?;
     let unconfirmed = replies
         .into_iter()
-        .filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_change_rejected));
+        .filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_override_rejected));
     let show = |record: &Override| OverrideView {
         name: display_name.clone(),
         ..view(limiter, rule, record)
@@ -147,7 +147,7 @@ fn check_client(
     let Some(name) = &request.client else {
         return Ok(());
     };
-    let selection = admin.select(rule, name);
+    let selection = admin.select_tiers(rule, name);
     if !is_known && selection.is_configured == Some(false) {
         let problem = format!("{} `{name}` not found in the configuration", rule.count_by);
         return Err(AdminError::NotFound(problem));
@@ -167,10 +167,10 @@ fn read_expiry(
     now: UnixMillis,
 ) -> Result<UnixMillis, AdminError> {
     match request.seconds {
-        Some(seconds @ 1..=SECONDS_MAX) => Ok(now.plus(Duration::from_secs(seconds))),
+        Some(seconds @ 1..=OVERRIDE_SECS_MAX) => Ok(now.plus(Duration::from_secs(seconds))),
         None if change != ClientChange::Ban => Ok(Override::FOREVER),
         _ => Err(AdminError::Invalid(format!(
-            "`seconds` must be between 1 and {SECONDS_MAX} (366 days)"
+            "`seconds` must be between 1 and {OVERRIDE_SECS_MAX} (366 days)"
         ))),
     }
 }

@@ -15,7 +15,7 @@ use crate::Node;
 use crate::views::{LimitView, ReplicaView, rfc3339};
 
 /// The maximum number of earlier resets of one client whose counters are still attributed to it.
-const RESETS_MAX: u64 = 1_000;
+const CLIENT_RESETS_MAX: u64 = 1_000;
 
 /// Runs one scan of the counter table at a time. A million rows take a good part of a second.
 pub(crate) struct TableScanner(Arc<Semaphore>);
@@ -46,7 +46,7 @@ impl TableScanner {
 pub(crate) struct RowOwners<'r> {
     limiter: &'r Limiter,
     pub(crate) families: HashMap<&'r str, RuleFamily<'r>>,
-    by_id: HashMap<RuleId, (usize, &'r Rule, Period)>,
+    rules_by_id: HashMap<RuleId, (usize, &'r Rule, Period)>,
     /// For each row of a client that was reset: the client's key, the number of resets before that row, and the total number.
     resets: HashMap<RowKey, (KeyHash, u64, u64)>,
 }
@@ -61,7 +61,7 @@ pub(crate) struct RowOwner<'r> {
     pub(crate) period: Period,
     pub(crate) key: KeyHash,
     /// The number of times that the client was reset in this window.
-    pub(crate) resets: u64,
+    pub(crate) reset_count: u64,
     /// False if the client has since been reset, or has moved to a tier with other counters.
     pub(crate) is_current: bool,
 }
@@ -93,24 +93,24 @@ impl<'r> RowOwners<'r> {
         Self {
             limiter,
             families: RuleFamily::all(rules),
-            by_id,
+            rules_by_id: by_id,
             resets,
         }
     }
 
     /// Returns the owner of `row` at `time`; `None` if this node has no such rule.
     pub(crate) fn get(&self, row: &RowKey, time: UnixMillis) -> Option<RowOwner<'r>> {
-        let &(index, rule, period) = self.by_id.get(&row.rule)?;
+        let &(index, rule, period) = self.rules_by_id.get(&row.rule)?;
         let (key, earlier, resets) = self.resets.get(row).copied().unwrap_or((row.key, 0, 0));
         let mut owner = RowOwner {
             rule_index: index,
             rule,
             period,
             key,
-            resets,
+            reset_count: resets,
             is_current: earlier == resets,
         };
-        let family = self.families.get(weir_core::clients::family_name(rule))?;
+        let family = self.families.get(weir_core::clients::parent_rule_name(rule))?;
         if let Some((index, tier)) = family.tracked_tier(self.limiter, key, time) {
             if self.limiter.clients().counter_id(index, period) == Some(row.rule) {
                 (owner.rule_index, owner.rule) = (index, tier);
@@ -133,7 +133,7 @@ fn add_reset(
     let has_window = |period: &Period| period.window_at(window.start) == window;
     for (&rule, _) in by_id.iter().filter(|(_, (.., period))| has_window(period)) {
         let client = rule.swap_reset(row.key.key);
-        for earlier in count.saturating_sub(RESETS_MAX)..=count {
+        for earlier in count.saturating_sub(CLIENT_RESETS_MAX)..=count {
             let key = client.after_resets(earlier);
             let counter = RowKey { rule, window, key };
             if counters.find(&counter).is_some() {

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use weir_core::clients::{family_name, tier_id};
+use weir_core::clients::{parent_rule_name, tier_id};
 use weir_core::decide::{Limiter, Rules};
 use weir_core::{KeyHash, Rule, UnixMillis};
 
@@ -22,7 +22,7 @@ impl<'r> RuleFamily<'r> {
         let mut families = HashMap::new();
         for (index, rule) in rules.iter() {
             let members = Vec::new();
-            let family = families.entry(family_name(rule)).or_insert(Self {
+            let family = families.entry(parent_rule_name(rule)).or_insert(Self {
                 rule_index: index,
                 rule,
                 members,
@@ -38,7 +38,7 @@ impl<'r> RuleFamily<'r> {
     /// Returns the family of the rule or tier `name`.
     pub(crate) fn find(rules: &'r Rules, name: &str) -> Result<Self, AdminError> {
         let found = rules.iter().find(|(_, rule)| rule.name == name);
-        let family = found.and_then(|(_, rule)| Self::all(rules).remove(family_name(rule)));
+        let family = found.and_then(|(_, rule)| Self::all(rules).remove(parent_rule_name(rule)));
         family.ok_or_else(|| {
             AdminError::NotFound(format!("rule `{name}` not found; `weir limits` lists all rules"))
         })

@@ -19,7 +19,7 @@ pub(crate) struct Occupancy {
     pub(crate) limit: u64,
     pub(crate) used: u64,
     /// The number of slots or queued requests on this node.
-    local: u64,
+    used_locally: u64,
 }
 
 impl Occupancy {
@@ -31,7 +31,7 @@ impl Occupancy {
         load: ClusterLoad,
         now: UnixMillis,
     ) -> Vec<Self> {
-        let states = peek(limiter, index, key, rule.hits, now).into_iter();
+        let states = limit_states(limiter, index, key, rule.hits, now).into_iter();
         let from_states = states.filter(|state| !state.is_window()).map(|mut state| {
             // A node that has no requests of the key has a stale bucket level, and does not know the slots in use.
             let reported = match () {
@@ -47,7 +47,7 @@ impl Occupancy {
                 state: Some(state),
                 limit: state.limit,
                 used,
-                local: if state.is_concurrency() {
+                used_locally: if state.is_concurrency() {
                     load.local_slots.min(used)
                 } else {
                     0
@@ -61,7 +61,7 @@ impl Occupancy {
             state: None,
             limit: queue.limit.hits(),
             used: load.local_queued.max(load.peer_queued),
-            local: load.local_queued,
+            used_locally: load.local_queued,
         });
         from_states.chain(from_queue).collect()
     }
@@ -95,7 +95,7 @@ impl Occupancy {
     }
 
     /// Returns the capacity of the limit `changed`, if it is of the same kind as this limit.
-    pub(crate) fn size_under(&self, changed: WindowLimit) -> Option<u64> {
+    pub(crate) fn capacity_after(&self, changed: WindowLimit) -> Option<u64> {
         match (changed.kind(), self.state) {
             (LimitKind::Bucket { burst }, Some(state)) if state.is_bucket() => Some(burst),
             (LimitKind::Concurrency, Some(state)) if state.is_concurrency() => Some(changed.limit.hits()),
@@ -117,9 +117,9 @@ impl Occupancy {
             window_start: rfc3339(Period::Minute.window_at(now).start),
             window_end: rfc3339(self.state.map_or(now, |state| state.window.end)),
             limit: Some(self.limit),
-            own: self.local,
+            own: self.used_locally,
             // A bucket does not record which node took its tokens.
-            peers: if is_bucket { 0 } else { self.used - self.local },
+            peers: if is_bucket { 0 } else { self.used - self.used_locally },
             total: self.used,
             remaining: Some(self.remaining()),
             rights: None,
@@ -130,7 +130,7 @@ impl Occupancy {
 }
 
 /// Returns the state of each limit of `rule` for a request of `key` that costs `hits`. Counts nothing.
-pub(super) fn peek(
+pub(super) fn limit_states(
     limiter: &Limiter,
     rule: usize,
     key: KeyHash,

@@ -37,9 +37,9 @@ pub(crate) struct Survey {
     denials: HashMap<(usize, KeyHash, Window), Denials>,
     pub(crate) loads: HashMap<(usize, KeyHash), ClusterLoad>,
     /// The keys that match the search on a peer.
-    pub(crate) matches: Vec<KeyHash>,
+    pub(crate) matching_keys: Vec<KeyHash>,
     pub(crate) responders: Vec<String>,
-    pub(crate) unresponsive: Vec<String>,
+    pub(crate) unresponsive_peers: Vec<String>,
     names: HashMap<KeyHash, String>,
 }
 
@@ -61,14 +61,14 @@ impl Survey {
             .map(|(index, rule)| (tier_id(rule).0, index))
             .collect();
         let mut loads = HashMap::<_, ClusterLoad>::new();
-        (self.responders, self.unresponsive) = (Vec::new(), Vec::new());
+        (self.responders, self.unresponsive_peers) = (Vec::new(), Vec::new());
         for (replica, reply) in replies {
             let Some(reply) = reply else {
-                self.unresponsive.push(replica.node.to_string());
+                self.unresponsive_peers.push(replica.node.to_string());
                 continue;
             };
             self.responders.push(replica.node.to_string());
-            self.matches.extend(reply.matches.into_iter().map(KeyHash));
+            self.matching_keys.extend(reply.matching_keys.into_iter().map(KeyHash));
             self.names
                 .extend(reply.names.into_iter().map(|(key, name)| (KeyHash(key), name)));
             for it in reply.denials {
@@ -83,7 +83,7 @@ impl Survey {
                     continue;
                 };
                 let load = loads.entry((*index, KeyHash(it.key))).or_default();
-                load.peer_slots = load.peer_slots.saturating_add(it.slots);
+                load.peer_slots = load.peer_slots.saturating_add(it.in_flight);
                 load.peer_queued = load.peer_queued.max(it.queued);
                 load.peer_tokens_used = load.peer_tokens_used.max(it.tokens_used);
             }
@@ -113,7 +113,7 @@ impl Survey {
 
     /// Returns the denials of `key` by the limit whose state has `window`.
     pub(crate) fn denials(&self, index: usize, key: KeyHash, window: Window) -> Denials {
-        let denials = self.denials.get(&(index, key, limit_key(window)));
+        let denials = self.denials.get(&(index, key, normalize_window(window)));
         denials.copied().unwrap_or_default()
     }
 
@@ -128,7 +128,7 @@ impl Survey {
     }
 
     fn denials_mut(&mut self, index: usize, key: KeyHash, window: Window) -> &mut Denials {
-        self.denials.entry((index, key, limit_key(window))).or_default()
+        self.denials.entry((index, key, normalize_window(window))).or_default()
     }
 
     /// Returns the name of `key` from this node, the configuration or a peer, once [`Survey::find_names`] has run.
@@ -148,7 +148,7 @@ impl Survey {
             .extend(configured_names(node, keys.iter().map(|(_, key)| *key).collect()).await);
         keys.retain(|(_, key)| !self.names.contains_key(key));
         if !keys.is_empty() {
-            self.query(&**node, keys_question(limiter, &keys)).await;
+            self.query(&**node, keys_query(limiter, &keys)).await;
         }
     }
 }
@@ -164,7 +164,7 @@ pub(crate) async fn configured_names(
 }
 
 /// Returns the question that requests the names and loads of `keys` from peers.
-pub(crate) fn keys_question(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> SurveyQuery {
+pub(crate) fn keys_query(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> SurveyQuery {
     let rules = limiter.rules();
     let keys = keys
         .iter()
@@ -177,7 +177,7 @@ pub(crate) fn keys_question(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> Sur
 
 /// Normalizes `window` so that it identifies a limit. For buckets and other non-window limits, the start encodes the kind and
 /// the end varies.
-fn limit_key(window: Window) -> Window {
+fn normalize_window(window: Window) -> Window {
     Window {
         end: window.end.max(window.start),
         ..window

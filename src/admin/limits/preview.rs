@@ -76,7 +76,7 @@ pub(crate) async fn preview(
                 .enumerate()
                 .filter(|_| usage.rule_index == rule_index)
             {
-                if let Some(size) = usage.size_under(*limit) {
+                if let Some(size) = usage.capacity_after(*limit) {
                     count(index, usage.used, Some(usage.limit), size);
                 }
             }

@@ -4,29 +4,29 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
-use weir_core::clients::{SurveyQuery, family_name};
+use weir_core::clients::{SurveyQuery, parent_rule_name};
 use weir_core::decide::Limiter;
 use weir_core::table::{RowRef, RowView};
 use weir_core::{CountBy, KeyHash, RuleId, UnixMillis};
 
 use super::counter_rows::{RowOwner, RowOwners, TableScanner, net_hits, row_view};
 use super::family::RuleFamily;
-use super::occupancy::{Occupancy, peek};
+use super::occupancy::{Occupancy, limit_states};
 use super::peer_state::{ClusterLoad, Denials, Survey};
 use super::usage_report;
 use crate::Node;
 use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
 
 /// The value of a fully used limit, in millionths of the limit.
-const FULL_SHARE: u64 = 1_000_000;
+const FULL_USAGE_PPM: u64 = 1_000_000;
 
 /// The order of a ranking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SortOrder {
     /// Sorts by the number of hits.
-    Total,
+    Hits,
     /// Sorts by the used fraction of the limit, then by denials, then by hits.
-    Share,
+    UsedFraction,
 }
 
 /// The sort key of an entry; the highest is shown first.
@@ -36,12 +36,12 @@ impl SortOrder {
     /// Returns the sort key of an entry. `limit` is `None` for a rule that only other nodes have.
     fn rank(self, used: u64, limit: Option<u64>, denials: impl FnOnce() -> u64) -> Rank {
         let share = |limit: u64| match used >= limit {
-            true => FULL_SHARE,
-            false => (u128::from(used) * u128::from(FULL_SHARE) / u128::from(limit)) as u64,
+            true => FULL_USAGE_PPM,
+            false => (u128::from(used) * u128::from(FULL_USAGE_PPM) / u128::from(limit)) as u64,
         };
         match self {
-            Self::Total => (0, 0, used),
-            Self::Share => (limit.map_or(0, share), denials(), used),
+            Self::Hits => (0, 0, used),
+            Self::UsedFraction => (limit.map_or(0, share), denials(), used),
         }
     }
 }
@@ -53,7 +53,7 @@ struct RankedEntry {
     client: Option<(usize, KeyHash)>,
     row: Option<(RowRef, RowView)>,
     view: LimitView,
-    shadow: bool,
+    is_shadow: bool,
     denials: Denials,
 }
 
@@ -71,8 +71,8 @@ pub(crate) async fn most_used(
     let mut survey = Survey::from_peers(&**node, question).await;
     let scanned = scanner.run(node, move |limiter, now| {
         survey.add_local(limiter, now);
-        let (live_rows, mut entries) = top_rows(limiter, &survey, now, (max_rows, order));
-        let (live_usages, usages) = top_usages(limiter, &survey, now, (max_rows, order));
+        let (live_rows, mut entries) = top_windows(limiter, &survey, now, (max_rows, order));
+        let (live_usages, usages) = top_occupancies(limiter, &survey, now, (max_rows, order));
         entries.extend(usages);
         entries.sort_by_key(|entry| Reverse(entry.rank));
         entries.truncate(max_rows);
@@ -98,7 +98,7 @@ pub(crate) async fn most_used(
         if !is_superseded(&**node, client, &view) {
             let ranked = RankedView {
                 counted: view,
-                shadow: entry.shadow,
+                shadow: entry.is_shadow,
                 denied_here: entry.denials.local,
             };
             let denied = entry.denials.total;
@@ -111,7 +111,7 @@ pub(crate) async fn most_used(
         limits,
         rules: node.rules(),
         answered,
-        reports: usage_report::available(limiter),
+        reports: usage_report::available_reports(limiter),
         money_rules: money_rules(&**node),
     }
 }
@@ -128,16 +128,16 @@ fn is_superseded(node: &dyn Node, client: Option<(usize, KeyHash)>, view: &Limit
     let rules = node.limiter().rules();
     let selected = || {
         let (rule, name) = (rules.get(client?.0)?, view.name.as_ref()?);
-        let tiers = node.client_admin()?.select(rule, name).tiers;
+        let tiers = node.client_admin()?.select_tiers(rule, name).tiers;
         // An operator ban is listed under the rule, and applies to all tiers.
-        let is_ban = view.period.as_deref() == Some("ban") && family_name(rule) == rule.name;
+        let is_ban = view.period.as_deref() == Some("ban") && parent_rule_name(rule) == rule.name;
         Some(tiers.contains(&rule.name) || is_ban && !tiers.is_empty())
     };
     view.remaining == Some(0) && selected() == Some(false)
 }
 
 /// Returns the number of rows in current windows, and the top `max_rows` of them. A heap of that size keeps memory use small.
-fn top_rows(
+fn top_windows(
     limiter: &Limiter,
     survey: &Survey,
     now: UnixMillis,
@@ -191,12 +191,12 @@ fn top_rows(
         let mut view = row_view(counters, &counted, Vec::new());
         if let Some(owner) = owner {
             let (index, rule, period, key) = (owner.rule_index, owner.rule, owner.period, owner.key);
-            let states = peek(limiter, index, key, rule.hits, now);
+            let states = limit_states(limiter, index, key, rule.hits, now);
             let state = states
                 .iter()
                 .find(|state| state.is_window() && state.period == period)?;
             (view.rule, view.by) = (Some(rule.name.clone()), Some(rule.count_by.to_string()));
-            (view.key, view.period, view.resets) = (key.to_string(), Some(period.to_string()), owner.resets);
+            (view.key, view.period, view.resets) = (key.to_string(), Some(period.to_string()), owner.reset_count);
             (view.limit, view.remaining) = (Some(state.limit), Some(state.remaining));
         }
         Some(RankedEntry {
@@ -204,7 +204,7 @@ fn top_rows(
             client: owner.map(|owner| (owner.rule_index, owner.key)),
             row: Some((row, counted)),
             view,
-            shadow: owner.is_some_and(|owner| owner.rule.options.shadow),
+            is_shadow: owner.is_some_and(|owner| owner.rule.options.shadow),
             denials: denials_of(owner, &counted),
         })
     });
@@ -212,7 +212,7 @@ fn top_rows(
 }
 
 /// Returns the number of buckets, concurrency limits and queues in use, and the top `max_rows` among them and the bans.
-fn top_usages(
+fn top_occupancies(
     limiter: &Limiter,
     survey: &Survey,
     now: UnixMillis,
@@ -226,7 +226,7 @@ fn top_usages(
         };
         let family = rules
             .get(usage.rule_index)
-            .and_then(|rule| families.get(family_name(rule)));
+            .and_then(|rule| families.get(parent_rule_name(rule)));
         let members = family.iter().flat_map(|family| &family.members);
         let indices = members.filter(|(index, _)| state.is_ban() || *index == usage.rule_index);
         let all = indices.map(|(index, _)| survey.denials(*index, usage.key, state.window));
@@ -246,7 +246,7 @@ fn top_usages(
         add(usage);
     });
     let bans = limiter.bans(now).into_iter();
-    for ban in bans.filter(|_| order == SortOrder::Share) {
+    for ban in bans.filter(|_| order == SortOrder::UsedFraction) {
         let Some(rule) = rules.get(ban.rule) else { continue };
         let usages =
             Occupancy::read(limiter, (ban.rule, rule), ban.key, ClusterLoad::default(), now).into_iter();
@@ -261,7 +261,7 @@ fn top_usages(
             client: Some((usage.rule_index, usage.key)),
             row: None,
             view: usage.view(rule, now),
-            shadow: rule.options.shadow,
+            is_shadow: rule.options.shadow,
             denials: denials_of(&usage),
         })
     });

@@ -15,29 +15,29 @@ use super::counter_rows::TableScanner;
 use super::family::RuleFamily;
 use super::peer_state::Survey;
 use super::usage_rows::{self, UsageEntry};
-use crate::node::{Completeness, require_client_admin};
+use crate::node::{ReportCompleteness, require_client_admin};
 use crate::views::{UsagePage, UsageRow, rfc3339};
 use crate::{AdminError, Node};
 
 /// The default number of rows in a page. A page never splits the rows of a client.
-const PAGE_DEFAULT: usize = 1_000;
-const PAGE_MAX: usize = 10_000;
+const PAGE_ROWS_DEFAULT: usize = 1_000;
+const PAGE_ROWS_MAX: usize = 10_000;
 /// The maximum number of cached scans. A million rows take 64 MB.
-const SCANS_MAX: usize = 2;
+const CACHED_SCANS_MAX: usize = 2;
 const SCAN_LIFETIME: Duration = Duration::from_secs(300);
 /// The time after the end of a window within which all its counts arrive.
-const SETTLE_TIME: Duration = Duration::from_secs(2);
+const REPLICATION_GRACE: Duration = Duration::from_secs(2);
 
 /// The rule, windows and client that a report covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ReportScope {
     rule: String,
-    is_previous: bool,
+    is_previous_window: bool,
     period: Option<Period>,
     /// The client to filter by: a name, or a value of the report's client column.
     client: Option<String>,
     /// The time of the report. The windows that contain it count as current.
-    at: UnixMillis,
+    report_time: UnixMillis,
 }
 
 impl ReportScope {
@@ -46,8 +46,8 @@ impl ReportScope {
     }
 
     fn window(&self, period: Period) -> Window {
-        let current = period.window_at(self.at);
-        match self.is_previous {
+        let current = period.window_at(self.report_time);
+        match self.is_previous_window {
             true => period.window_at(current.start.minus(Duration::from_millis(1))),
             false => current,
         }
@@ -57,28 +57,28 @@ impl ReportScope {
 /// The parameters of `GET /v1/usage`.
 struct UsageQuery {
     scope: ReportScope,
-    after: Option<KeyHash>,
-    rows: usize,
+    after_key: Option<KeyHash>,
+    page_rows: usize,
 }
 
 impl UsageQuery {
     fn parse(query: &str, now: UnixMillis) -> Result<Self, String> {
         let scope = ReportScope {
             rule: String::new(),
-            is_previous: false,
+            is_previous_window: false,
             period: None,
             client: None,
-            at: now,
+            report_time: now,
         };
         let mut it = Self {
             scope,
-            after: None,
-            rows: PAGE_DEFAULT,
+            after_key: None,
+            page_rows: PAGE_ROWS_DEFAULT,
         };
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
             match (&*name, &*value) {
                 ("rule", rule) => rule.clone_into(&mut it.scope.rule),
-                ("window", "current" | "previous") => it.scope.is_previous = value == "previous",
+                ("window", "current" | "previous") => it.scope.is_previous_window = value == "previous",
                 ("window", _) => return Err("`window` must be `current` or `previous`".to_owned()),
                 ("period", period) => {
                     it.scope.period = Some(period.parse().map_err(|error| format!("{error}"))?);
@@ -86,8 +86,8 @@ impl UsageQuery {
                 ("client", "") => return Err("`client` must not be empty".to_owned()),
                 ("client", client) => it.scope.client = Some(client.to_owned()),
                 ("limit", rows) => {
-                    let rows = rows.parse().ok().filter(|rows| (1..=PAGE_MAX).contains(rows));
-                    it.rows = rows.ok_or_else(|| format!("`limit` must be between 1 and {PAGE_MAX}"))?;
+                    let rows = rows.parse().ok().filter(|rows| (1..=PAGE_ROWS_MAX).contains(rows));
+                    it.page_rows = rows.ok_or_else(|| format!("`limit` must be between 1 and {PAGE_ROWS_MAX}"))?;
                 }
                 ("cursor", cursor) => {
                     let parts = cursor.split_once('.');
@@ -95,7 +95,7 @@ impl UsageQuery {
                         parts.and_then(|(at, key)| at.parse().ok().zip(u128::from_str_radix(key, 16).ok()));
                     let parts = parts.filter(|(at, _)| UnixMillis(*at) <= now.plus(SCAN_LIFETIME));
                     let (at, key) = parts.ok_or("`cursor` must be the `next` of the previous page")?;
-                    (it.scope.at, it.after) = (UnixMillis(at), Some(KeyHash(key)));
+                    (it.scope.report_time, it.after_key) = (UnixMillis(at), Some(KeyHash(key)));
                 }
                 _ => {
                     return Err(format!(
@@ -116,7 +116,7 @@ struct Scan {
     scope: ReportScope,
     rules: Rules,
     entries: Vec<UsageEntry>,
-    completeness: Completeness,
+    completeness: ReportCompleteness,
 }
 
 /// The cached scans of the reports that are being read page by page.
@@ -131,7 +131,7 @@ impl ReportCache {
         scanner: &TableScanner,
         query: &str,
     ) -> Result<UsagePage, AdminError> {
-        let UsageQuery { scope, after, rows } =
+        let UsageQuery { scope, after_key: after, page_rows: rows } =
             UsageQuery::parse(query, node.now()).map_err(AdminError::Invalid)?;
         let cached = lock(&self.0).iter().find(|scan| scan.scope == scope).cloned();
         let scan = match cached.filter(|_| after.is_some()) {
@@ -149,7 +149,7 @@ impl ReportCache {
         let complete = gaps.is_empty();
         let next = last
             .filter(|_| !later.is_empty())
-            .map(|key| format!("{}.{key}", scan.scope.at.0));
+            .map(|key| format!("{}.{key}", scan.scope.report_time.0));
         let entries = entries.to_vec();
         let usage = format_rows(node, scan, entries).await;
         Ok(UsagePage {
@@ -163,7 +163,7 @@ impl ReportCache {
     /// Caches `scan` until its last page is read, or its lifetime ends.
     fn insert(&self, scan: Scan) -> Arc<Scan> {
         let (scan, mut cached) = (Arc::new(scan), lock(&self.0));
-        if cached.len() >= SCANS_MAX {
+        if cached.len() >= CACHED_SCANS_MAX {
             cached.remove(0);
         }
         cached.push(Arc::clone(&scan));
@@ -183,12 +183,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Returns the rules that keep usage reports, each with its periods, longest first.
-pub(crate) fn available(limiter: &Limiter) -> BTreeMap<String, Vec<String>> {
+pub(crate) fn available_reports(limiter: &Limiter) -> BTreeMap<String, Vec<String>> {
     let rules = limiter.rules();
     let mut families = RuleFamily::all(&rules);
-    families.retain(|_, family| limiter.clients().traits(family.rule).reports_usage);
+    families.retain(|_, family| limiter.clients().rule_properties(family.rule).reports_usage);
     let entry = |family: &RuleFamily<'_>| {
-        let mut periods = Vec::from_iter(metered_periods(limiter, family));
+        let mut periods = Vec::from_iter(report_periods(limiter, family));
         periods.sort_by_key(|period| Reverse(period.nominal()));
         let texts = periods.iter().map(Period::to_string).collect();
         (family.rule.name.clone(), texts)
@@ -196,7 +196,7 @@ pub(crate) fn available(limiter: &Limiter) -> BTreeMap<String, Vec<String>> {
     families.values().map(entry).collect()
 }
 
-fn metered_periods(limiter: &Limiter, family: &RuleFamily<'_>) -> BTreeSet<Period> {
+fn report_periods(limiter: &Limiter, family: &RuleFamily<'_>) -> BTreeSet<Period> {
     let periods = |(index, _): &(usize, &Rule)| limiter.clients().metered_periods(*index);
     family.members.iter().flat_map(periods).collect()
 }
@@ -215,12 +215,12 @@ fn validate_scope(
             "a report covers all tiers: use the rule `{name}`"
         )));
     }
-    if !limiter.clients().traits(family.rule).reports_usage {
+    if !limiter.clients().rule_properties(family.rule).reports_usage {
         return Err(AdminError::Conflict(format!(
             "rule `{name}` keeps no usage reports: set `report: true` on it"
         )));
     }
-    let mut periods = metered_periods(limiter, &family);
+    let mut periods = report_periods(limiter, &family);
     periods.retain(|period| scope.includes(*period));
     let has_expired = |period: &&Period| period.window_at(scope.window(**period).end).end <= now;
     match periods.iter().find(has_expired) {
@@ -241,7 +241,7 @@ async fn scan(node: &Arc<dyn Node>, scanner: &TableScanner, scope: ReportScope) 
     let only = client_filter(&**node, rule, &scope)?;
     let (rule, task_scope) = ((rules.clone(), scope.rule.clone()), scope.clone());
     let window = move |period| task_scope.includes(period).then(|| task_scope.window(period));
-    let entries = usage_rows::read(node, scanner, rule, scope.at, window, only).await;
+    let entries = usage_rows::read(node, scanner, rule, scope.report_time, window, only).await;
     if periods.is_empty() && entries.is_empty() {
         return Err(AdminError::Invalid(format!(
             "rule `{}` has no window of this period",
@@ -270,13 +270,13 @@ async fn completeness(
     rule: &Rule,
     scope: &ReportScope,
     periods: &[Period],
-) -> Result<Completeness, AdminError> {
+) -> Result<ReportCompleteness, AdminError> {
     let admin = require_client_admin(node)?;
     let windows: Vec<_> = periods.iter().map(|it| (*it, scope.window(*it))).collect();
     let mut found = admin.completeness(rule, &windows).await;
     found.warnings.extend(admin.name_warnings());
     for (period, window) in windows {
-        if scope.is_previous && window.end.plus(SETTLE_TIME) > scope.at {
+        if scope.is_previous_window && window.end.plus(REPLICATION_GRACE) > scope.report_time {
             let gap = "the window has only just ended, so counts may still be in transit";
             found.gaps.push((period, gap.to_owned()));
         }
@@ -301,7 +301,7 @@ fn client_filter(
     Ok(move |limiter: &Limiter, key| {
         // A client has another key after a change of the identity secret.
         let is_named = |name: &str| {
-            let shared = limiter.clients().shared_name(key);
+            let shared = limiter.clients().replicated_name(key);
             shared.is_some_and(|it| it == name || it.strip_prefix("consumer ") == Some(name))
         };
         only.as_ref()
@@ -315,7 +315,7 @@ fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>)
     let Some(name) = name else {
         return format!("key:{key}");
     };
-    let is_exact = !node.limiter().clients().may_be_inexact(name)
+    let is_exact = !node.limiter().clients().may_be_inexact_name(name)
         || node
             .client_admin()
             .is_some_and(|admin| admin.candidate_keys(rule, name).contains(&key));
@@ -345,7 +345,7 @@ async fn format_rows(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<UsageEn
         let row = |entry: &UsageEntry| {
             let (rule, window) = (scan.rules.get(rule_index)?, scan.scope.window(entry.period));
             let name = clients
-                .shared_name(entry.key)
+                .replicated_name(entry.key)
                 .or_else(|| survey.name(node.limiter(), entry.key));
             let name = name.filter(|_| has_names);
             let suffix = entry.tier.strip_prefix(&scan.scope.rule);

@@ -18,7 +18,7 @@ use super::family::RuleFamily;
 use crate::Node;
 
 /// The maximum number of rows per request for per-replica counts.
-const ROWS_MAX: usize = 1_000;
+const BATCH_ROWS_MAX: usize = 1_000;
 
 /// The usage of one client under one tier in one window.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ pub(crate) struct UsageEntry {
 /// A counter row that contributes to a report: a meter row or a limit row. A client that was reset has several limit rows.
 struct SourceRow {
     /// The key of the meter row that this row belongs to.
-    meter: RowKey,
+    meter_key: RowKey,
     period: Period,
     row: RowRef,
     is_meter: bool,
@@ -56,35 +56,35 @@ pub(crate) async fn read(
     is_wanted: impl Fn(&Limiter, KeyHash) -> bool + Send + 'static,
 ) -> Vec<UsageEntry> {
     let scanned = scanner.run(node, move |limiter, _| {
-        let mut parts = RuleFamily::find(&rules, &rule)
-            .map_or_else(|_| Vec::new(), |it| parts(limiter, &rules, &it, window));
-        parts.retain(|part| is_wanted(limiter, part.meter.key));
-        parts.sort_unstable_by_key(|part| (part.meter.key, part.period, part.meter.rule, !part.is_meter));
-        (parts, rules, rule)
+        let mut source_rows = RuleFamily::find(&rules, &rule)
+            .map_or_else(|_| Vec::new(), |it| source_rows(limiter, &rules, &it, window));
+        source_rows.retain(|part| is_wanted(limiter, part.meter_key.key));
+        source_rows.sort_unstable_by_key(|part| (part.meter_key.key, part.period, part.meter_key.rule, !part.is_meter));
+        (source_rows, rules, rule)
     });
-    let (mut parts, rules, rule) = scanned.await;
-    let mut rest = &mut parts[..];
-    while let Some(last) = rest.get(ROWS_MAX / 2).or(rest.last()) {
-        let end = rest.partition_point(|part| part.meter.key <= last.meter.key);
+    let (mut source_rows, rules, rule) = scanned.await;
+    let mut rest = &mut source_rows[..];
+    while let Some(last) = rest.get(BATCH_ROWS_MAX / 2).or(rest.last()) {
+        let end = rest.partition_point(|part| part.meter_key.key <= last.meter_key.key);
         let (some, later) = rest.split_at_mut(end);
         let mut counts = Vec::new();
-        for parts in some.chunks(ROWS_MAX) {
-            let mut found = node.row_counts(parts.iter().map(|part| part.row).collect()).await;
-            found.resize(parts.len(), Vec::new());
+        for source_rows in some.chunks(BATCH_ROWS_MAX) {
+            let mut found = node.row_counts(source_rows.iter().map(|part| part.row).collect()).await;
+            found.resize(source_rows.len(), Vec::new());
             counts.append(&mut found);
         }
         let mut counts = counts.into_iter();
         for group in
-            some.chunk_by_mut(|one, next| (one.meter.key, one.period) == (next.meter.key, next.period))
+            some.chunk_by_mut(|one, next| (one.meter_key.key, one.period) == (next.meter_key.key, next.period))
         {
             deduplicate_hits(group, &mut counts);
         }
         rest = later;
     }
     let described = scanner.run(node, move |limiter, _| {
-        let groups = parts.chunk_by(|one, next| one.meter == next.meter);
+        let groups = source_rows.chunk_by(|one, next| one.meter_key == next.meter_key);
         let groups = groups
-            .map(|parts| (parts, parts.iter().map(|it| it.hits).sum()))
+            .map(|source_rows| (source_rows, source_rows.iter().map(|it| it.hits).sum()))
             .filter(|(_, used)| *used > 0);
         RuleFamily::find(&rules, &rule)
             .map_or_else(|_| Vec::new(), |family| entries(limiter, &family, groups, at))
@@ -92,7 +92,7 @@ pub(crate) async fn read(
     described.await
 }
 
-fn parts(
+fn source_rows(
     limiter: &Limiter,
     rules: &Rules,
     family: &RuleFamily<'_>,
@@ -104,17 +104,17 @@ fn parts(
         periods.map(move |period| (index, rule, period))
     });
     let configured: Vec<_> = configured.collect();
-    let meter_of = |row: RuleId| row.companion(CompanionKind::Metered);
+    let meter_of = |row: RuleId| row.companion(CompanionKind::ServedHits);
     let with_window = |period| Some((period, window(period)?));
     let meters = configured.iter();
     let meters =
         meters.map(|&(index, rule, period)| (meter_of(rule.id(period)), (Some(index), with_window(period))));
     let mut meters: HashMap<_, _> = meters.collect();
     let owners = RowOwners::for_windows(limiter, rules, configured.into_iter());
-    let mut parts = Vec::new();
+    let mut source_rows = Vec::new();
     limiter.counters().for_each_live(|row, view| {
         let found = view.key;
-        let is_meter = found.rule.companion_kind() == Some(CompanionKind::Metered);
+        let is_meter = found.rule.companion_kind() == Some(CompanionKind::ServedHits);
         let owner = owners.get(&found, last_millisecond(found.window));
         if !is_meter && owner.is_none() {
             return;
@@ -132,8 +132,8 @@ fn parts(
         if let (index, Some((period, wanted))) = *meters.entry(meter.rule).or_insert_with(recorded)
             && wanted == found.window
         {
-            parts.push(SourceRow {
-                meter,
+            source_rows.push(SourceRow {
+                meter_key: meter,
                 period,
                 row,
                 is_meter,
@@ -143,14 +143,14 @@ fn parts(
             });
         }
     });
-    parts
+    source_rows
 }
 
 /// Reduces the hits of the `parts` of one client and period, so that each hit counts in only one. Takes their per-replica
 /// counts from `counts`.
-fn deduplicate_hits(parts: &mut [SourceRow], counts: &mut impl Iterator<Item = RowCounts>) {
+fn deduplicate_hits(source_rows: &mut [SourceRow], counts: &mut impl Iterator<Item = RowCounts>) {
     let mut by_replica = BTreeMap::<_, [Vec<(usize, u64)>; 2]>::new();
-    for (at, (part, counts)) in parts.iter_mut().zip(counts).enumerate() {
+    for (at, (part, counts)) in source_rows.iter_mut().zip(counts).enumerate() {
         // Hits from before a row was evicted belong to no replica. In a bounded row, the difference is unspent tokens instead.
         let total = std::mem::take(&mut part.hits);
         let rest = total.saturating_sub(counts.iter().map(|count| count.admitted).sum());
@@ -166,7 +166,7 @@ fn deduplicate_hits(parts: &mut [SourceRow], counts: &mut impl Iterator<Item = R
     for [limits, meters] in by_replica.into_values() {
         let prefers_limits = sum(&limits) > sum(&meters);
         for (at, hits) in if prefers_limits { limits } else { meters } {
-            parts[at].hits += hits;
+            source_rows[at].hits += hits;
         }
     }
 }
@@ -183,12 +183,12 @@ fn entries<'p>(
     let tiers = members.map(|(index, rule)| (tier_id(rule), (Some(*index), Arc::<str>::from(&*rule.name))));
     let mut tiers: HashMap<_, _> = tiers.collect();
     let ids: HashMap<_, _> = tiers.iter().map(|(id, (index, _))| (*index, *id)).collect();
-    let entry = |(parts, used): (&[SourceRow], u64)| {
-        let (part, index) = (parts.first()?, parts.last()?.tier_index);
-        let (RowKey { key, window, .. }, period) = (part.meter, part.period);
-        let terms = clients.meter_info(id, &part.meter).filter(|_| part.is_meter);
+    let entry = |(source_rows, used): (&[SourceRow], u64)| {
+        let (part, index) = (source_rows.first()?, source_rows.last()?.tier_index);
+        let (RowKey { key, window, .. }, period) = (part.meter_key, part.period);
+        let terms = clients.meter_info(id, &part.meter_key).filter(|_| part.is_meter);
         let tier = terms.map(|it| it.tier).or_else(|| ids.get(&index).copied());
-        let tier = tier.unwrap_or(part.meter.rule);
+        let tier = tier.unwrap_or(part.meter_key.rule);
         let removed = || {
             let name = clients.label(id, tier);
             let name = name.unwrap_or_else(|| format!("{}/{tier}", family.rule.name));
@@ -244,8 +244,8 @@ mod tests {
             key: KeyHash(1),
         };
         let row = limiter.counters().find_or_insert(&meter, now).unwrap();
-        let mut parts = [true, false, false].map(|is_meter| SourceRow {
-            meter,
+        let mut source_rows = [true, false, false].map(|is_meter| SourceRow {
+            meter_key: meter,
             period,
             row,
             is_meter,
@@ -265,7 +265,7 @@ mod tests {
         // The first generation has no meter. The second serves 100 hits, of which the limit counts 4 before a reset and 5 after it.
         let rows: [&[_]; 3] = [&[(2, 100)], &[(1, 6), (2, 4)], &[(1, 1), (2, 5)]];
         let mut counts = rows.into_iter().map(|row| row.iter().map(count).collect());
-        deduplicate_hits(&mut parts, &mut counts);
-        assert_eq!(parts.map(|part| part.hits), [100, 6, 1]);
+        deduplicate_hits(&mut source_rows, &mut counts);
+        assert_eq!(source_rows.map(|part| part.hits), [100, 6, 1]);
     }
 }

@@ -6,7 +6,7 @@ use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
 
 use super::Metrics;
 
-pub(super) const GOSSIP: &[Metric<Metrics>] = &[
+pub(super) const GOSSIP_METRICS: &[Metric<Metrics>] = &[
     counter(
         "gossip_datagrams",
         &["direction"],
@@ -71,7 +71,7 @@ pub(super) const GOSSIP: &[Metric<Metrics>] = &[
     ),
 ];
 
-pub(super) const DISCOVERY: &[Metric<Metrics>] = &[
+pub(super) const DISCOVERY_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "discovery_addresses",
         &[],
@@ -102,7 +102,7 @@ pub(super) const DISCOVERY: &[Metric<Metrics>] = &[
     ),
 ];
 
-pub(super) const REPLICATION: &[Metric<Metrics>] = &[
+pub(super) const REPLICATION_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "replication_rows",
         &[],
@@ -159,7 +159,7 @@ pub(super) const REPLICATION: &[Metric<Metrics>] = &[
     ),
 ];
 
-pub(super) const ROSTER: &[Metric<Metrics>] = &[
+pub(super) const ROSTER_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "roster_members",
         &[],
@@ -198,7 +198,7 @@ pub(super) const ROSTER: &[Metric<Metrics>] = &[
     ),
 ];
 
-pub(super) const TOKENS: &[Metric<Metrics>] = &[
+pub(super) const TOKEN_METRICS: &[Metric<Metrics>] = &[
     counter(
         "rights_asks",
         &[],
@@ -270,7 +270,7 @@ pub(super) const TOKENS: &[Metric<Metrics>] = &[
     ),
 ];
 
-pub(super) const AUDIT: &[Metric<Metrics>] = &[
+pub(super) const AUDIT_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "window_admitted",
         &["rule", "period", "mode"],

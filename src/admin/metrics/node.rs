@@ -9,7 +9,7 @@ use super::Metrics;
 
 const MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded];
 
-pub(super) const NODE: &[Metric<Metrics>] = &[
+pub(super) const NODE_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "build_info",
         &["version"],
@@ -36,11 +36,11 @@ pub(super) const NODE: &[Metric<Metrics>] = &[
         "log_dropped",
         &[],
         "Log lines dropped because standard error was [stalled or closed](operations.md#blocked-output)",
-        |_, to| to.one(weir_telemetry::output::log().map_or(0, |log| log.dropped().load(Relaxed))),
+        |_, to| to.one(weir_telemetry::output::log().map_or(0, |log| log.dropped_lines().load(Relaxed))),
     ),
 ];
 
-pub(super) const TRANSPORT: &[Metric<Metrics>] = &[
+pub(super) const TRANSPORT_METRICS: &[Metric<Metrics>] = &[
     counter(
         "connections_refused",
         &[],
@@ -128,7 +128,7 @@ pub(super) const TRANSPORT: &[Metric<Metrics>] = &[
     ),
 ];
 
-pub(super) const KEYS: &[Metric<Metrics>] = &[
+pub(super) const KEY_METRICS: &[Metric<Metrics>] = &[
     gauge(
         "keys_live",
         &[],

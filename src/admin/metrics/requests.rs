@@ -4,7 +4,7 @@ use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
 
 use super::Metrics;
 
-pub(super) const REQUESTS: &[Metric<Metrics>] = &[
+pub(super) const REQUEST_METRICS: &[Metric<Metrics>] = &[
     counter(
         "requests",
         &["route", "upstream", "status_class"],
@@ -156,7 +156,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
     ),
 ];
 
-pub(super) const SERVICE: &[Metric<Metrics>] = &[
+pub(super) const RATELIMIT_METRICS: &[Metric<Metrics>] = &[
     counter(
         "ratelimit_requests",
         &["api", "outcome"],

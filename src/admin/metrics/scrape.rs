@@ -63,17 +63,17 @@ pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; cha
 impl Metrics {
     /// The tables of all metrics in a snapshot, in scrape order.
     pub const TABLES: [&'static [Metric<Self>]; 11] = [
-        node::NODE,
-        requests::REQUESTS,
-        requests::SERVICE,
-        node::TRANSPORT,
-        node::KEYS,
-        cluster::GOSSIP,
-        cluster::DISCOVERY,
-        cluster::REPLICATION,
-        cluster::ROSTER,
-        cluster::TOKENS,
-        cluster::AUDIT,
+        node::NODE_METRICS,
+        requests::REQUEST_METRICS,
+        requests::RATELIMIT_METRICS,
+        node::TRANSPORT_METRICS,
+        node::KEY_METRICS,
+        cluster::GOSSIP_METRICS,
+        cluster::DISCOVERY_METRICS,
+        cluster::REPLICATION_METRICS,
+        cluster::ROSTER_METRICS,
+        cluster::TOKEN_METRICS,
+        cluster::AUDIT_METRICS,
     ];
 
     /// Encodes the snapshot as OpenMetrics text.

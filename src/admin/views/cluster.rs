@@ -45,7 +45,7 @@ pub struct SelfView {
     pub frame_version: u8,
 }
 
-/// The response to `GET` and `PUT /v1/mode`.
+/// The response to `READ_METHODS` and `PUT /v1/mode`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ModeView {
     /// The mode that is now set on this node and is propagating to the others.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use weir_core::SyncMode;
 
-/// One active rule: an element of `rules` in `GET /v1/limits`, and the response to `GET`, `PUT`, `PATCH` and `DELETE
+/// One active rule: an element of `rules` in `GET /v1/limits`, and the response to `READ_METHODS`, `PUT`, `PATCH` and `DELETE
 /// /v1/limits/RULE`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleView {

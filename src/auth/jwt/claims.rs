@@ -5,10 +5,10 @@ use std::fmt;
 use serde_json::{Map, Value};
 
 /// Claims that hold a space-separated list (RFC 8693 §4.2; Microsoft Entra ID uses `scp`).
-const SCOPES: [&str; 2] = ["scope", "scp"];
+const SCOPE_CLAIMS: [&str; 2] = ["scope", "scp"];
 
 /// Accepts any value in a [`RequiredClaim`].
-const ANY: &str = "*";
+const ANY_VALUE: &str = "*";
 
 /// The claims of a verified token.
 #[derive(Clone, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Claims {
     /// Whether the claim `name` is `wanted`, or is a list or a scope that contains it.
     pub(crate) fn has(&self, name: &str, wanted: &str) -> bool {
         find(&self.0, name)
-            .is_some_and(|value| contains(name, value, &|text| wanted == ANY || wanted == text))
+            .is_some_and(|value| contains(name, value, &|text| wanted == ANY_VALUE || wanted == text))
     }
 
     /// Whether all of `required` are present with an accepted value.
@@ -73,7 +73,7 @@ impl RequiredClaim {
 
     fn accepts(&self, value: &Value) -> bool {
         contains(&self.name, value, &|text| {
-            self.values.iter().any(|one| one == ANY || one == text)
+            self.values.iter().any(|one| one == ANY_VALUE || one == text)
         })
     }
 }
@@ -81,10 +81,10 @@ impl RequiredClaim {
 /// Returns whether `is_listed` accepts any string in `value`, the value of the claim `name`.
 fn contains(name: &str, value: &Value, is_listed: &dyn Fn(&str) -> bool) -> bool {
     match value {
-        Value::String(text) if SCOPES.contains(&name) => text.split_whitespace().any(is_listed),
+        Value::String(text) if SCOPE_CLAIMS.contains(&name) => text.split_whitespace().any(is_listed),
         Value::String(text) => !text.is_empty() && is_listed(text),
         Value::Array(items) => items.iter().any(|item| contains(name, item, is_listed)),
-        Value::Object(_) => is_listed(ANY),
+        Value::Object(_) => is_listed(ANY_VALUE),
         _ => false,
     }
 }

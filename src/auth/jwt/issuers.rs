@@ -40,8 +40,8 @@ impl Issuers {
                     Arc::clone(keys)
                 });
                 let credential = StoredCredential {
-                    consumer: index,
-                    is_basic: false,
+                    consumer_index: index,
+                    is_basic_auth: false,
                     expires: None,
                     hash: CredentialHash::of_key(format!("token issuer {}", issuer.name).as_bytes()),
                     name: Some(issuer.name.as_str().into()),

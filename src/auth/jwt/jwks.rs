@@ -100,7 +100,7 @@ impl fmt::Display for JwksUrl {
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct FetchOptions {
     /// Set if the URL is a discovery document, which must name this issuer.
-    discovered_issuer: Option<String>,
+    expected_issuer: Option<String>,
     ca: Option<PathBuf>,
     bearer_token_file: Option<PathBuf>,
 }
@@ -108,12 +108,12 @@ pub struct FetchOptions {
 impl FetchOptions {
     #[doc(hidden)]
     pub fn new(
-        discovered_issuer: Option<String>,
+        expected_issuer: Option<String>,
         ca: Option<PathBuf>,
         bearer_token_file: Option<PathBuf>,
     ) -> Self {
         Self {
-            discovered_issuer,
+            expected_issuer,
             ca,
             bearer_token_file,
         }
@@ -122,7 +122,7 @@ impl FetchOptions {
     /// Whether the URL is an OIDC discovery document instead of a JWKS.
     #[must_use]
     pub fn is_discovery(&self) -> bool {
-        self.discovered_issuer.is_some()
+        self.expected_issuer.is_some()
     }
 
     /// The CA file or inline PEM that replaces the system CAs.
@@ -142,7 +142,7 @@ impl FetchOptions {
 impl fmt::Debug for FetchOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("FetchOptions")
-            .field("discovered_issuer", &self.discovered_issuer)
+            .field("discovered_issuer", &self.expected_issuer)
             .field("ca", &self.ca().map(PemSource::from))
             .field("bearer_token_file", &self.bearer_token_file)
             .finish()
@@ -202,7 +202,7 @@ impl JwksCache {
     /// # Errors
     /// The document is invalid, insecure or for another issuer.
     pub fn discover(&self, document: &[u8]) -> Result<JwksUrl, DiscoveryError> {
-        let issuer = self.options.discovered_issuer.as_deref();
+        let issuer = self.options.expected_issuer.as_deref();
         discovery::jwks_url(document, &self.url, issuer.ok_or(DiscoveryError::Invalid)?)
     }
 

@@ -9,43 +9,43 @@ use std::collections::HashSet;
 use crate::credential::CredentialHash;
 
 /// The maximum size of each set, because clients choose key IDs freely. An ID that does not fit is not tracked.
-const IDS_MAX: usize = 1024;
+const KEY_IDS_MAX: usize = 1024;
 
 /// Hashes of key IDs, by the progress of their lookup.
 #[derive(Debug, Default)]
 pub(crate) struct KeyMisses {
-    waiting: HashSet<CredentialHash>,
-    fetching: HashSet<CredentialHash>,
-    absent: HashSet<CredentialHash>,
-    is_paused: bool,
+    awaiting_fetch: HashSet<CredentialHash>,
+    in_fetch: HashSet<CredentialHash>,
+    absent_ids: HashSet<CredentialHash>,
+    is_fetch_paused: bool,
 }
 
 impl KeyMisses {
     /// Records a miss. Returns whether the key counts as absent.
     pub(crate) fn record(&mut self, id: CredentialHash) -> bool {
-        let is_absent = self.absent.contains(&id);
-        if !is_absent && self.waiting.len() < IDS_MAX {
-            self.waiting.insert(id);
+        let is_absent = self.absent_ids.contains(&id);
+        if !is_absent && self.awaiting_fetch.len() < KEY_IDS_MAX {
+            self.awaiting_fetch.insert(id);
         }
-        is_absent || self.is_paused
+        is_absent || self.is_fetch_paused
     }
 
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
-        self.is_paused = is_paused;
+        self.is_fetch_paused = is_paused;
     }
 
     pub(crate) fn fetch_started(&mut self) {
-        self.is_paused = false;
-        self.fetching = std::mem::take(&mut self.waiting);
+        self.is_fetch_paused = false;
+        self.in_fetch = std::mem::take(&mut self.awaiting_fetch);
     }
 
     /// Marks the key IDs of the finished fetch as absent. This includes IDs that it found, which is harmless: cached keys are
     /// searched first.
     pub(crate) fn fetch_succeeded(&mut self) {
-        if self.absent.len() + self.fetching.len() > IDS_MAX {
-            self.absent.clear();
+        if self.absent_ids.len() + self.in_fetch.len() > KEY_IDS_MAX {
+            self.absent_ids.clear();
         }
-        self.absent.extend(self.fetching.drain());
+        self.absent_ids.extend(self.in_fetch.drain());
     }
 }
 
@@ -72,11 +72,11 @@ mod tests {
         assert!(!misses.record(id(1)));
         misses.fetch_succeeded();
         assert_eq!([misses.record(id(0)), misses.record(id(1))], [true, false]);
-        for number in 2..3 * IDS_MAX {
+        for number in 2..3 * KEY_IDS_MAX {
             misses.record(id(number));
         }
         misses.fetch_started();
         misses.fetch_succeeded();
-        assert_eq!(misses.absent.len(), IDS_MAX);
+        assert_eq!(misses.absent_ids.len(), KEY_IDS_MAX);
     }
 }

@@ -7,7 +7,7 @@ use http::header::{AUTHORIZATION, COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use weir_rules::FormEncoded;
 
-use crate::credential_source::{after_scheme, single_header};
+use crate::credential_source::{strip_scheme, single_header};
 
 /// A location in a request that can carry a JWT.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -27,7 +27,7 @@ impl TokenLocation {
             Self::Header(name) => {
                 let value = single_header(headers, name).ok().flatten()?;
                 let is_bare = *name != AUTHORIZATION && value.contains(&b'.') && !value.contains(&b' ');
-                let token = after_scheme(value, b"bearer").or(is_bare.then_some(value))?;
+                let token = strip_scheme(value, b"bearer").or(is_bare.then_some(value))?;
                 Cow::Borrowed(std::str::from_utf8(token).ok()?)
             }
             Self::Cookie(name) => {

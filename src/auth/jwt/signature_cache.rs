@@ -12,7 +12,7 @@ use super::key::{Signed, TokenKey};
 
 /// The maximum entries in each of the two generations, which is the capacity of a table with 8,192 slots. Both take 528 KiB in
 /// total.
-const GENERATION_ENTRIES: usize = 7168;
+const GENERATION_CAPACITY: usize = 7168;
 
 /// SHA-256 of a key's fingerprint and a token's digest. The token itself is not kept.
 type CacheKey = [u8; 32];
@@ -81,7 +81,7 @@ impl SignatureCache {
     }
 
     fn insert(&mut self, entry: CacheKey) {
-        if self.current.len() == GENERATION_ENTRIES {
+        if self.current.len() == GENERATION_CAPACITY {
             std::mem::swap(&mut self.current, &mut self.previous);
             self.current.clear();
         }
@@ -137,13 +137,13 @@ mod tests {
         let (cache, keys) = (&mut SignatureCache::default(), [key(1)]);
         check(cache, &keys, "once", "valid");
         check(cache, &keys, "in use", "valid");
-        for number in 0..3 * GENERATION_ENTRIES {
+        for number in 0..3 * GENERATION_CAPACITY {
             check(cache, &keys, &number.to_string(), "valid");
             if number % 5000 == 0 {
                 assert_eq!(check(cache, &keys, "in use", "valid"), (true, 0));
             }
         }
-        assert!(cache.current.capacity() + cache.previous.capacity() <= 2 * GENERATION_ENTRIES);
+        assert!(cache.current.capacity() + cache.previous.capacity() <= 2 * GENERATION_CAPACITY);
         assert_eq!(check(cache, &keys, "once", "valid"), (true, 1));
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct Token<'t> {
     header: Map<String, Value>,
     claims: Map<String, Value>,
     /// The signed part of the token: the encoded header and claims.
-    message: &'t str,
+    signing_input: &'t str,
     signature: &'t str,
 }
 
@@ -93,7 +93,7 @@ impl<'t> Token<'t> {
         (!header.contains_key(CRIT_HEADER)).then_some(Self {
             claims: object(claims)?,
             header,
-            message,
+            signing_input: message,
             signature,
         })
     }
@@ -125,7 +125,7 @@ impl<'t> Token<'t> {
         keys: impl IntoIterator<Item = &'k TokenKey, IntoIter: Clone>,
     ) -> bool {
         let signed = Signed {
-            message: self.message.as_bytes(),
+            message: self.signing_input.as_bytes(),
             signature: self.signature,
         };
         self.algorithm()

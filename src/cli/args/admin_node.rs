@@ -9,7 +9,7 @@ use crate::args::ratelimit;
 use crate::environment::is_variable_set;
 
 /// The default of `admin.listen`.
-const DEFAULT_ADMIN: &str = "127.0.0.1:8001";
+const DEFAULT_ADMIN_ADDRESS: &str = "127.0.0.1:8001";
 
 /// By which node a running cluster is asked or changed.
 #[derive(Clone, Args)]
@@ -20,7 +20,7 @@ pub struct AdminNode {
         global = true,
         env = "WEIR_ADMIN",
         value_name = "HOST:PORT",
-        default_value = DEFAULT_ADMIN
+        default_value = DEFAULT_ADMIN_ADDRESS
     )]
     pub admin: String,
     /// Bearer token for the admin API. Alternatively, name a file in `WEIR_ADMIN_TOKEN_FILE`.
@@ -60,10 +60,10 @@ impl AdminNode {
             let probed = address.parse().map(weir_io::sockets::probe);
             matches!(probed, Ok(Err(error)) if error.kind() == std::io::ErrorKind::AddrInUse)
         };
-        let is_service = self.admin == DEFAULT_ADMIN
+        let is_service = self.admin == DEFAULT_ADMIN_ADDRESS
             && !is_variable_set("WEIR_ADMIN")
             && is_bound(ratelimit::ADMIN_ADDRESS)
-            && (crate::ratelimit_detection::has_ratelimit_env(is_variable_set) || !is_bound(DEFAULT_ADMIN));
+            && (crate::ratelimit_detection::has_ratelimit_env(is_variable_set) || !is_bound(DEFAULT_ADMIN_ADDRESS));
         if is_service {
             ratelimit::ADMIN_ADDRESS
         } else {

@@ -8,7 +8,7 @@ use weir_ratelimit_service::standalone::{Environment, Standalone};
 
 use super::run::exit_code;
 use crate::args::RatelimitArgs;
-use crate::log::{start_log, startup_error};
+use crate::log::{start_log, print_startup_error};
 
 /// Runs the service until a signal stops it.
 pub(crate) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
@@ -17,14 +17,14 @@ pub(crate) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
     let environment = match Environment::new(variables) {
         Ok(environment) => environment,
         Err(errors) => {
-            errors.iter().for_each(startup_error);
+            errors.iter().for_each(print_startup_error);
             return Ok(ExitCode::FAILURE);
         }
     };
     let config = match args.load(&environment) {
         Ok(config) => config,
         Err(errors) => {
-            startup_error(errors);
+            print_startup_error(errors);
             return Ok(ExitCode::FAILURE);
         }
     };

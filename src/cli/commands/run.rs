@@ -10,9 +10,9 @@ use weir_gateway::{ConfigLoader, ConfigSource, ControlSignals, FileDigests, Gate
 
 use crate::args::RunArgs;
 use crate::config::host_checks::HostCheck;
-use crate::config::kong::files as kong_files;
+use crate::config::kong::list_config_files as kong_files;
 use crate::config::{LoadedConfig, UnknownVariables};
-use crate::log::{start_log, startup_error};
+use crate::log::{start_log, print_startup_error};
 
 /// The exit code that shells use for a program ended by SIGINT (128 + 2).
 const EXIT_INTERRUPTED: u8 = 130;
@@ -31,17 +31,17 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         .flat_map(|path| kong_files(path).unwrap_or_default());
     let file = FileDigests::at(args.config.iter().cloned().chain(kong_paths));
     let had_settings = AtomicBool::new(false);
-    let loaded = match args.load_again(&had_settings) {
+    let loaded = match args.reload(&had_settings) {
         Ok(loaded) => loaded,
         Err(errors) => {
             // Every error names its own origin.
-            startup_error(errors);
+            print_startup_error(errors);
             return Ok(ExitCode::FAILURE);
         }
     };
     let faults = HostCheck::run(&loaded).errors;
     if !faults.is_empty() {
-        faults.iter().for_each(startup_error);
+        faults.iter().for_each(print_startup_error);
         return Ok(ExitCode::FAILURE);
     }
     let _flush = start_log(&loaded.config.log)?;
@@ -50,7 +50,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         weir_telemetry::log::warn!(name, "ignoring unknown environment variable");
     }
     let args = args.clone();
-    let load: ConfigLoader = Arc::new(move || args.load_again(&had_settings).map(into_config));
+    let load: ConfigLoader = Arc::new(move || args.reload(&had_settings).map(into_config));
     Gateway::run_with_signals(config, &ConfigSource { load, file }, hangups).map(exit_code)
 }
 

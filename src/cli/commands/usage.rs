@@ -8,7 +8,7 @@ use weir_admin::views::{UsagePage, UsageRow};
 use weir_client::admin::unsupported;
 use weir_core::text::sanitize;
 
-use super::limits::units::Units;
+use super::limits::units::RuleUnits;
 use crate::args::{UsageArgs, UsageFormat};
 use crate::output::{print, print_err, print_json};
 use crate::terminal::{table, table_text};
@@ -41,14 +41,14 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
             }
             UsageFormat::Json => print_json(json_lines(rows, at == 0, at + 1 == pages)?)?,
             UsageFormat::Table if at == 0 => {
-                print(as_table(&usage, &Units::fetch(&mut args.node.client()?).await?))?;
+                print(as_table(&usage, &RuleUnits::fetch(&mut args.node.client()?).await?))?;
             }
             UsageFormat::Table => {}
         }
     }
     let unnamed = usage
         .iter()
-        .filter(|row| row.client.strip_prefix("key:").is_some_and(is_key));
+        .filter(|row| row.client.strip_prefix("key:").is_some_and(is_key_hash));
     if let unnamed @ 1.. = unnamed.count() {
         let rows = usage.len();
         warnings.push(format!(
@@ -94,7 +94,7 @@ async fn fetch(args: &UsageArgs) -> anyhow::Result<UsagePage> {
 }
 
 /// Returns whether `text` has the form of a key hash.
-fn is_key(text: &str) -> bool {
+fn is_key_hash(text: &str) -> bool {
     text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
@@ -119,7 +119,7 @@ fn json_lines(rows: &[UsageRow], is_first: bool, is_last: bool) -> serde_json::R
     Ok(format!("{start}{}{end}", lines.join(",\n")))
 }
 
-fn as_table(rows: &[UsageRow], units: &Units) -> String {
+fn as_table(rows: &[UsageRow], units: &RuleUnits) -> String {
     let mut table = table(["CLIENT", "TIER", "USED", "LIMIT", "PERIOD", "FROM"]);
     for row in rows {
         let [used, limit] =

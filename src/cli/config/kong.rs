@@ -33,7 +33,7 @@ fn env_variable(name: &str) -> Option<String> {
 fn read_sources(paths: &[PathBuf]) -> Result<Vec<KongFile>, ConfigErrors> {
     let mut sources = Vec::new();
     for path in paths {
-        for file in files(path)? {
+        for file in list_config_files(path)? {
             let (name, text) = read_text_lenient(&file, KONG_FILE_BYTES_MAX)?;
             sources.push(KongFile { name, text });
         }
@@ -45,7 +45,7 @@ fn read_sources(paths: &[PathBuf]) -> Result<Vec<KongFile>, ConfigErrors> {
 ///
 /// # Errors
 /// The directory cannot be read, or has no such files or too many.
-pub(crate) fn files(path: &Path) -> Result<Vec<PathBuf>, ConfigErrors> {
+pub(crate) fn list_config_files(path: &Path) -> Result<Vec<PathBuf>, ConfigErrors> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
@@ -57,16 +57,16 @@ pub(crate) fn files(path: &Path) -> Result<Vec<PathBuf>, ConfigErrors> {
         let extension = path.extension().and_then(|extension| extension.to_str());
         extension.is_some_and(|extension| ["yaml", "yml", "json"].contains(&extension)) && path.is_file()
     };
-    let mut files = Vec::from_iter(listed.iter().map(std::fs::DirEntry::path));
-    files.retain(is_configuration);
-    files.sort_unstable();
-    match files.len() {
+    let mut list_config_files = Vec::from_iter(listed.iter().map(std::fs::DirEntry::path));
+    list_config_files.retain(is_configuration);
+    list_config_files.sort_unstable();
+    match list_config_files.len() {
         0 => Err(error(
             &name,
             "the directory contains no .yaml, .yml or .json files",
             "",
         )),
-        1..=FILES_MAX => Ok(files),
+        1..=FILES_MAX => Ok(list_config_files),
         more => Err(error(
             &name,
             format!("too many files ({more}): the maximum is {FILES_MAX}"),

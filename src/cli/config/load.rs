@@ -36,12 +36,12 @@ impl RunArgs {
     /// # Errors
     /// A file cannot be read, or settings are invalid. All errors are returned together.
     pub fn load(&self) -> Result<LoadedConfig, ConfigErrors> {
-        self.load_again(&AtomicBool::new(false))
+        self.reload(&AtomicBool::new(false))
     }
 
     /// Like [`Self::load`], for a process that loads repeatedly. Once the `--config` file has had settings, which
     /// `had_settings` records, an empty file is an error: a failed write would otherwise remove all access rules.
-    pub(crate) fn load_again(&self, had_settings: &AtomicBool) -> Result<LoadedConfig, ConfigErrors> {
+    pub(crate) fn reload(&self, had_settings: &AtomicBool) -> Result<LoadedConfig, ConfigErrors> {
         self.load_with(had_settings, |_| false)
     }
 
@@ -55,7 +55,7 @@ impl RunArgs {
         had_settings: &AtomicBool,
         is_unused: fn(&str) -> bool,
     ) -> Result<LoadedConfig, ConfigErrors> {
-        let mut upper = self.checked_layer();
+        let mut upper = self.checked_flag_layer();
         let (mut findings, mut summary) = (Vec::new(), None);
         // Only these files can refer to secrets. Kong files have their own syntax.
         let mut own_files = Vec::new();
@@ -106,7 +106,7 @@ impl RunArgs {
     }
 
     /// The layer of the flags and their variables, in which misspelled variables are errors.
-    pub(crate) fn checked_layer(&self) -> Layer {
+    pub(crate) fn checked_flag_layer(&self) -> Layer {
         let mut layer = self.layer();
         self.add_secret_files(&mut layer);
         for (name, suggestion) in UnknownVariables::of_process().misspelt {
@@ -214,12 +214,12 @@ fn rejoin_limits(limits: Vec<String>) -> Vec<String> {
 
 /// The maximum default number of workers. Each one handles tens of thousands of calls per second, and pods without a CPU limit
 /// see all cores of their node.
-const WORKERS_MAX: usize = 4;
+const DEFAULT_WORKERS_MAX: usize = 4;
 
 impl RatelimitArgs {
     /// Returns the configuration of a node without listeners and rules.
     pub(crate) fn load(&self, environment: &Environment) -> Result<Config, ConfigErrors> {
-        let mut layer = self.run.checked_layer();
+        let mut layer = self.run.checked_flag_layer();
         for flag in UNSUPPORTED_FLAGS {
             if !self.run.given(&format!("--{flag}")).is_empty() {
                 let origin = Origin::Object(format!("--{flag}").into());
@@ -231,7 +231,7 @@ impl RatelimitArgs {
             }
         }
         let surroundings = host_info();
-        let workers = surroundings.processors.unwrap_or(1).min(WORKERS_MAX).to_string();
+        let workers = surroundings.processors.unwrap_or(1).min(DEFAULT_WORKERS_MAX).to_string();
         let mut defaults = Layer::default();
         defaults.set_list(&["listen"], &Origin::Nowhere, &[]);
         for (path, value) in [

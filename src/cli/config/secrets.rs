@@ -26,9 +26,9 @@ impl RunArgs {
             let is_setting = arguments().iter().any(|other| other.variable == file_variable);
             match (value.as_deref(), std::env::var(&file_variable).ok().as_deref()) {
                 (Some(""), None | Some("")) => {
-                    layer.warn(argument.origin(), EMPTY_WARNING, "set a value, or unset it");
+                    layer.warn(argument.origin(), EMPTY_SECRET_WARNING, "set a value, or unset it");
                 }
-                (None, Some("")) => layer.warn(origin, EMPTY_WARNING, "set a path, or unset it"),
+                (None, Some("")) => layer.warn(origin, EMPTY_SECRET_WARNING, "set a path, or unset it"),
                 (_, None | Some("")) => {}
                 _ if is_setting => {}
                 (None | Some(""), Some(path)) => {
@@ -51,4 +51,4 @@ impl RunArgs {
     }
 }
 
-const EMPTY_WARNING: &str = "is empty, so it sets no secret";
+const EMPTY_SECRET_WARNING: &str = "is empty, so it sets no secret";

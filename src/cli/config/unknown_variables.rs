@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use clap::{Command, CommandFactory as _};
-use weir_config::{arguments, nearest};
+use weir_config::{arguments, closest_name};
 
 use crate::args::Cli;
 
@@ -42,7 +42,7 @@ impl UnknownVariables {
             }
             // Compare without the prefix, which would make all names look similar.
             let words: Vec<String> = known.iter().map(|suffix| suffix.to_lowercase()).collect();
-            match nearest(suffix, words.iter().map(String::as_str)) {
+            match closest_name(suffix, words.iter().map(String::as_str)) {
                 Some(suggestion) => {
                     let suggestion = format!("{PREFIX}{}", suggestion.to_uppercase());
                     unknown.misspelt.push((name, suggestion));
@@ -94,14 +94,14 @@ fn is_service_link(suffix: &str, value: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn among(variables: &[(&str, &str)]) -> UnknownVariables {
+    fn unknown_in(variables: &[(&str, &str)]) -> UnknownVariables {
         let variables = variables.iter().map(|(name, value)| (name.into(), value.into()));
         UnknownVariables::from_vars(variables)
     }
 
     #[test]
     fn a_misspelt_variable_is_told_from_one_of_somebody_else() {
-        let unknown = among(&[
+        let unknown = unknown_in(&[
             ("WEIR_LISTEN", "127.0.0.1:1"),
             ("WEIR_GOSSIP_KEY", "k"),
             ("WEIR_LISTENS", "127.0.0.1:1"),
@@ -135,9 +135,9 @@ mod tests {
             ("WEIR_ADMIN_PORT", "tcp://10.0.0.2:8001"),
             ("WEIR_ADMIN_PORT_8001_TCP_ADDR", "10.0.0.2"),
         ];
-        assert_eq!(among(&links), UnknownVariables::default());
+        assert_eq!(unknown_in(&links), UnknownVariables::default());
         // Of a person.
-        let port = among(&[("WEIR_PORT", "8000"), ("WEIR_SERVICE_PORTS", "1")]);
+        let port = unknown_in(&[("WEIR_PORT", "8000"), ("WEIR_SERVICE_PORTS", "1")]);
         assert_eq!(port.strange, ["WEIR_PORT", "WEIR_SERVICE_PORTS"]);
     }
 }

@@ -17,19 +17,19 @@ use rand::CryptoRng;
 /// Length of the nonce of XChaCha20-Poly1305 in bytes.
 pub(crate) const NONCE_BYTES: usize = 24;
 
-const ID_BYTES: usize = 12;
+const INCARNATION_BYTES: usize = 12;
 const SEQUENCE_BYTES: usize = 6;
 /// The suffix that marks a nonce with a sequence number. The last byte is the version of the layout.
-const MARKER: [u8; 6] = *b"weir#\x01";
+const SEQUENCE_MARKER: [u8; 6] = *b"weir#\x01";
 
 /// Identifies one run of a process in its datagrams. It has 96 random bits, because two runs with the same ID would reuse
 /// nonces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct IncarnationId([u8; ID_BYTES]);
+pub(crate) struct IncarnationId([u8; INCARNATION_BYTES]);
 
 impl IncarnationId {
     pub(crate) fn random(rng: &mut impl CryptoRng) -> Self {
-        let mut bytes = [0; ID_BYTES];
+        let mut bytes = [0; INCARNATION_BYTES];
         rng.fill_bytes(&mut bytes);
         Self(bytes)
     }
@@ -47,9 +47,9 @@ impl DatagramId {
     pub(crate) fn to_nonce(self) -> [u8; NONCE_BYTES] {
         let [_, _, sequence @ ..] = self.sequence.to_be_bytes();
         let mut nonce = [0; NONCE_BYTES];
-        nonce[..ID_BYTES].copy_from_slice(&self.incarnation.0);
-        nonce[ID_BYTES..][..SEQUENCE_BYTES].copy_from_slice(&sequence);
-        nonce[ID_BYTES + SEQUENCE_BYTES..].copy_from_slice(&MARKER);
+        nonce[..INCARNATION_BYTES].copy_from_slice(&self.incarnation.0);
+        nonce[INCARNATION_BYTES..][..SEQUENCE_BYTES].copy_from_slice(&sequence);
+        nonce[INCARNATION_BYTES + SEQUENCE_BYTES..].copy_from_slice(&SEQUENCE_MARKER);
         nonce
     }
 
@@ -57,7 +57,7 @@ impl DatagramId {
     pub(crate) fn from_nonce(nonce: &[u8; NONCE_BYTES]) -> Option<Self> {
         let (incarnation, rest) = nonce.split_first_chunk()?;
         let (&[a, b, c, d, e, f], mark) = rest.split_first_chunk::<SEQUENCE_BYTES>()?;
-        (mark == MARKER).then_some(Self {
+        (mark == SEQUENCE_MARKER).then_some(Self {
             incarnation: IncarnationId(*incarnation),
             sequence: u64::from_be_bytes([0, 0, a, b, c, d, e, f]),
         })
@@ -68,14 +68,14 @@ impl DatagramId {
 #[derive(Debug)]
 pub(crate) struct Sequencer {
     incarnation: IncarnationId,
-    last: AtomicU64,
+    last_sequence: AtomicU64,
 }
 
 impl Sequencer {
     pub(crate) fn new(incarnation: IncarnationId) -> Self {
         Self {
             incarnation,
-            last: AtomicU64::new(0),
+            last_sequence: AtomicU64::new(0),
         }
     }
 
@@ -87,13 +87,13 @@ impl Sequencer {
     pub(crate) fn next(&self) -> DatagramId {
         DatagramId {
             incarnation: self.incarnation,
-            sequence: self.last.fetch_add(1, Ordering::Relaxed) + 1,
+            sequence: self.last_sequence.fetch_add(1, Ordering::Relaxed) + 1,
         }
     }
 
     /// Returns the last sequence number that was assigned.
-    pub(crate) fn last(&self) -> u64 {
-        self.last.load(Ordering::Relaxed)
+    pub(crate) fn last_sequence(&self) -> u64 {
+        self.last_sequence.load(Ordering::Relaxed)
     }
 }
 
@@ -127,6 +127,6 @@ mod tests {
             [numbers.next(), numbers.next()].map(|stamp| stamp.sequence),
             [1, 2]
         );
-        assert_eq!(numbers.last(), 2);
+        assert_eq!(numbers.last_sequence(), 2);
     }
 }

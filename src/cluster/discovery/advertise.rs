@@ -65,7 +65,7 @@ async fn peer_addresses(config: &Config) -> Vec<SocketAddr> {
             name: name.clone(),
             is_service: false,
             last_addresses: Vec::new(),
-            cache_flags: CacheBypassFlags::default(),
+            cache_bypass: CacheBypassFlags::default(),
             always_query_srv: false,
             timeout: DNS_TIMEOUT,
         }));

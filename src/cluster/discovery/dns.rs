@@ -20,14 +20,14 @@ const RETRY_POLICY: RetryPolicy = RetryPolicy {
     attempts: 4,
 };
 /// The extra time that an SRV lookup may take after the address lookup. Some servers forward SRV queries to the Internet.
-const SRV_GRACE: Duration = Duration::from_millis(100);
+const SRV_EXTRA_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Resolves the DNS names of peers.
 #[derive(Debug)]
 pub(crate) struct PeerResolver {
     servers: NameServers,
     /// The last SRV records of each configured name, which has one lookup at a time.
-    targets: HashMap<usize, Arc<Mutex<Vec<SrvTarget>>>>,
+    srv_targets: HashMap<usize, Arc<Mutex<Vec<SrvTarget>>>>,
 }
 
 /// The peer addresses that a lookup found.
@@ -53,7 +53,7 @@ impl PeerResolver {
     pub(crate) fn new(servers: &[SocketAddr]) -> Self {
         Self {
             servers: NameServers::new(servers, Some(RETRY_POLICY)),
-            targets: HashMap::new(),
+            srv_targets: HashMap::new(),
         }
     }
 
@@ -63,8 +63,8 @@ impl PeerResolver {
         query: DnsQuery,
     ) -> impl Future<Output = (usize, Result<ResolvedPeers, ResolveError>)> + Send + use<> {
         let (index, limit) = (query.index, query.timeout);
-        let resolver = self.servers.resolver_with(query.cache_flags);
-        let targets = Arc::clone(self.targets.entry(index).or_default());
+        let resolver = self.servers.resolver_with(query.cache_bypass);
+        let targets = Arc::clone(self.srv_targets.entry(index).or_default());
         async move {
             let mut targets = targets.lock().await;
             let result = resolve(&resolver, &query, &mut targets);
@@ -107,7 +107,7 @@ async fn resolve(
     let service = match service {
         Some(service) => service,
         None if previous.is_empty() && matches!(early, Some(Ok(_) | Err(ResolveError::NoRecords))) => {
-            timeout(SRV_GRACE, targets).await.unwrap_or(Ok(None))
+            timeout(SRV_EXTRA_TIMEOUT, targets).await.unwrap_or(Ok(None))
         }
         None => targets.await,
     };
@@ -229,7 +229,7 @@ mod tests {
                 name: "s.test:2".to_owned(),
                 is_service: true,
                 last_addresses: Vec::new(),
-                cache_flags: CacheBypassFlags::default(),
+                cache_bypass: CacheBypassFlags::default(),
                 always_query_srv: true,
                 timeout: Duration::from_secs(20),
             };

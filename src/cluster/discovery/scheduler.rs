@@ -11,20 +11,20 @@ use super::dns::ResolvedPeers;
 use super::status::{DiscoveryStatus, DnsNameStatus};
 
 /// The initial and the maximum delay between lookups while no peer is known.
-const SEARCH_BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
+const LOOKUP_BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
 /// The minimum and the maximum delay between lookups once a peer is known. These lookups merge clusters that started
 /// separately.
 const REFRESH_INTERVAL: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
 /// The maximum delay between lookups is this value times the number of nodes. The cluster's total query rate is then
 /// independent of its size, and some node sees a change within 10 s, which is enough.
-const REFRESH_PER_NODE: Duration = Duration::from_millis(2_500);
+const REFRESH_DELAY_PER_NODE: Duration = Duration::from_millis(2_500);
 /// The number of consecutive answers that must list only this node. One answer may predate a pod that starts at the same time.
-const ALONE_ANSWERS: u32 = 2;
+const SELF_ONLY_ANSWERS_MIN: u32 = 2;
 /// The normal and the long timeout of a lookup, across all search domains. The last domain is queried outside the cluster,
 /// which is slow without egress, and the name may appear meanwhile. The occasional long timeout allows for slow servers.
 const LOOKUP_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
 /// Every n-th lookup of a name uses the long timeout.
-const LONG_LOOKUP_EVERY: u32 = 4;
+const LONG_TIMEOUT_EVERY: u32 = 4;
 /// The maximum number of addresses stored per name. A headless Service lists every pod.
 pub(super) const ADDRESSES_MAX: usize = 1024;
 
@@ -40,7 +40,7 @@ pub(crate) struct DnsQuery {
     /// The addresses from the last successful lookup.
     pub(crate) last_addresses: Vec<SocketAddr>,
     /// The DNS flags that select a separately cached variant of the query.
-    pub(crate) cache_flags: CacheBypassFlags,
+    pub(crate) cache_bypass: CacheBypassFlags,
     /// Whether to query SRV records even if the name may have no addresses.
     pub(crate) always_query_srv: bool,
     /// The time to wait for the answer.
@@ -53,12 +53,12 @@ struct PeerSource {
     name: String,
     is_service: bool,
     /// Whether the source is a literal address, which needs no lookup.
-    is_address: bool,
+    is_literal_address: bool,
     /// The addresses from the last successful lookup. A failed lookup leaves them unchanged.
     addresses: Vec<SocketAddr>,
     error: Option<ResolveError>,
     /// The number of consecutive answers that listed only this node.
-    alone_answers: u32,
+    self_only_answers: u32,
     /// The time of the next lookup; `None` while one is in flight.
     next_lookup: Option<Duration>,
     /// The number of lookups since this node gained its first peer or lost its last one.
@@ -72,7 +72,7 @@ const QUERY_VARIANTS: [(u32, CacheBypassFlags, bool); 2 * CacheBypassFlags::ALL.
     let [first, second, third, fourth] = CacheBypassFlags::ALL;
     [
         (0, first, false),
-        // The two answers that list only this node must be independent: see `ALONE_ANSWERS`.
+        // The two answers that list only this node must be independent: see `SELF_ONLY_ANSWERS_MIN`.
         (1, second, false),
         (3, first, true),
         (4, second, true),
@@ -84,20 +84,20 @@ const QUERY_VARIANTS: [(u32, CacheBypassFlags, bool); 2 * CacheBypassFlags::ALL.
 };
 /// The number of lookups after which the variants repeat. They take half a minute, by which time the first cached answer has
 /// expired.
-const VARIANT_CYCLE: u32 = 20;
+const VARIANT_CYCLE_LOOKUPS: u32 = 20;
 
 /// Schedules peer discovery for as long as the node runs.
 #[derive(Debug)]
 pub(super) struct Scheduler {
     sources: Vec<PeerSource>,
     /// The number of configured sources. The dynamic seeds follow them as one source.
-    configured_count: usize,
+    configured_sources: usize,
     local_addresses: BTreeSet<SocketAddr>,
     live_peers: BTreeSet<SocketAddr>,
     alone_since: Option<Duration>,
     pending_queries: VecDeque<usize>,
-    to_contact: BTreeSet<SocketAddr>,
-    outcome_counts: [u64; 3],
+    pending_contacts: BTreeSet<SocketAddr>,
+    lookup_outcomes: [u64; 3],
 }
 
 impl Scheduler {
@@ -109,10 +109,10 @@ impl Scheduler {
             PeerSource {
                 name: name.clone(),
                 is_service,
-                is_address: address.is_some(),
-                addresses: address.map(canonical).into_iter().collect(),
+                is_literal_address: address.is_some(),
+                addresses: address.map(canonical_address).into_iter().collect(),
                 error: None,
-                alone_answers: 0,
+                self_only_answers: 0,
                 next_lookup: Some(Duration::ZERO),
                 lookup_count: 0,
             }
@@ -122,21 +122,21 @@ impl Scheduler {
         let services = services.iter().map(|name| source(name, true));
         Self {
             sources: seeds.chain(services).collect(),
-            configured_count: configured,
-            local_addresses: BTreeSet::from([canonical(own)]),
+            configured_sources: configured,
+            local_addresses: BTreeSet::from([canonical_address(own)]),
             live_peers: BTreeSet::new(),
             alone_since: Some(Duration::ZERO),
             pending_queries: VecDeque::new(),
-            to_contact: BTreeSet::new(),
-            outcome_counts: [0; 3],
+            pending_contacts: BTreeSet::new(),
+            lookup_outcomes: [0; 3],
         }
     }
 
     /// Updates the live peers. If the last peer is lost, discovery restarts immediately.
     pub(super) fn handle_live_peers(&mut self, live: impl IntoIterator<Item = SocketAddr>, now: Duration) {
         let had_peers = !self.live_peers.is_empty();
-        self.live_peers = live.into_iter().map(canonical).collect();
-        self.to_contact.retain(|it| !self.live_peers.contains(it));
+        self.live_peers = live.into_iter().map(canonical_address).collect();
+        self.pending_contacts.retain(|it| !self.live_peers.contains(it));
         let has_peers = !self.live_peers.is_empty();
         if had_peers == has_peers {
             return;
@@ -144,7 +144,7 @@ impl Scheduler {
         self.alone_since = (!has_peers).then_some(now);
         for source in &mut self.sources {
             source.lookup_count = 0;
-            source.alone_answers = 0;
+            source.self_only_answers = 0;
             if !has_peers && source.next_lookup.is_some() {
                 source.next_lookup = Some(now);
             }
@@ -153,14 +153,14 @@ impl Scheduler {
 
     /// Replaces the dynamic seeds, and contacts the unknown ones immediately.
     pub(super) fn handle_dynamic_seeds(&mut self, seeds: &[SocketAddr], now: Duration) {
-        self.sources.truncate(self.configured_count);
+        self.sources.truncate(self.configured_sources);
         self.sources.push(PeerSource {
             name: String::new(),
             is_service: false,
-            is_address: true,
-            addresses: seeds.iter().copied().map(canonical).take(ADDRESSES_MAX).collect(),
+            is_literal_address: true,
+            addresses: seeds.iter().copied().map(canonical_address).take(ADDRESSES_MAX).collect(),
             error: None,
-            alone_answers: 0,
+            self_only_answers: 0,
             next_lookup: Some(now),
             lookup_count: 0,
         });
@@ -168,7 +168,7 @@ impl Scheduler {
 
     /// Records `address` as another address of this node.
     pub(super) fn add_local_address(&mut self, address: SocketAddr) {
-        self.local_addresses.insert(canonical(address));
+        self.local_addresses.insert(canonical_address(address));
     }
 
     /// Queues the lookups and contacts that are due, for the caller to poll.
@@ -180,9 +180,9 @@ impl Scheduler {
             if source.next_lookup.is_none_or(|due| due > now) {
                 continue;
             }
-            if source.is_address {
+            if source.is_literal_address {
                 self.queue_contacts(index);
-                self.schedule_next(index, now, rng);
+                self.schedule_lookup(index, now, rng);
             } else {
                 source.next_lookup = None;
                 self.pending_queries.push_back(index);
@@ -204,14 +204,14 @@ impl Scheduler {
         let outcome = match answer {
             Ok(found) if !found.addresses.is_empty() => {
                 let failed = found.partial_error;
-                let mut addresses: Vec<_> = found.addresses.into_iter().map(canonical).collect();
+                let mut addresses: Vec<_> = found.addresses.into_iter().map(canonical_address).collect();
                 addresses.sort_unstable();
                 addresses.dedup();
                 addresses.truncate(ADDRESSES_MAX);
                 let is_alone =
                     failed.is_none() && addresses.iter().all(|it| self.local_addresses.contains(it));
-                source.alone_answers = if is_alone {
-                    source.alone_answers.saturating_add(1)
+                source.self_only_answers = if is_alone {
+                    source.self_only_answers.saturating_add(1)
                 } else {
                     0
                 };
@@ -220,21 +220,21 @@ impl Scheduler {
                 if source.error.is_some() { 2 } else { 0 }
             }
             Ok(_) | Err(ResolveError::NoRecords) => {
-                source.alone_answers = 0;
+                source.self_only_answers = 0;
                 source.error = Some(ResolveError::NoRecords);
                 1
             }
             Err(error) => {
-                source.alone_answers = 0;
+                source.self_only_answers = 0;
                 source.error = Some(error);
                 2
             }
         };
-        if let Some(count) = self.outcome_counts.get_mut(outcome) {
+        if let Some(count) = self.lookup_outcomes.get_mut(outcome) {
             *count += 1;
         }
         self.queue_contacts(index);
-        self.schedule_next(index, now, rng);
+        self.schedule_lookup(index, now, rng);
     }
 
     /// Returns when to call [`Scheduler::handle_timeout`]; `None` while all sources are waiting for answers.
@@ -246,19 +246,19 @@ impl Scheduler {
     pub(super) fn poll_query(&mut self) -> Option<DnsQuery> {
         let index = self.pending_queries.pop_front()?;
         let source = self.sources.get(index)?;
-        let (cache_flags, always_query_srv) = if self.live_peers.is_empty() {
+        let (cache_bypass, always_query_srv) = if self.live_peers.is_empty() {
             source.query_variant()
         } else {
             (CacheBypassFlags::default(), true)
         };
         Some(DnsQuery {
-            cache_flags,
+            cache_bypass,
             always_query_srv,
             index,
             name: source.name.clone(),
             is_service: source.is_service,
             last_addresses: source.addresses.clone(),
-            timeout: if source.lookup_count % LONG_LOOKUP_EVERY == LONG_LOOKUP_EVERY - 1 {
+            timeout: if source.lookup_count % LONG_TIMEOUT_EVERY == LONG_TIMEOUT_EVERY - 1 {
                 LOOKUP_TIMEOUT.1
             } else {
                 LOOKUP_TIMEOUT.0
@@ -268,7 +268,7 @@ impl Scheduler {
 
     /// Returns the next address to contact, which belongs neither to this node nor to a live peer.
     pub(super) fn poll_contact(&mut self) -> Option<SocketAddr> {
-        self.to_contact.pop_first()
+        self.pending_contacts.pop_first()
     }
 
     /// Returns the current results of discovery.
@@ -277,15 +277,15 @@ impl Scheduler {
         // A single seed usually names another node, and must not look like a cluster of one.
         let lacks_own =
             !distinct.is_empty() && !self.local_addresses.iter().any(|own| distinct.contains(own));
-        let [answered, nothing, failed] = self.outcome_counts;
-        let names = self.sources.iter().filter(|source| !source.is_address);
+        let [answered, nothing, failed] = self.lookup_outcomes;
+        let names = self.sources.iter().filter(|source| !source.is_literal_address);
         DiscoveryStatus {
             addresses: distinct.len() + usize::from(lacks_own),
             names: names.map(PeerSource::status).collect(),
             lookups: [("answered", answered), ("nothing", nothing), ("failed", failed)],
             alone_since: self.alone_since,
             lists_only_self: self.sources.iter().all(|source| self.lists_only_self(source)),
-            is_unlisted: self.is_unlisted(),
+            dns_omits_self: self.dns_omits_self(),
             listed_nodes: self.listed_nodes(),
         }
     }
@@ -293,12 +293,12 @@ impl Scheduler {
     fn lists_only_self(&self, source: &PeerSource) -> bool {
         let mut addresses = source.addresses.iter();
         let is_own = addresses.all(|address| self.local_addresses.contains(address));
-        is_own && (source.is_address || source.alone_answers >= ALONE_ANSWERS)
+        is_own && (source.is_literal_address || source.self_only_answers >= SELF_ONLY_ANSWERS_MIN)
     }
 
     /// Returns whether all service names have answers, and none lists this node. Such answers predate this node, so other nodes
     /// that start with it may be missing too.
-    fn is_unlisted(&self) -> bool {
+    fn dns_omits_self(&self) -> bool {
         let own: BTreeSet<IpAddr> = self.local_addresses.iter().map(SocketAddr::ip).collect();
         let mut services = self.sources.iter().filter(|source| source.is_service).peekable();
         let is_answered = |source: &PeerSource| match source.error {
@@ -333,24 +333,24 @@ impl Scheduler {
         let addresses = addresses.into_iter().flatten();
         let unknown = addresses
             .filter(|address| !self.local_addresses.contains(address) && !self.live_peers.contains(address));
-        self.to_contact.extend(unknown);
+        self.pending_contacts.extend(unknown);
     }
 
     /// Schedules the next lookup of the source at `index`, with exponential backoff while no peer is known. Jitter keeps nodes
     /// that start together from querying together.
-    fn schedule_next(&mut self, index: usize, now: Duration, rng: &mut impl Rng) {
+    fn schedule_lookup(&mut self, index: usize, now: Duration, rng: &mut impl Rng) {
         let nodes = u32::try_from(self.live_peers.len() + 1).unwrap_or(u32::MAX);
         let Some(source) = self.sources.get_mut(index) else {
             return;
         };
         let pause = if nodes == 1 {
-            let (first, longest) = SEARCH_BACKOFF;
+            let (first, longest) = LOOKUP_BACKOFF;
             let factor = 1 << source.lookup_count.min(10);
             let full = first.saturating_mul(factor).min(longest);
             full.mul_f64(rng.random_range(0.75..=1.0))
         } else {
             let (shortest, longest) = REFRESH_INTERVAL;
-            let max = REFRESH_PER_NODE.saturating_mul(nodes.max(3)).min(longest);
+            let max = REFRESH_DELAY_PER_NODE.saturating_mul(nodes.max(3)).min(longest);
             rng.random_range(shortest..=max)
         };
         source.lookup_count = source.lookup_count.saturating_add(1);
@@ -361,7 +361,7 @@ impl Scheduler {
 impl PeerSource {
     /// Returns the DNS flags for the current lookup, and whether to always query SRV records.
     fn query_variant(&self) -> (CacheBypassFlags, bool) {
-        let lookup = self.lookup_count % VARIANT_CYCLE;
+        let lookup = self.lookup_count % VARIANT_CYCLE_LOOKUPS;
         let current = QUERY_VARIANTS.iter().rev().find(|(begins, ..)| *begins <= lookup);
         let default = (CacheBypassFlags::default(), true);
         current.map_or(default, |&(_, flags, query_srv)| (flags, query_srv))
@@ -377,7 +377,7 @@ impl PeerSource {
 }
 
 /// Converts an IPv4-mapped IPv6 address to IPv4 (RFC 4291, section 2.5.5.2).
-fn canonical(address: SocketAddr) -> SocketAddr {
+fn canonical_address(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 

@@ -17,7 +17,7 @@ pub struct DiscoveryStatus {
     /// Whether there are no sources, or all of them list only this node. A DNS name must do so twice in a row.
     pub(crate) lists_only_self: bool,
     /// Whether the names in `cluster.dns` have answers that omit this node, and so may omit other nodes too.
-    pub(crate) is_unlisted: bool,
+    pub(crate) dns_omits_self: bool,
     /// The number of nodes that the names in `cluster.dns` list; `None` until each name has listed some.
     pub(crate) listed_nodes: Option<usize>,
 }

@@ -36,8 +36,8 @@ pub(crate) struct Discovery {
 #[derive(Clone, Debug)]
 pub(crate) struct DiscoveryConfig {
     seeds: Vec<String>,
-    services: Vec<String>,
-    servers: Vec<SocketAddr>,
+    dns_names: Vec<String>,
+    name_servers: Vec<SocketAddr>,
     binds_wildcard: bool,
     pub(crate) dynamic_seeds: Option<DynamicSeeds>,
 }
@@ -46,8 +46,8 @@ impl DiscoveryConfig {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
             seeds: config.cluster.seeds.clone(),
-            services: config.cluster.dns.clone(),
-            servers: config.dns.servers.clone(),
+            dns_names: config.cluster.dns.clone(),
+            name_servers: config.dns.servers.clone(),
             binds_wildcard: config.cluster.gossip.ip().is_unspecified(),
             dynamic_seeds: None,
         }
@@ -60,14 +60,14 @@ impl Discovery {
         config: &DiscoveryConfig,
         own: SocketAddr,
     ) -> (Self, watch::Receiver<Arc<DiscoveryStatus>>) {
-        let mut scheduler = Scheduler::new(&config.seeds, &config.services, own);
+        let mut scheduler = Scheduler::new(&config.seeds, &config.dns_names, own);
         if let Some(seeds) = &config.dynamic_seeds {
             scheduler.handle_dynamic_seeds(&seeds.borrow(), Duration::ZERO);
         }
         let (status, receiver) = watch::channel(Arc::new(scheduler.status()));
         let discovery = Self {
             scheduler,
-            resolver: PeerResolver::new(&config.servers),
+            resolver: PeerResolver::new(&config.name_servers),
             dynamic_seeds: config.dynamic_seeds.clone(),
             wildcard_port: config.binds_wildcard.then_some(own.port()),
             status,

@@ -33,7 +33,7 @@ pub(crate) struct EscrowDriver {
     /// The configured minimum number of members to bootstrap a cluster.
     min_roster: usize,
     /// Whether bootstrapping also requires a majority of the nodes that DNS lists.
-    min_roster_by_dns: bool,
+    needs_dns_majority: bool,
 }
 
 impl EscrowDriver {
@@ -60,7 +60,7 @@ impl EscrowDriver {
             published_versions: [0; 2],
             log: ShareLog::default(),
             min_roster,
-            min_roster_by_dns,
+            needs_dns_majority: min_roster_by_dns,
         };
         driver.handle_listed_nodes(None);
         driver
@@ -69,7 +69,7 @@ impl EscrowDriver {
     /// Updates the bootstrap minimum from the number of nodes that DNS lists, including this one. If DNS lists none yet, a
     /// second node is required: otherwise unlisted nodes that start together would each form their own cluster.
     pub(crate) fn handle_listed_nodes(&mut self, nodes: Option<usize>) {
-        if self.min_roster_by_dns {
+        if self.needs_dns_majority {
             let majority = nodes.map_or(2, |nodes| nodes / 2 + 1);
             self.escrow.set_min_roster(self.min_roster.max(majority));
         }
@@ -100,25 +100,25 @@ impl EscrowDriver {
         for replica in &outcome.inherited {
             info!(target: LOG_TARGET, %replica, "inherited the tokens of a departed replica");
         }
-        self.publish();
+        self.publish_records();
     }
 
     /// Starts leaving the cluster. [`EscrowDriver::can_exit`] reports when this node may stop.
     pub(crate) fn leave(&mut self, now: Now) {
         self.escrow.leave(now.wall);
-        self.publish();
+        self.publish_records();
     }
 
     pub(crate) fn can_exit(&self) -> bool {
         self.escrow.is_settled()
     }
 
-    pub(crate) fn forget(&mut self, node: &NodeId, now: Now) -> Result<Vec<ReplicaId>, ForgetError> {
+    pub(crate) fn forget_node(&mut self, node: &NodeId, now: Now) -> Result<Vec<ReplicaId>, ForgetError> {
         let removed = self.escrow.forget(node, now.wall)?;
         for replica in &removed {
             warn!(target: LOG_TARGET, %replica, "replica removed from the roster by an operator; it gets no share of later windows");
         }
-        self.publish();
+        self.publish_records();
         Ok(removed)
     }
 
@@ -131,7 +131,7 @@ impl EscrowDriver {
     }
 
     /// Passes changed records to membership. If its queue is full, the next poll retries.
-    fn publish(&mut self) {
+    fn publish_records(&mut self) {
         let membership = &self.membership;
         let send = |published: &mut u64, version, key, text: &dyn Fn() -> String| {
             let command = || MembershipCommand::Publish(key, text());
@@ -141,10 +141,10 @@ impl EscrowDriver {
         };
         let [roster, handoff] = &mut self.published_versions;
         if let Some(record) = self.escrow.roster_record() {
-            send(roster, record.version, attributes::ROSTER, &|| record.to_text());
+            send(roster, record.version, attributes::ROSTER_KEY, &|| record.to_text());
         }
         if let Some(record) = self.escrow.estate_record() {
-            send(handoff, record.version, attributes::HANDOFF, &|| record.to_text());
+            send(handoff, record.version, attributes::HANDOFF_KEY, &|| record.to_text());
         }
     }
 }

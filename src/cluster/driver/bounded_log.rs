@@ -14,7 +14,7 @@ const LOG_TARGET: &str = "weir::cluster::notices";
 /// The conditions that have already been logged.
 #[derive(Debug, Default)]
 pub(crate) struct ShareLog {
-    without_share: Vec<LoggedPeriod>,
+    periods_without_share: Vec<LoggedPeriod>,
     stale_replicas: BTreeSet<ReplicaId>,
 }
 
@@ -48,7 +48,7 @@ impl ShareLog {
         let mut notices: Vec<_> = periods.filter_map(|it| self.update_period(it)).collect();
         let in_use =
             |logged: &LoggedPeriod| status.periods.iter().any(|status| status.period == logged.period);
-        self.without_share.retain(in_use);
+        self.periods_without_share.retain(in_use);
         let stale: BTreeSet<_> = stale_replicas(&status.members).cloned().collect();
         let added = stale.difference(&self.stale_replicas).cloned();
         notices.extend(added.map(|replica| ShareNotice::StaleReplica { replica }));
@@ -60,9 +60,9 @@ impl ShareLog {
     /// is logged again only for a later window with a different reason.
     fn update_period(&mut self, status: &PeriodStatus) -> Option<ShareNotice> {
         let period = status.period;
-        let logged = self.without_share.iter().position(|it| it.period == period);
+        let logged = self.periods_without_share.iter().position(|it| it.period == period);
         if let Some(members) = status.divisor {
-            self.without_share.remove(logged?);
+            self.periods_without_share.remove(logged?);
             return Some(ShareNotice::ShareRestored { period, members });
         }
         let reason = status.blocked.clone()?;
@@ -74,10 +74,10 @@ impl ShareLog {
             start: status.window.start,
             reason: discriminant(&reason),
         };
-        match logged.map(|at| &mut self.without_share[at]) {
+        match logged.map(|at| &mut self.periods_without_share[at]) {
             Some(logged) if logged.start == now.start || logged.reason == now.reason => return None,
             Some(logged) => *logged = now,
-            None => self.without_share.push(now),
+            None => self.periods_without_share.push(now),
         }
         let until = status.window.end;
         Some(ShareNotice::NoShare {

@@ -20,11 +20,11 @@ use crate::membership::task::LegacyReplicas;
 use crate::transport::socket::Sender;
 
 /// The interval for resending an unanswered survey question.
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+const SURVEY_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// The time that a survey waits for a peer that does not answer.
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The maximum number of queued survey questions from peers. Further ones are dropped, and the peers resend them.
-pub(crate) const QUERIES_MAX: usize = 16;
+pub(crate) const QUEUED_QUERIES_MAX: usize = 16;
 
 /// The result of a survey for one live peer.
 #[derive(Clone, Debug)]
@@ -51,23 +51,23 @@ pub struct PeerQuery {
 
 struct Survey {
     question: Vec<u8>,
-    unanswered: Vec<(ReplicaId, SyncPeer)>,
+    pending_peers: Vec<(ReplicaId, SyncPeer)>,
     /// The peers that answered a barrier with log versions that this node does not hold yet.
     pending_barriers: Vec<(ReplicaId, Digest)>,
     replies: Replies,
     retry_at: Duration,
     deadline: Duration,
-    done: oneshot::Sender<Replies>,
+    result_sender: oneshot::Sender<Replies>,
 }
 
 /// Replicates per-client records, and tracks the surveys in progress.
 pub(crate) struct ClientDriver {
     pub(crate) sync: ClientSync,
     view: Arc<ClusterView>,
-    older_replicas: LegacyReplicas,
+    legacy_replicas: LegacyReplicas,
     surveys: HashMap<u64, Survey>,
-    last_id: u64,
-    queries: mpsc::Sender<PeerQuery>,
+    last_survey_id: u64,
+    peer_queries: mpsc::Sender<PeerQuery>,
 }
 
 impl ClientDriver {
@@ -81,16 +81,16 @@ impl ClientDriver {
         Self {
             sync: ClientSync::new(me, limiter, message_bytes),
             view: Arc::default(),
-            older_replicas: older,
+            legacy_replicas: older,
             surveys: HashMap::new(),
-            last_id: 0,
-            queries,
+            last_survey_id: 0,
+            peer_queries: queries,
         }
     }
 
     pub(crate) fn handle_view(&mut self, view: Arc<ClusterView>, now: Now) {
         let peers = view.members.iter().filter(|member| member.is_staying_peer());
-        let peers = peers.filter(|member| !self.older_replicas.load().contains(&member.replica));
+        let peers = peers.filter(|member| !self.legacy_replicas.load().contains(&member.replica));
         let ring = peers.map(|member| SyncPeer::new(&member.replica, member.address));
         self.sync.set_peers(ring.collect(), now);
         self.view = view;
@@ -119,18 +119,18 @@ impl ClientDriver {
             }
         } else if !message.is_reply {
             if let Some(question) = SurveyQuery::decode(&bytes) {
-                let _ = self.queries.try_send(PeerQuery { question, peer, id });
+                let _ = self.peer_queries.try_send(PeerQuery { question, peer, id });
             }
         } else if let Some(survey) = self.surveys.get_mut(&id)
-            && let Some(at) = survey.unanswered.iter().position(|it| peer.is_replica(&it.0))
+            && let Some(at) = survey.pending_peers.iter().position(|it| peer.is_replica(&it.0))
         {
             if survey.question.is_empty() {
                 if let Ok(Body::Digest(versions)) = codec::decode(&bytes).map(|frame| frame.body) {
-                    let replica = survey.unanswered.swap_remove(at).0;
+                    let replica = survey.pending_peers.swap_remove(at).0;
                     survey.pending_barriers.push((replica, versions));
                 }
             } else if let Some(answer) = PeerReply::decode(&bytes) {
-                let replica = survey.unanswered.swap_remove(at).0;
+                let replica = survey.pending_peers.swap_remove(at).0;
                 survey.replies.push((replica, SurveyReply::Answered(answer)));
             }
         }
@@ -155,7 +155,7 @@ impl ClientDriver {
         let is_target = |it: &&Member| it.is_staying_peer() || question.is_empty() && it.live && !it.is_self;
         for member in self.view.members.iter().filter(is_target) {
             let replica = member.replica.clone();
-            if self.older_replicas.load().contains(&replica) {
+            if self.legacy_replicas.load().contains(&replica) {
                 replies.push((replica, SurveyReply::Unsupported));
             } else {
                 waiting.push((replica, SyncPeer::new(&member.replica, member.address)));
@@ -163,15 +163,15 @@ impl ClientDriver {
         }
         let survey = Survey {
             question,
-            unanswered: waiting,
+            pending_peers: waiting,
             pending_barriers: Vec::new(),
             replies,
             retry_at: now.monotonic,
             deadline: now.monotonic + SURVEY_TIMEOUT,
-            done,
+            result_sender: done,
         };
-        self.last_id += 1;
-        self.surveys.insert(self.last_id, survey);
+        self.last_survey_id += 1;
+        self.surveys.insert(self.last_survey_id, survey);
     }
 
     pub(crate) fn send_answer(&mut self, query: &PeerQuery, bytes: Vec<u8>) {
@@ -197,18 +197,18 @@ impl ClientDriver {
 
     fn poll_surveys(&mut self, now: Duration) {
         let is_over = |_: &u64, it: &mut Survey| {
-            it.unanswered.is_empty() && it.pending_barriers.is_empty() || now >= it.deadline
+            it.pending_peers.is_empty() && it.pending_barriers.is_empty() || now >= it.deadline
         };
         for (_, mut survey) in self.surveys.extract_if(is_over) {
-            let silent = survey.unanswered.into_iter().map(|(replica, _)| replica);
+            let silent = survey.pending_peers.into_iter().map(|(replica, _)| replica);
             let silent = silent.chain(survey.pending_barriers.into_iter().map(|(replica, _)| replica));
             let timed_out = silent.map(|replica| (replica, SurveyReply::TimedOut));
             survey.replies.extend(timed_out);
-            let _ = survey.done.send(survey.replies);
+            let _ = survey.result_sender.send(survey.replies);
         }
         for (id, survey) in self.surveys.iter_mut().filter(|(_, it)| it.retry_at <= now) {
-            survey.retry_at = now + RETRY_INTERVAL;
-            for (_, peer) in &survey.unanswered {
+            survey.retry_at = now + SURVEY_RETRY_INTERVAL;
+            for (_, peer) in &survey.pending_peers {
                 self.sync.send_survey(SurveyMessage {
                     peer: *peer,
                     id: *id,

@@ -40,7 +40,7 @@ const RECEIVE_BATCH_MAX: usize = 64;
 /// burst to many peers.
 const SEND_BATCH_MAX: usize = 256;
 /// The number of table slots scanned at once for a snapshot, which takes a fraction of a millisecond.
-const SNAPSHOT_BATCH: u32 = 1024;
+const SNAPSHOT_BATCH_SLOTS: u32 = 1024;
 /// The shortest sleep of the runtime.
 const SLEEP_MIN: Duration = Duration::from_millis(1);
 /// The interval for refreshing the status, which only operators and scrapers read.
@@ -76,7 +76,7 @@ pub(crate) struct Driver {
     pub(crate) transport: Arc<Transport>,
     pub(crate) receiver: Receiver,
     pub(crate) sender: Sender,
-    pub(crate) inbox: mpsc::Sender<InboxMessage>,
+    pub(crate) membership_inbox: mpsc::Sender<InboxMessage>,
     pub(crate) to_membership: mpsc::Sender<MembershipCommand>,
     pub(crate) view: watch::Receiver<Arc<ClusterView>>,
     pub(crate) discovery: watch::Receiver<Arc<DiscoveryStatus>>,
@@ -86,7 +86,7 @@ pub(crate) struct Driver {
     pub(crate) commands: mpsc::Receiver<DriverCommand>,
     pub(crate) flusher: Flusher,
     /// The ticket of the newest flush whose datagrams have not all been sent.
-    pub(crate) pending_flush: Option<u64>,
+    pub(crate) pending_flush_ticket: Option<u64>,
     pub(crate) clock: Clock,
     pub(crate) readiness: Readiness,
     pub(crate) status: Arc<ArcSwap<ClusterStatus>>,
@@ -173,7 +173,7 @@ impl Driver {
         self.escrow.poll(&mut self.replication, self.clock.now());
         if let Some(ticket) = self.flusher.take_request() {
             self.replication.handle_local_change(self.clock.now());
-            self.pending_flush = Some(ticket);
+            self.pending_flush_ticket = Some(ticket);
         }
         let now = self.clock.now();
         if now.monotonic >= self.replication.poll_timeout() {
@@ -183,7 +183,7 @@ impl Driver {
         // Datagrams in the core's outbox are not sent yet either. A request that has waited since this node was paused is
         // released only once the peers have been resynchronized.
         let is_flushed = !more_to_send && !self.replication.has_due() && self.replication.is_in_touch();
-        if let Some(ticket) = self.pending_flush.take_if(|_| is_flushed) {
+        if let Some(ticket) = self.pending_flush_ticket.take_if(|_| is_flushed) {
             self.flusher.complete(ticket);
         }
         let context = SyncContext {
@@ -203,7 +203,7 @@ impl Driver {
         self.readiness
             .set_alone(discovery.lists_only_self && !self.starts_bounded);
         self.readiness
-            .set_unlisted(discovery.is_unlisted, self.clock.monotonic());
+            .set_missing_from_dns(discovery.dns_omits_self, self.clock.monotonic());
         self.escrow.handle_listed_nodes(discovery.listed_nodes);
     }
 
@@ -222,7 +222,7 @@ impl Driver {
                         .handle_message(from, &message, &mut self.replication, now);
                 }
                 Some(Received::Message(from, message)) => {
-                    if self.inbox.try_send((from, message)).is_err() {
+                    if self.membership_inbox.try_send((from, message)).is_err() {
                         self.transport.counters().queue_full.add(1);
                     }
                 }
@@ -254,7 +254,7 @@ impl Driver {
         let now = self.clock.now();
         if now.monotonic >= self.next_status_at {
             self.next_status_at = now.monotonic + STATUS_INTERVAL;
-            self.status.store(Arc::new(self.snapshot(now)));
+            self.status.store(Arc::new(self.current_status(now)));
             self.lease_health
                 .store(Arc::new(self.replication.lease_health(now)));
         }
@@ -276,7 +276,7 @@ impl Driver {
         }
     }
 
-    fn snapshot(&self, now: Now) -> ClusterStatus {
+    fn current_status(&self, now: Now) -> ClusterStatus {
         let envelope = self.transport.envelope();
         let discovery = Arc::clone(&self.discovery.borrow());
         let alone_since = discovery.alone_since;
@@ -322,7 +322,7 @@ impl Driver {
                 let now = self.clock.now().wall;
                 let rows = self
                     .replication
-                    .kept_rows(from, SNAPSHOT_BATCH, SNAPSHOT_WINDOW_MIN, now);
+                    .kept_rows(from, SNAPSHOT_BATCH_SLOTS, SNAPSHOT_WINDOW_MIN, now);
                 let _ = reply.send(rows);
             }
             DriverCommand::Leave(acknowledged) => {
@@ -344,7 +344,7 @@ impl Driver {
                 let _ = reply.send(self.escrow.status());
             }
             DriverCommand::Forget(node, reply) => {
-                let _ = reply.send(self.escrow.forget(&node, self.clock.now()));
+                let _ = reply.send(self.escrow.forget_node(&node, self.clock.now()));
             }
         }
     }

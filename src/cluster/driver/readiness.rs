@@ -11,10 +11,10 @@ pub(crate) struct Readiness {
     /// Whether discovery shows that there is no peer to wait for.
     is_alone: bool,
     /// Whether the DNS answers still omit this node.
-    is_unlisted: bool,
+    is_missing_from_dns: bool,
     /// The last time at which DNS did not list this node. The wait for a peer starts then, because the first answer that lists
     /// the node also names its peers, which have yet to be contacted.
-    unlisted_at: Duration,
+    missing_from_dns_at: Duration,
     /// The time that a starting node waits for a peer.
     join_grace: Duration,
     has_peers: bool,
@@ -23,15 +23,15 @@ pub(crate) struct Readiness {
 
 /// The multiple of `join_grace` that a node waits for a peer while DNS does not list it. Pods that start together are listed
 /// soon, but caches delay the answer. The wait must be finite, because DNS may list only ready pods.
-const UNLISTED_FACTOR: u32 = 4;
+const UNLISTED_GRACE_FACTOR: u32 = 4;
 
 impl Readiness {
     pub(crate) fn new(ready: watch::Sender<bool>, is_alone: bool, join_grace: Duration) -> Self {
         Self {
             ready,
             is_alone,
-            is_unlisted: false,
-            unlisted_at: Duration::ZERO,
+            is_missing_from_dns: false,
+            missing_from_dns_at: Duration::ZERO,
             join_grace,
             has_peers: false,
             has_met_peers: false,
@@ -44,9 +44,9 @@ impl Readiness {
     }
 
     /// Records whether the DNS answers omit this node at `now`.
-    pub(crate) fn set_unlisted(&mut self, is_unlisted: bool, now: Duration) {
-        if std::mem::replace(&mut self.is_unlisted, is_unlisted) {
-            self.unlisted_at = now;
+    pub(crate) fn set_missing_from_dns(&mut self, is_unlisted: bool, now: Duration) {
+        if std::mem::replace(&mut self.is_missing_from_dns, is_unlisted) {
+            self.missing_from_dns_at = now;
         }
     }
 
@@ -80,11 +80,11 @@ impl Readiness {
 
     /// Returns the time since the start after which a node without peers becomes ready on its own.
     fn join_deadline(&self) -> Duration {
-        let longest = self.join_grace.saturating_mul(UNLISTED_FACTOR);
-        if self.is_unlisted {
+        let longest = self.join_grace.saturating_mul(UNLISTED_GRACE_FACTOR);
+        if self.is_missing_from_dns {
             longest
         } else {
-            self.unlisted_at.min(longest).saturating_add(self.join_grace)
+            self.missing_from_dns_at.min(longest).saturating_add(self.join_grace)
         }
     }
 }
@@ -93,11 +93,11 @@ impl Readiness {
 mod tests {
     use super::*;
 
-    const GRACE: Duration = Duration::from_secs(3);
+    const JOIN_GRACE: Duration = Duration::from_secs(3);
 
     fn readiness(is_alone: bool) -> (Readiness, watch::Receiver<bool>) {
         let (sender, receiver) = watch::channel(false);
-        (Readiness::new(sender, is_alone, GRACE), receiver)
+        (Readiness::new(sender, is_alone, JOIN_GRACE), receiver)
     }
 
     fn is_ready(
@@ -115,42 +115,42 @@ mod tests {
         let (mut is_alone, seen) = readiness(true);
         assert!(is_ready(&mut is_alone, &seen, Duration::ZERO, true));
         let (mut seeded, seen) = readiness(false);
-        let before = GRACE - Duration::from_millis(1);
+        let before = JOIN_GRACE - Duration::from_millis(1);
         // Without a peer the core has nothing to catch up with, and says so.
         assert!(!is_ready(&mut seeded, &seen, before, true));
-        assert!(is_ready(&mut seeded, &seen, GRACE, true));
+        assert!(is_ready(&mut seeded, &seen, JOIN_GRACE, true));
     }
 
     #[test]
     fn a_node_that_dns_does_not_list_yet_waits_longer_but_not_for_ever() {
         let (mut node, seen) = readiness(false);
-        node.set_unlisted(true, Duration::ZERO);
+        node.set_missing_from_dns(true, Duration::ZERO);
         assert!(!is_ready(
             &mut node,
             &seen,
-            4 * GRACE - Duration::from_millis(1),
+            4 * JOIN_GRACE - Duration::from_millis(1),
             true
         ));
-        assert!(is_ready(&mut node, &seen, 4 * GRACE, true));
+        assert!(is_ready(&mut node, &seen, 4 * JOIN_GRACE, true));
     }
 
     #[test]
     fn a_node_that_dns_lists_late_has_the_whole_grace_to_meet_its_peers() {
         let (mut node, seen) = readiness(false);
-        node.set_unlisted(true, Duration::ZERO);
-        node.set_unlisted(false, 2 * GRACE);
-        node.set_unlisted(false, 2 * GRACE + GRACE / 2);
-        let before = 3 * GRACE - Duration::from_millis(1);
+        node.set_missing_from_dns(true, Duration::ZERO);
+        node.set_missing_from_dns(false, 2 * JOIN_GRACE);
+        node.set_missing_from_dns(false, 2 * JOIN_GRACE + JOIN_GRACE / 2);
+        let before = 3 * JOIN_GRACE - Duration::from_millis(1);
         assert!(!is_ready(&mut node, &seen, before, true));
-        assert!(is_ready(&mut node, &seen, 3 * GRACE, true));
+        assert!(is_ready(&mut node, &seen, 3 * JOIN_GRACE, true));
     }
 
     #[test]
     fn a_node_that_met_a_peer_waits_for_its_counts_as_long_as_it_lives() {
         let (mut node, seen) = readiness(false);
         node.set_has_peers(true);
-        assert!(!is_ready(&mut node, &seen, GRACE * 9, false));
-        assert!(is_ready(&mut node, &seen, GRACE * 9, true));
+        assert!(!is_ready(&mut node, &seen, JOIN_GRACE * 9, false));
+        assert!(is_ready(&mut node, &seen, JOIN_GRACE * 9, true));
         assert!(
             is_ready(&mut node, &seen, Duration::ZERO, false),
             "once ready, always ready"
@@ -166,9 +166,9 @@ mod tests {
         assert!(!is_ready(
             &mut node,
             &seen,
-            GRACE - Duration::from_millis(1),
+            JOIN_GRACE - Duration::from_millis(1),
             true
         ));
-        assert!(is_ready(&mut node, &seen, GRACE, true));
+        assert!(is_ready(&mut node, &seen, JOIN_GRACE, true));
     }
 }

@@ -16,7 +16,7 @@ use crate::membership::task::MembershipCommand;
 use crate::{ClusterError, ClusterHandle, ClusterStatus};
 
 /// The kinds of capacity loss that can make a usage report undercount.
-const COUNT_LOSSES: [CapacityLoss; 5] = [
+const UNDERCOUNT_CAUSES: [CapacityLoss; 5] = [
     CapacityLoss::CounterEvicted,
     CapacityLoss::CounterRejected,
     CapacityLoss::WindowRejected,
@@ -85,7 +85,7 @@ impl ClusterHandle {
             }
         };
         if published.as_ref() != Some(&text) {
-            self.publish(attributes::HISTORY, text).await?;
+            self.publish(attributes::HISTORY_KEY, text).await?;
         }
         Ok(missing.into_iter().map(|it| it.0.clone()).collect())
     }
@@ -110,16 +110,16 @@ impl ClusterHandle {
     }
 
     /// Announces that this node is leaving with counts that no peer has acknowledged.
-    pub(crate) async fn publish_unflushed(&self) -> Result<(), ClusterError> {
+    pub(crate) async fn announce_unsent_counts(&self) -> Result<(), ClusterError> {
         self.history().unflushed_at = wall_clock();
         let text = self.history().to_text();
-        self.publish(attributes::HISTORY, text).await
+        self.publish(attributes::HISTORY_KEY, text).await
     }
 
     /// Records the capacity losses of this node, and the `members` that have disappeared.
     fn record_losses(&self, history: &mut History, members: &[Member], now: UnixMillis) {
         let (losses, status) = (self.limiter.counters().losses(), self.status());
-        history.record_losses(COUNT_LOSSES.into_iter().map(|loss| losses.total(loss)).sum(), now);
+        history.record_losses(UNDERCOUNT_CAUSES.into_iter().map(|loss| losses.total(loss)).sum(), now);
         for member in members.iter().filter(|member| !member.live) {
             match member.attributes.presence {
                 Presence::Left => history.record_finished(&member.replica, now),

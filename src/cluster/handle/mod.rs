@@ -36,7 +36,7 @@ use crate::membership::attributes;
 use crate::membership::task::{LegacyReplicas, MembershipCommand};
 
 /// The maximum number of rows in one request for counts.
-const ROWS_MAX: usize = 1_000;
+const QUERY_ROWS_MAX: usize = 1_000;
 
 /// The exit result of the gossip thread.
 pub(super) type GossipResult = Result<(), Arc<str>>;
@@ -46,10 +46,10 @@ pub(super) type GossipResult = Result<(), Arc<str>>;
 pub struct ClusterHandle {
     /// Used read-only, for snapshots. Wrapped because the handle is unwind-safe in the released API.
     pub(super) limiter: AssertUnwindSafe<Arc<Limiter>>,
-    pub(super) store: Option<Arc<SnapshotStore>>,
+    pub(super) snapshot_store: Option<Arc<SnapshotStore>>,
     pub(super) history: Mutex<History>,
     pub(super) legacy_replicas: LegacyReplicas,
-    pub(super) inquiries: Mutex<Option<mpsc::Receiver<PeerQuery>>>,
+    pub(super) peer_queries: Mutex<Option<mpsc::Receiver<PeerQuery>>>,
     pub(super) address: SocketAddr,
     pub(super) cluster_id: String,
     pub(super) envelope: Arc<ArcSwap<Envelope>>,
@@ -59,7 +59,7 @@ pub struct ClusterHandle {
     pub(super) view: watch::Receiver<Arc<ClusterView>>,
     pub(super) mode: watch::Receiver<ModeVersion>,
     pub(super) problems: watch::Receiver<BTreeMap<ReplicaId, String>>,
-    pub(super) credentials: watch::Receiver<BTreeMap<ReplicaId, String>>,
+    pub(super) credential_digests: watch::Receiver<BTreeMap<ReplicaId, String>>,
     pub(super) limits: watch::Receiver<Arc<LimitChanges>>,
     pub(super) ready: watch::Receiver<bool>,
     pub(super) exit_result: watch::Receiver<Option<GossipResult>>,
@@ -171,7 +171,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; nothing was published.
     pub async fn set_config_digest(&self, digest: String) -> Result<(), ClusterError> {
-        self.publish(attributes::CONFIG_DIGEST, digest).await
+        self.publish(attributes::CONFIG_DIGEST_KEY, digest).await
     }
 
     /// Publishes the digest of the active consumers and credentials, or withdraws it.
@@ -180,7 +180,7 @@ impl ClusterHandle {
     /// [`ClusterError::Stopped`].
     #[doc(hidden)]
     pub async fn set_credentials_digest(&self, digest: Option<String>) -> Result<(), ClusterError> {
-        self.publish(attributes::CREDENTIALS, digest.unwrap_or_default())
+        self.publish(attributes::CREDENTIALS_KEY, digest.unwrap_or_default())
             .await
     }
 
@@ -188,7 +188,7 @@ impl ClusterHandle {
     #[doc(hidden)]
     #[must_use]
     pub fn credentials_digests(&self) -> BTreeMap<ReplicaId, String> {
-        self.credentials.borrow().clone()
+        self.credential_digests.borrow().clone()
     }
 
     /// Publishes the current addresses of this node's client listeners.
@@ -196,7 +196,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; nothing was published.
     pub async fn set_listen(&self, addresses: &[SocketAddr]) -> Result<(), ClusterError> {
-        self.publish(attributes::LISTEN, attributes::listen_value(addresses))
+        self.publish(attributes::LISTENERS_KEY, attributes::listen_value(addresses))
             .await
     }
 
@@ -205,7 +205,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; nothing was published.
     pub async fn set_missing(&self, missing: &[String]) -> Result<(), ClusterError> {
-        self.publish(attributes::READY, attributes::ready_value(missing))
+        self.publish(attributes::READINESS_KEY, attributes::ready_value(missing))
             .await
     }
 
@@ -220,7 +220,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; nothing was published.
     pub async fn set_troubles(&self, text: String) -> Result<(), ClusterError> {
-        self.publish(attributes::PROBLEMS, text).await
+        self.publish(attributes::PROBLEMS_KEY, text).await
     }
 
     /// Returns the problems that each live node has published.
@@ -258,7 +258,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`].
     pub async fn row_counts(&self, mut rows: Vec<RowRef>) -> Result<Vec<RowCounts>, ClusterError> {
-        rows.truncate(ROWS_MAX);
+        rows.truncate(QUERY_ROWS_MAX);
         let command = |reply| DriverCommand::RowCounts(rows, reply);
         self.query(&self.driver, command).await
     }
@@ -273,10 +273,10 @@ impl ClusterHandle {
         self.query(&self.driver, command).await
     }
 
-    /// Takes the channel of survey requests from peers; later calls return `None`. Reply with [`ClusterHandle::answer`].
+    /// Takes the channel of survey requests from peers; later calls return `None`. Reply with [`ClusterHandle::answer_survey`].
     #[doc(hidden)]
-    pub fn take_inquiries(&self) -> Option<mpsc::Receiver<PeerQuery>> {
-        let mut inquiries = self.inquiries.lock().unwrap_or_else(PoisonError::into_inner);
+    pub fn take_peer_queries(&self) -> Option<mpsc::Receiver<PeerQuery>> {
+        let mut inquiries = self.peer_queries.lock().unwrap_or_else(PoisonError::into_inner);
         inquiries.take()
     }
 
@@ -285,7 +285,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`].
     #[doc(hidden)]
-    pub async fn answer(&self, inquiry: PeerQuery, answer: PeerReply) -> Result<(), ClusterError> {
+    pub async fn answer_survey(&self, inquiry: PeerQuery, answer: PeerReply) -> Result<(), ClusterError> {
         self.send_to_driver(DriverCommand::Answer(Box::new((inquiry, answer))))
             .await
     }
@@ -305,7 +305,7 @@ impl ClusterHandle {
     /// The write failed.
     #[doc(hidden)]
     pub async fn save_client_changes(&self) -> io::Result<()> {
-        let Some(store) = self.store.clone() else {
+        let Some(store) = self.snapshot_store.clone() else {
             return Ok(());
         };
         let limiter = Arc::clone(&self.limiter.0);
@@ -320,7 +320,7 @@ impl ClusterHandle {
     #[doc(hidden)]
     #[must_use]
     pub fn snapshot_problems(&self, now: UnixMillis) -> Vec<Problem> {
-        self.store.iter().flat_map(|store| store.problems(now)).collect()
+        self.snapshot_store.iter().flat_map(|store| store.problems(now)).collect()
     }
 
     /// Returns one page of the long-window counts for a snapshot, starting at table slot `from`, and the slot of the next page.
@@ -371,7 +371,7 @@ impl ClusterHandle {
         let mut peers = status.peers.iter();
         let is_handed_over = peers.any(|peer| peer.live && peer.unacknowledged == 0);
         if outcome == LeaveOutcome::TimedOut && !is_handed_over {
-            self.publish_unflushed().await?;
+            self.announce_unsent_counts().await?;
         }
         let remaining = deadline.saturating_sub(clock.monotonic());
         let depart = |reply| MembershipCommand::Depart(remaining, reply);

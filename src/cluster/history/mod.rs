@@ -15,17 +15,17 @@ use weir_core::replica::ReplicaId;
 use weir_core::{UnixMillis, Window};
 
 /// The maximum size of a serialized history that is parsed. The bounds below keep a history smaller.
-pub(crate) const BYTES_MAX: usize = 56 << 10;
+pub(crate) const HISTORY_BYTES_MAX: usize = 56 << 10;
 /// The maximum number of reported windows over all rules. The reports of further windows are marked incomplete.
-const METERS_MAX: usize = 400;
+const REPORTED_WINDOWS_MAX: usize = 400;
 /// The maximum numbers of retained intervals and runs. Dropping one can only mark more reports as incomplete.
-const INTERVALS_MAX: usize = 32;
-const LOST_RUNS_MAX: usize = 64;
-const SETTLED_RUNS_MAX: usize = 128;
+const COVERED_INTERVALS_MAX: usize = 32;
+const RUNS_WITH_GAPS_MAX: usize = 64;
+const COMPLETE_RUNS_MAX: usize = 128;
 /// The maximum age of a snapshot whose history is continued. An older one may be a backup, or other nodes may have run since.
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(3_600);
 /// How long before its last frame a node may have counted hits that it never sent: the longest `sync.tick`, plus repair.
-const UNSENT_MARGIN: Duration = Duration::from_secs(15);
+const UNSENT_HITS_MARGIN: Duration = Duration::from_secs(15);
 const FOREVER: UnixMillis = UnixMillis(u64::MAX);
 
 /// A CRDT that records for which periods a node's counts are complete, and when hits may have been lost.
@@ -88,7 +88,7 @@ impl History {
                 run.end = now.max(run.held.plus(Duration::from_millis(1)));
             }
         } else {
-            let end = valid_until.unwrap_or(saved_at).min(now).minus(UNSENT_MARGIN);
+            let end = valid_until.unwrap_or(saved_at).min(now).minus(UNSENT_HITS_MARGIN);
             self.covered.iter_mut().for_each(|it| it.1 = it.1.min(end));
             self.covered.push((now, FOREVER));
             self.runs.retain(|_, run| run.has_gap() && run.end != FOREVER);
@@ -119,7 +119,7 @@ impl History {
 
     /// Parses a history. Invalid text yields an empty history, which marks no period as complete.
     pub(crate) fn from_text(text: &str) -> Self {
-        let history = (text.len() <= BYTES_MAX).then(|| serde_json::from_str(text).ok());
+        let history = (text.len() <= HISTORY_BYTES_MAX).then(|| serde_json::from_str(text).ok());
         history.flatten().unwrap_or_default()
     }
 
@@ -127,7 +127,7 @@ impl History {
     pub(crate) fn set_meters(&mut self, meters: Vec<String>, now: UnixMillis) {
         let unreported_at = self.restored_until.take().unwrap_or(now);
         let known = std::mem::take(&mut self.meters);
-        for meter in meters.into_iter().take(METERS_MAX) {
+        for meter in meters.into_iter().take(REPORTED_WINDOWS_MAX) {
             let at = known.get(&meter).copied().unwrap_or(unreported_at);
             self.meters.insert(meter, at);
         }
@@ -206,17 +206,17 @@ impl History {
             overlaps
         });
         self.covered
-            .drain(..self.covered.len().saturating_sub(INTERVALS_MAX));
+            .drain(..self.covered.len().saturating_sub(COVERED_INTERVALS_MAX));
         let mut runs = Vec::from_iter(std::mem::take(&mut self.runs));
         runs.sort_by_key(|(_, run)| Reverse(run.end));
         let (mut lost, mut settled): (Vec<_>, Vec<_>) = runs.into_iter().partition(|(_, run)| run.has_gap());
-        if let Some((_, run)) = lost.get(LOST_RUNS_MAX) {
+        if let Some((_, run)) = lost.get(RUNS_WITH_GAPS_MAX) {
             self.unflushed_at = self.unflushed_at.max(run.end);
         }
-        lost.truncate(LOST_RUNS_MAX);
+        lost.truncate(RUNS_WITH_GAPS_MAX);
         // Runs without a gap are only needed to complete the snapshots that list them as live.
         settled.retain(|(_, run)| now.since(run.end) < 2 * SNAPSHOT_AGE_MAX);
-        settled.truncate(SETTLED_RUNS_MAX);
+        settled.truncate(COMPLETE_RUNS_MAX);
         self.runs.extend(lost.into_iter().chain(settled));
     }
 
@@ -245,10 +245,10 @@ impl History {
                 "hits before {at} may be missing: until then, a node had an older version or did not report this rule and \
                  period, for example before the rule was renamed"
             )),
-            None => gaps.push(format!("gaps are tracked for only {METERS_MAX} reported windows")),
+            None => gaps.push(format!("gaps are tracked for only {REPORTED_WINDOWS_MAX} reported windows")),
         }
         for (replica, run) in self.runs.iter().filter(|(_, run)| run.has_gap()) {
-            let (from, end) = (run.held.minus(UNSENT_MARGIN), run.end);
+            let (from, end) = (run.held.minus(UNSENT_HITS_MARGIN), run.end);
             if from < window.end && end > window.start {
                 let node = replica.rsplit_once('/').map_or(&**replica, |(node, _)| node);
                 gaps.push(format!(

@@ -7,46 +7,46 @@ use std::net::SocketAddr;
 use weir_core::membership::{Attributes, Presence};
 
 /// Key of the newest sync mode, in the format of [`ModeAnnouncement`](weir_core::membership::ModeAnnouncement).
-pub(crate) const MODE: &str = "mode";
+pub(crate) const MODE_KEY: &str = "mode";
 /// Key of whether the node is staying, leaving or has left.
-pub(crate) const PRESENCE: &str = "leaving";
+pub(crate) const PRESENCE_KEY: &str = "leaving";
 
 /// Keys of the roster record and the handoff record.
-pub(crate) const ROSTER: &str = "roster";
-pub(crate) const HANDOFF: &str = "estate";
+pub(crate) const ROSTER_KEY: &str = "roster";
+pub(crate) const HANDOFF_KEY: &str = "estate";
 /// Key of the runtime limit overrides, in the format of [`LimitChanges`](weir_core::membership::LimitChanges).
-pub(crate) const LIMITS: &str = "limits";
+pub(crate) const LIMITS_KEY: &str = "limits";
 
 /// Key of the reasons why a node is not ready for requests.
-pub(crate) const READY: &str = "ready";
+pub(crate) const READINESS_KEY: &str = "ready";
 
 /// Key of a node's current problems, and the maximum accepted size of its value.
-pub(crate) const PROBLEMS: &str = "troubles";
+pub(crate) const PROBLEMS_KEY: &str = "troubles";
 pub(crate) const PROBLEMS_BYTES_MAX: usize = 8 << 10;
 
 /// Key that is present if a node's datagrams have sequence numbers, which the first release lacks. The value is ignored.
-pub(crate) const SEQUENCED: &str = "numbered";
+pub(crate) const HAS_SEQUENCE_NUMBERS_KEY: &str = "numbered";
 
 /// Key that is present if a node replicates per-client records. The value is ignored.
-pub(crate) const CLIENTS: &str = "clients";
+pub(crate) const HAS_CLIENT_RECORDS_KEY: &str = "clients";
 
 /// Key of the digest of a gateway's consumers and credentials. Absent or empty on other nodes.
-pub(crate) const CREDENTIALS: &str = "credentials";
+pub(crate) const CREDENTIALS_KEY: &str = "credentials";
 
 /// Key of a gateway's [`History`](crate::history::History). Empty until it has its rules and counts, and absent up to 0.4.0.
-pub(crate) const HISTORY: &str = "history";
+pub(crate) const HISTORY_KEY: &str = "history";
 
-pub(crate) const VERSION: &str = "version";
-pub(crate) const CONFIG_DIGEST: &str = "config";
-pub(crate) const ADMIN: &str = "admin";
-pub(crate) const LISTEN: &str = "listen";
-const FRAME_VERSION: &str = "frames";
+pub(crate) const VERSION_KEY: &str = "version";
+pub(crate) const CONFIG_DIGEST_KEY: &str = "config";
+pub(crate) const ADMIN_ADDRESS_KEY: &str = "admin";
+pub(crate) const LISTENERS_KEY: &str = "listen";
+const FRAME_VERSION_KEY: &str = "frames";
 
 /// The maximum accepted length of a peer's version or digest.
-const TEXT_BYTES_MAX: usize = 64;
-/// The maximum accepted length of the [`READY`] value: twice the length of all possible reasons.
-const REASONS_BYTES_MAX: usize = 512;
-/// The separator between the reasons in the [`READY`] value.
+const VALUE_BYTES_MAX: usize = 64;
+/// The maximum accepted length of the [`READINESS_KEY`] value: twice the length of all possible reasons.
+const READINESS_BYTES_MAX: usize = 512;
+/// The separator between the reasons in the [`READINESS_KEY`] value.
 const REASON_SEPARATOR: &str = "; ";
 /// The maximum number of listener addresses that are published, or accepted from a peer.
 const LISTENERS_MAX: usize = 16;
@@ -55,16 +55,16 @@ const LISTENERS_MAX: usize = 16;
 pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
     let frame_version = attributes.frame_version.map(|it| it.to_string());
     let values = [
-        (SEQUENCED, Some("yes".to_owned())),
-        (CLIENTS, Some("1".to_owned())),
-        (HISTORY, Some(String::new())),
-        (VERSION, Some(attributes.version.clone())),
-        (CONFIG_DIGEST, Some(attributes.config_digest.clone())),
-        (MODE, attributes.mode.map(|mode| mode.to_string())),
-        (ADMIN, attributes.admin.map(|address| address.to_string())),
-        (LISTEN, Some(listen_value(&attributes.listen))),
-        (FRAME_VERSION, frame_version),
-        (PRESENCE, Some(presence_value(attributes.presence))),
+        (HAS_SEQUENCE_NUMBERS_KEY, Some("yes".to_owned())),
+        (HAS_CLIENT_RECORDS_KEY, Some("1".to_owned())),
+        (HISTORY_KEY, Some(String::new())),
+        (VERSION_KEY, Some(attributes.version.clone())),
+        (CONFIG_DIGEST_KEY, Some(attributes.config_digest.clone())),
+        (MODE_KEY, attributes.mode.map(|mode| mode.to_string())),
+        (ADMIN_ADDRESS_KEY, attributes.admin.map(|address| address.to_string())),
+        (LISTENERS_KEY, Some(listen_value(&attributes.listen))),
+        (FRAME_VERSION_KEY, frame_version),
+        (PRESENCE_KEY, Some(presence_value(attributes.presence))),
     ];
     let values = values.into_iter();
     let present = values.filter_map(|(key, value)| Some((key.to_owned(), value?)));
@@ -75,19 +75,19 @@ pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
 /// published.
 pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Attributes {
     let text = |key| {
-        let short = value(key).filter(|text| text.len() <= TEXT_BYTES_MAX);
+        let short = value(key).filter(|text| text.len() <= VALUE_BYTES_MAX);
         short.unwrap_or_default().to_owned()
     };
-    let listen = value(LISTEN).unwrap_or_default().split(',');
+    let listen = value(LISTENERS_KEY).unwrap_or_default().split(',');
     let listen = listen.take(LISTENERS_MAX);
     Attributes {
-        version: text(VERSION),
-        config_digest: text(CONFIG_DIGEST),
-        mode: value(MODE).and_then(|text| text.parse().ok()),
-        admin: value(ADMIN).and_then(|text| text.parse().ok()),
+        version: text(VERSION_KEY),
+        config_digest: text(CONFIG_DIGEST_KEY),
+        mode: value(MODE_KEY).and_then(|text| text.parse().ok()),
+        admin: value(ADMIN_ADDRESS_KEY).and_then(|text| text.parse().ok()),
         listen: listen.filter_map(|text| text.parse().ok()).collect(),
-        frame_version: value(FRAME_VERSION).and_then(|text| text.parse().ok()),
-        presence: match value(PRESENCE) {
+        frame_version: value(FRAME_VERSION_KEY).and_then(|text| text.parse().ok()),
+        presence: match value(PRESENCE_KEY) {
             Some("leaving") => Presence::Leaving,
             Some("left") => Presence::Left,
             _ => Presence::Staying,
@@ -96,19 +96,19 @@ pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> At
     }
 }
 
-/// Decodes the [`CREDENTIALS`] value.
+/// Decodes the [`CREDENTIALS_KEY`] value.
 pub(crate) fn read_credentials(value: &str) -> Option<String> {
-    let is_valid = (1..=TEXT_BYTES_MAX).contains(&value.len());
+    let is_valid = (1..=VALUE_BYTES_MAX).contains(&value.len());
     is_valid.then(|| value.to_owned())
 }
 
-/// Encodes the [`LISTEN`] value, with at most as many addresses as peers accept.
+/// Encodes the [`LISTENERS_KEY`] value, with at most as many addresses as peers accept.
 pub(crate) fn listen_value(addresses: &[SocketAddr]) -> String {
     let addresses = addresses.iter().take(LISTENERS_MAX).map(SocketAddr::to_string);
     addresses.collect::<Vec<_>>().join(",")
 }
 
-/// Encodes the [`PRESENCE`] value.
+/// Encodes the [`PRESENCE_KEY`] value.
 pub(crate) fn presence_value(presence: Presence) -> String {
     match presence {
         Presence::Staying => "no",
@@ -118,7 +118,7 @@ pub(crate) fn presence_value(presence: Presence) -> String {
     .to_owned()
 }
 
-/// Encodes the [`READY`] value.
+/// Encodes the [`READINESS_KEY`] value.
 pub(crate) fn ready_value(reasons: &[String]) -> String {
     match reasons {
         [] => "yes".to_owned(),
@@ -126,12 +126,12 @@ pub(crate) fn ready_value(reasons: &[String]) -> String {
     }
 }
 
-/// Decodes the [`READY`] value. Returns `None` if it is too long.
+/// Decodes the [`READINESS_KEY`] value. Returns `None` if it is too long.
 pub(crate) fn read_ready(value: &str) -> Option<Vec<String>> {
     let reasons = value
         .split(REASON_SEPARATOR)
         .filter(|reason| !matches!(*reason, "yes" | ""));
-    (value.len() <= REASONS_BYTES_MAX).then(|| reasons.map(str::to_owned).collect())
+    (value.len() <= READINESS_BYTES_MAX).then(|| reasons.map(str::to_owned).collect())
 }
 
 #[cfg(test)]
@@ -171,13 +171,13 @@ mod tests {
         ] {
             assert_eq!(read_ready(&ready_value(&missing)), Some(missing));
         }
-        assert_eq!(read_ready(&"x".repeat(REASONS_BYTES_MAX + 1)), None);
+        assert_eq!(read_ready(&"x".repeat(READINESS_BYTES_MAX + 1)), None);
     }
 
     #[test]
     fn values_that_are_missing_malformed_or_too_long_count_as_not_published() {
         assert_eq!(from_key_values(|_| None), Attributes::default());
-        let long = "x".repeat(TEXT_BYTES_MAX + 1);
+        let long = "x".repeat(VALUE_BYTES_MAX + 1);
         assert_eq!(from_key_values(|_| Some(&long)), Attributes::default());
         let many = "127.0.0.1:1,".repeat(LISTENERS_MAX + 1);
         assert_eq!(from_key_values(|_| Some(&many)).listen.len(), LISTENERS_MAX);

@@ -16,7 +16,7 @@ use weir_core::counters::Counters;
 use weir_core::table::CapacityLoss;
 use weir_telemetry::log::debug;
 
-use super::departure_receipts::Receipts;
+use super::departure_receipts::DepartureReceipts;
 use super::handshake_filter::HandshakeFilter;
 use super::member_limit;
 use crate::clock::Clock;
@@ -39,7 +39,7 @@ type ChitchatCell = Arc<OnceLock<Arc<tokio::sync::Mutex<Chitchat>>>>;
 pub(crate) struct GossipTransport {
     socket: Mutex<Option<GossipSocket>>,
     chitchat: ChitchatCell,
-    pub(crate) receipts: Receipts,
+    pub(crate) receipts: DepartureReceipts,
 }
 
 impl GossipTransport {
@@ -50,16 +50,16 @@ impl GossipTransport {
         clock: Clock,
         counters: Arc<Counters>,
     ) -> Self {
-        let (members, receipts) = (ChitchatCell::default(), Receipts::default());
+        let (members, receipts) = (ChitchatCell::default(), DepartureReceipts::default());
         let socket = GossipSocket {
             sender,
             inbox,
-            handshakes,
+            handshake_filter: handshakes,
             clock,
             chitchat: Arc::clone(&members),
             receipts: receipts.clone(),
             counters,
-            outgoing: Vec::new(),
+            send_buffer: Vec::new(),
         };
         Self {
             socket: Mutex::new(Some(socket)),
@@ -88,22 +88,22 @@ impl ChitchatTransport for GossipTransport {
 struct GossipSocket {
     sender: Sender,
     inbox: mpsc::Receiver<InboxMessage>,
-    handshakes: HandshakeFilter,
+    handshake_filter: HandshakeFilter,
     clock: Clock,
     chitchat: ChitchatCell,
-    receipts: Receipts,
+    receipts: DepartureReceipts,
     counters: Arc<Counters>,
-    outgoing: Vec<u8>,
+    send_buffer: Vec<u8>,
 }
 
 impl GossipSocket {
     /// Decodes the message in `bytes`, omitting the members that exceed the member limit.
-    fn accept(&self, bytes: &mut Vec<u8>) -> Option<ChitchatMessage> {
+    fn decode_message(&self, bytes: &mut Vec<u8>) -> Option<ChitchatMessage> {
         // All other users of the lock run on this thread, and do not hold it across an await.
         let chitchat = self.chitchat.get()?.try_lock().ok()?;
         let members = chitchat.node_states();
         let used_bytes = member_limit::digest_bytes(members.keys());
-        let removed = member_limit::remove_excess(bytes, used_bytes, |id| members.contains_key(id))?;
+        let removed = member_limit::remove_excess_members(bytes, used_bytes, |id| members.contains_key(id))?;
         self.counters
             .losses()
             .add(CapacityLoss::MemberIgnored, removed.into());
@@ -115,21 +115,21 @@ impl GossipSocket {
 impl Socket for GossipSocket {
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
         let is_handshake = matches!(message, ChitchatMessage::Syn { .. });
-        if is_handshake && !self.handshakes.is_needed(to, self.clock.monotonic()) {
+        if is_handshake && !self.handshake_filter.needs_handshake(to, self.clock.monotonic()) {
             return Ok(());
         }
         if has_changes(&message) {
-            self.handshakes.record_change(self.clock.monotonic());
+            self.handshake_filter.record_change(self.clock.monotonic());
         } else if matches!(
             message,
             ChitchatMessage::SynAck { .. } | ChitchatMessage::Ack { .. }
         ) {
             self.receipts.record(to);
         }
-        self.outgoing.clear();
-        message.serialize(&mut self.outgoing);
-        if self.outgoing != EMPTY_ACK {
-            self.sender.send_message(to, &self.outgoing).await;
+        self.send_buffer.clear();
+        message.serialize(&mut self.send_buffer);
+        if self.send_buffer != EMPTY_ACK {
+            self.sender.send_message(to, &self.send_buffer).await;
         }
         Ok(())
     }
@@ -143,14 +143,14 @@ impl Socket for GossipSocket {
                 // Older versions still send these.
                 continue;
             }
-            if let Some(message) = self.accept(&mut bytes) {
+            if let Some(message) = self.decode_message(&mut bytes) {
                 let now = self.clock.monotonic();
                 match message {
-                    ChitchatMessage::Syn { .. } => self.handshakes.record_syn(from, now),
-                    _ => self.handshakes.record_reply(from, now),
+                    ChitchatMessage::Syn { .. } => self.handshake_filter.record_syn(from, now),
+                    _ => self.handshake_filter.record_reply(from, now),
                 }
                 if has_changes(&message) {
-                    self.handshakes.record_change(now);
+                    self.handshake_filter.record_change(now);
                 }
                 return Ok((from, message));
             }

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The peers that have received this node's final state. Shared by the gossip socket and the membership task.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Receipts(Arc<Mutex<Option<HashSet<SocketAddr>>>>);
+pub(crate) struct DepartureReceipts(Arc<Mutex<Option<HashSet<SocketAddr>>>>);
 
-impl Receipts {
+impl DepartureReceipts {
     /// Starts recording. Call it after the last change of this node's state.
     pub(crate) fn start(&self) {
         *self.lock() = Some(HashSet::new());

@@ -17,7 +17,7 @@ const BYPASS_DURATION: Duration = Duration::from_millis(50);
 /// The number of rounds without state changes after which a node is idle. A change reaches 1,000 nodes in ten rounds.
 const ROUNDS_UNTIL_IDLE: u32 = 30;
 /// The time between an idle node's handshakes with one peer: a sixth of the minimum failure timeout.
-const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+const IDLE_HANDSHAKE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A shared switch that briefly disables the handshake filter, so that a state change spreads without delay.
 #[derive(Clone, Debug, Default)]
@@ -38,10 +38,10 @@ impl FilterBypass {
 /// Decides which handshakes to skip, based on the recent handshakes with each peer.
 #[derive(Debug)]
 pub(crate) struct HandshakeFilter {
-    interval: Duration,
+    gossip_interval: Duration,
     bypass: FilterBypass,
     /// The last time at which a handshake carried a state change in either direction.
-    changed_at: Duration,
+    state_changed_at: Duration,
     /// The last handshake with each peer. Old entries are removed.
     peers: HashMap<SocketAddr, LastHandshake>,
 }
@@ -56,9 +56,9 @@ struct LastHandshake {
 impl HandshakeFilter {
     pub(crate) fn new(interval: Duration, bypass: FilterBypass) -> Self {
         Self {
-            interval,
+            gossip_interval: interval,
             bypass,
-            changed_at: Duration::ZERO,
+            state_changed_at: Duration::ZERO,
             peers: HashMap::new(),
         }
     }
@@ -75,24 +75,24 @@ impl HandshakeFilter {
 
     /// Records that a handshake carried a state change, which other nodes may still lack.
     pub(crate) fn record_change(&mut self, now: Duration) {
-        self.changed_at = now;
+        self.state_changed_at = now;
     }
 
     /// Returns whether this node should start a handshake with `peer`.
-    pub(crate) fn is_needed(&self, peer: SocketAddr, now: Duration) -> bool {
+    pub(crate) fn needs_handshake(&self, peer: SocketAddr, now: Duration) -> bool {
         let age = |then| now.saturating_sub(then);
         let bypassed_at = self.bypass.activated_at();
-        let is_idle = age(self.changed_at.max(bypassed_at)) >= self.interval * ROUNDS_UNTIL_IDLE;
+        let is_idle = age(self.state_changed_at.max(bypassed_at)) >= self.gossip_interval * ROUNDS_UNTIL_IDLE;
         let is_fresh = |last: &LastHandshake| {
-            last.syn_at.is_some_and(|begun| age(begun) < self.interval)
+            last.syn_at.is_some_and(|begun| age(begun) < self.gossip_interval)
                 // The last handshake will still be recent in the next round.
-                || is_idle && age(last.seen_at) + self.interval <= IDLE_INTERVAL
+                || is_idle && age(last.seen_at) + self.gossip_interval <= IDLE_HANDSHAKE_INTERVAL
         };
         age(bypassed_at) <= BYPASS_DURATION || !self.peers.get(&peer).is_some_and(is_fresh)
     }
 
     fn touch(&mut self, peer: SocketAddr, now: Duration) -> &mut LastHandshake {
-        let fresh_for = self.interval.max(IDLE_INTERVAL);
+        let fresh_for = self.gossip_interval.max(IDLE_HANDSHAKE_INTERVAL);
         self.peers
             .retain(|_, last| now.saturating_sub(last.seen_at) < fresh_for);
         let last = self.peers.entry(peer).or_default();
@@ -111,15 +111,15 @@ mod tests {
         let [one, other] = [1, 2].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
         let calls = FilterBypass::default();
         let mut handshakes = HandshakeFilter::new(at(100), calls.clone());
-        assert!(handshakes.is_needed(one, at(1_000)));
+        assert!(handshakes.needs_handshake(one, at(1_000)));
         handshakes.record_syn(one, at(1_000));
         for (now, is_needed) in [(1_000, false), (1_099, false), (1_100, true)] {
-            assert_eq!(handshakes.is_needed(one, at(now)), is_needed, "{now}");
-            assert!(handshakes.is_needed(other, at(now)));
+            assert_eq!(handshakes.needs_handshake(one, at(now)), is_needed, "{now}");
+            assert!(handshakes.needs_handshake(other, at(now)));
         }
         handshakes.record_syn(one, at(2_000));
         calls.activate(at(2_010));
-        assert!(handshakes.is_needed(one, at(2_060)) && !handshakes.is_needed(one, at(2_061)));
+        assert!(handshakes.needs_handshake(one, at(2_060)) && !handshakes.needs_handshake(one, at(2_061)));
     }
 
     #[test]
@@ -131,7 +131,7 @@ mod tests {
         let begun_in = |handshakes: &mut HandshakeFilter, second: u64, answers: bool| {
             let rounds = (0..10).map(|round| at(second * 1_000 + round * 100));
             let begun = rounds.filter(|now| {
-                let is_needed = handshakes.is_needed(peer, *now);
+                let is_needed = handshakes.needs_handshake(peer, *now);
                 if is_needed && answers {
                     handshakes.record_reply(peer, *now + at(1));
                 }

@@ -10,7 +10,7 @@ use crate::transport::fragment::MESSAGE_BYTES_MAX;
 /// The maximum size of a digest. The rest of a message is reserved for its header, and the cluster ID or a small delta.
 const DIGEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX - 1_024;
 /// The size of a digest entry without its ID: a heartbeat and two versions.
-const VERSIONS_BYTES: usize = 24;
+const ENTRY_FIXED_BYTES: usize = 24;
 /// The magic number and protocol version of chitchat, which the message type follows.
 const MAGIC: [u8; 3] = [0x53, 0xb0, 0];
 const SYN: u8 = 0;
@@ -18,12 +18,12 @@ const SYN_ACK: u8 = 1;
 
 /// Returns the size of the digest that lists `members`.
 pub(crate) fn digest_bytes<'a>(members: impl Iterator<Item = &'a ChitchatId>) -> usize {
-    members.map(|id| id.serialized_len() + VERSIONS_BYTES).sum()
+    members.map(|id| id.serialized_len() + ENTRY_FIXED_BYTES).sum()
 }
 
 /// Removes from the digest in `message` the unknown members that do not fit, given the `used_bytes` of the known members.
 /// Returns the number removed, or `None` if the message is malformed.
-pub(crate) fn remove_excess(
+pub(crate) fn remove_excess_members(
     message: &mut Vec<u8>,
     used_bytes: usize,
     is_known: impl Fn(&ChitchatId) -> bool,
@@ -38,7 +38,7 @@ pub(crate) fn remove_excess(
     for _ in 0..listed {
         let start = rest;
         let id = ChitchatId::deserialize(&mut rest).ok()?;
-        rest = rest.get(VERSIONS_BYTES..)?;
+        rest = rest.get(ENTRY_FIXED_BYTES..)?;
         let entry = start.get(..start.len() - rest.len())?;
         let added_bytes = if is_known(&id) { 0 } else { entry.len() };
         if added_bytes <= remaining {
@@ -92,7 +92,7 @@ pub(crate) mod tests {
         for (listed, removed) in [(fitting, 0), (fitting + 1, 1), (fitting + 9, 9)] {
             let mut message = syn(IPV6, 0..listed);
             assert_eq!(
-                remove_excess(&mut message, used, |id| known.contains(id)),
+                remove_excess_members(&mut message, used, |id| known.contains(id)),
                 Some(removed)
             );
             assert_eq!(message, syn(IPV6, 0..fitting));
@@ -111,7 +111,7 @@ pub(crate) mod tests {
             let mut message = syn(IPV6, 0..3);
             message[at] = byte;
             message.truncate(length);
-            let removed = remove_excess(&mut message, DIGEST_BYTES_MAX, |_| false);
+            let removed = remove_excess_members(&mut message, DIGEST_BYTES_MAX, |_| false);
             prop_assert!(removed.is_none_or(|removed| removed <= 3));
         }
     }

@@ -37,9 +37,9 @@ pub(super) fn live_values<T>(
 /// Returns the history of each known gateway that has published one, or `None` if its version has none.
 pub(super) fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)> {
     let histories = chitchat.node_states().iter().filter_map(|(id, state)| {
-        let history = state.get(attributes::HISTORY);
+        let history = state.get(attributes::HISTORY_KEY);
         // Only gateways have an admin address, and they publish it after the history.
-        let is_listed = history.map_or(state.get(attributes::ADMIN).is_some(), |text| !text.is_empty());
+        let is_listed = history.map_or(state.get(attributes::ADMIN_ADDRESS_KEY).is_some(), |text| !text.is_empty());
         is_listed.then_some((replica_of(id)?, history.map(str::to_owned)))
     });
     histories.collect()
@@ -71,9 +71,9 @@ fn read_member(
         Some((value.version, value.value.as_str()))
     };
     let attributes = Attributes {
-        roster: records.roster(&replica, versioned(attributes::ROSTER)),
-        estate: records.handoff(&replica, versioned(attributes::HANDOFF)),
-        limits: records.limits(&replica, versioned(attributes::LIMITS)),
+        roster: records.roster(&replica, versioned(attributes::ROSTER_KEY)),
+        estate: records.handoff(&replica, versioned(attributes::HANDOFF_KEY)),
+        limits: records.limits(&replica, versioned(attributes::LIMITS_KEY)),
         ..attributes::from_key_values(|key| state.get(key))
     };
     Some(MemberReport {
@@ -81,7 +81,7 @@ fn read_member(
         address: id.gossip_advertise_addr,
         live,
         // Keys arrive in the order of publication, so a node whose version is known would have sent its sequencing key too.
-        is_unnumbered: state.get(attributes::VERSION).is_some() && state.get(attributes::SEQUENCED).is_none(),
+        is_unnumbered: state.get(attributes::VERSION_KEY).is_some() && state.get(attributes::HAS_SEQUENCE_NUMBERS_KEY).is_none(),
         attributes,
     })
 }

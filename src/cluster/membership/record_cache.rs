@@ -11,7 +11,7 @@ use weir_core::replica::ReplicaId;
 use weir_telemetry::log::debug;
 
 /// The version and text of a chitchat value, if its key is present.
-pub(crate) type Versioned<'a> = Option<(u64, &'a str)>;
+pub(crate) type VersionedValue<'a> = Option<(u64, &'a str)>;
 
 /// The cache of the parsed records of each replica.
 #[derive(Debug, Default)]
@@ -19,7 +19,7 @@ pub(crate) struct PeerRecords {
     rosters: BTreeMap<ReplicaId, CachedRecord<RosterRecord>>,
     handoffs: BTreeMap<ReplicaId, CachedRecord<HandoffRecord>>,
     limits: BTreeMap<ReplicaId, CachedRecord<LimitChanges>>,
-    malformed: u64,
+    malformed_count: u64,
 }
 
 /// The last seen version of a value, and the last record that was parsed successfully.
@@ -31,21 +31,21 @@ struct CachedRecord<T> {
 
 impl PeerRecords {
     /// Returns the roster record in `value`, or the previous record if `value` is malformed.
-    pub(crate) fn roster(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<RosterRecord>> {
+    pub(crate) fn roster(&mut self, owner: &ReplicaId, value: VersionedValue<'_>) -> Option<Arc<RosterRecord>> {
         let parse = |text: &str| RosterRecord::from_text(text).map_err(|error| error.to_string());
-        get_or_parse(&mut self.rosters, owner, value, parse, &mut self.malformed)
+        get_or_parse(&mut self.rosters, owner, value, parse, &mut self.malformed_count)
     }
 
     /// Like [`PeerRecords::roster`], for handoff records.
-    pub(crate) fn handoff(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<HandoffRecord>> {
+    pub(crate) fn handoff(&mut self, owner: &ReplicaId, value: VersionedValue<'_>) -> Option<Arc<HandoffRecord>> {
         let parse = |text: &str| HandoffRecord::from_text(text).map_err(|error| error.to_string());
-        get_or_parse(&mut self.handoffs, owner, value, parse, &mut self.malformed)
+        get_or_parse(&mut self.handoffs, owner, value, parse, &mut self.malformed_count)
     }
 
     /// Like [`PeerRecords::roster`], for runtime limit overrides.
-    pub(crate) fn limits(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<LimitChanges>> {
+    pub(crate) fn limits(&mut self, owner: &ReplicaId, value: VersionedValue<'_>) -> Option<Arc<LimitChanges>> {
         let parse = LimitChanges::from_text;
-        get_or_parse(&mut self.limits, owner, value, parse, &mut self.malformed)
+        get_or_parse(&mut self.limits, owner, value, parse, &mut self.malformed_count)
     }
 
     /// Removes the records of all replicas that are not `known`.
@@ -56,15 +56,15 @@ impl PeerRecords {
     }
 
     /// Returns the number of malformed values since startup.
-    pub(crate) fn malformed(&self) -> u64 {
-        self.malformed
+    pub(crate) fn malformed_count(&self) -> u64 {
+        self.malformed_count
     }
 }
 
 fn get_or_parse<T>(
     cache: &mut BTreeMap<ReplicaId, CachedRecord<T>>,
     owner: &ReplicaId,
-    value: Versioned<'_>,
+    value: VersionedValue<'_>,
     parse: impl FnOnce(&str) -> Result<T, String>,
     malformed: &mut u64,
 ) -> Option<Arc<T>> {
@@ -108,7 +108,7 @@ mod tests {
         assert!(Arc::ptr_eq(&first, &again));
         for _ in 0..2 {
             let kept = records.roster(&owner, Some((5, "{"))).unwrap();
-            assert_eq!((kept.version, records.malformed()), (7, 1));
+            assert_eq!((kept.version, records.malformed_count()), (7, 1));
         }
         assert_eq!(
             records
@@ -119,7 +119,7 @@ mod tests {
         );
         assert_eq!(records.handoff(&owner, Some((6, "[]"))), None);
         records.retain(|_| false);
-        assert_eq!(records.malformed(), 2);
+        assert_eq!(records.malformed_count(), 2);
         assert!(records.rosters.is_empty() && records.handoffs.is_empty());
     }
 }

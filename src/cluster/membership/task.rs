@@ -25,7 +25,7 @@ use weir_telemetry::log::{debug, error, info, warn};
 
 use super::attributes;
 use super::chitchat_transport::GossipTransport;
-use super::departure_receipts::Receipts;
+use super::departure_receipts::DepartureReceipts;
 use super::handshake_filter::FilterBypass;
 use super::node_states::{histories, live_values, read_members};
 use super::record_cache::PeerRecords;
@@ -38,18 +38,18 @@ use crate::flusher::Flusher;
 /// gossiping them.
 const DEAD_NODE_GRACE: Duration = Duration::from_secs(30);
 /// The minimum number of gossip rounds without a heartbeat that failure detection tolerates.
-const SILENT_ROUNDS_MIN: u32 = 8;
+const MISSED_HEARTBEATS_MIN: u32 = 8;
 /// The number of samples that the initial heartbeat interval counts as in chitchat's failure detector.
-const PRIOR_WEIGHT: usize = 5;
+const INITIAL_INTERVAL_WEIGHT: usize = 5;
 /// The minimum time without a heartbeat that failure detection tolerates. A throttled or paused process recovers within it.
 /// Declaring it dead would cost accuracy, while keeping a dead peer costs only a few datagrams.
-const SILENCE_MIN: Duration = Duration::from_secs(3);
+const FAILURE_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 /// The interval at which time-dependent state is refreshed.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of peers that are sent an urgent change before the next round. They spread it further.
-const URGENT_PEERS_MAX: usize = 32;
+const URGENT_FANOUT_MAX: usize = 32;
 /// The time between the handshakes of a departing node: several round trips on a local network.
-const DEPART_INTERVAL: Duration = Duration::from_millis(100);
+const DEPARTURE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A command for the membership task.
 pub(crate) enum MembershipCommand {
@@ -93,14 +93,14 @@ pub(crate) struct Membership {
     limiter: Arc<Limiter>,
     flusher: Flusher,
     clock: Clock,
-    bypass: FilterBypass,
-    receipts: Receipts,
+    filter_bypass: FilterBypass,
+    receipts: DepartureReceipts,
     /// The sync mode that this node publishes.
-    announced: ModeAnnouncement,
+    announced_mode: ModeAnnouncement,
     records: PeerRecords,
     /// The round-robin counter that selects the next missing node to probe.
     probe_index: usize,
-    changed: Arc<Notify>,
+    state_changed: Arc<Notify>,
     // Unsubscribe when dropped.
     _listeners: [ListenerHandle; 4],
 }
@@ -112,7 +112,7 @@ pub(crate) struct MembershipChannels {
     pub(crate) view: watch::Sender<Arc<ClusterView>>,
     pub(crate) legacy_replicas: LegacyReplicas,
     pub(crate) problems: watch::Sender<BTreeMap<ReplicaId, String>>,
-    pub(crate) credentials: watch::Sender<BTreeMap<ReplicaId, String>>,
+    pub(crate) credential_digests: watch::Sender<BTreeMap<ReplicaId, String>>,
     pub(crate) commands: mpsc::Receiver<MembershipCommand>,
 }
 
@@ -140,10 +140,10 @@ impl Membership {
         let subscribe = |chitchat: &mut Chitchat| {
             // Changes of these keys must not wait for the next periodic refresh.
             let urgent = [
-                attributes::MODE,
-                attributes::ROSTER,
-                attributes::HANDOFF,
-                attributes::LIMITS,
+                attributes::MODE_KEY,
+                attributes::ROSTER_KEY,
+                attributes::HANDOFF_KEY,
+                attributes::LIMITS_KEY,
             ];
             urgent.map(|key| {
                 let wake = Arc::clone(&wake);
@@ -154,7 +154,7 @@ impl Membership {
         let announced = ModeAnnouncement::of(*channels.mode.borrow());
         let restored = LimitChanges::clone(&channels.limits.borrow());
         let mut membership = Self {
-            announced,
+            announced_mode: announced,
             chitchat: Arc::new(handle),
             me: config.me.node.clone(),
             table: MemberTable::new(config.me, config.replicas_min),
@@ -162,11 +162,11 @@ impl Membership {
             limiter,
             flusher,
             clock,
-            bypass,
+            filter_bypass: bypass,
             receipts: transport.receipts.clone(),
             records: PeerRecords::default(),
             probe_index: 0,
-            changed,
+            state_changed: changed,
             _listeners,
         };
         if restored != LimitChanges::default() {
@@ -199,8 +199,8 @@ impl Membership {
                     None => return Ok(()),
                 },
                 Ok(()) = live_nodes.changed() => {}
-                () = self.changed.notified() => {}
-                _ = interval.tick() => self.probe_missing(),
+                () = self.state_changed.notified() => {}
+                _ = interval.tick() => self.probe_missing_node(),
             }
             live_nodes.mark_unchanged();
             self.refresh().await;
@@ -218,7 +218,7 @@ impl Membership {
                 let _ = reply.send(self.set_limits(&rule, windows, until).await);
             }
             MembershipCommand::Handshake(address) => {
-                self.bypass.activate(self.clock.monotonic());
+                self.filter_bypass.activate(self.clock.monotonic());
                 self.start_handshake(address);
             }
             MembershipCommand::Publish(key, value) => {
@@ -230,7 +230,7 @@ impl Membership {
             }
             MembershipCommand::MarkLeaving(reply) => {
                 let leaving = attributes::presence_value(Presence::Leaving);
-                self.publish(attributes::PRESENCE, leaving).await;
+                self.publish(attributes::PRESENCE_KEY, leaving).await;
                 self.gossip_now();
                 let _ = reply.send(());
             }
@@ -244,22 +244,22 @@ impl Membership {
         let read = |chitchat: &mut Chitchat| {
             let bounded =
                 |text: &str| (text.len() <= attributes::PROBLEMS_BYTES_MAX).then(|| text.to_owned());
-            let problems = live_values(chitchat, attributes::PROBLEMS, bounded);
+            let problems = live_values(chitchat, attributes::PROBLEMS_KEY, bounded);
             self.channels.problems.send_replace(problems);
-            let digests = live_values(chitchat, attributes::CREDENTIALS, attributes::read_credentials);
-            self.channels.credentials.send_replace(digests);
-            let current = live_values(chitchat, attributes::CLIENTS, |_| Some(()));
-            let all = live_values(chitchat, attributes::VERSION, |_| Some(())).into_keys();
+            let digests = live_values(chitchat, attributes::CREDENTIALS_KEY, attributes::read_credentials);
+            self.channels.credential_digests.send_replace(digests);
+            let current = live_values(chitchat, attributes::HAS_CLIENT_RECORDS_KEY, |_| Some(()));
+            let all = live_values(chitchat, attributes::VERSION_KEY, |_| Some(())).into_keys();
             let legacy = all.filter(|replica| !current.contains_key(replica));
             self.channels.legacy_replicas.store(Arc::new(legacy.collect()));
             let members = read_members(chitchat, records);
-            let unready = live_values(chitchat, attributes::READY, attributes::read_ready);
+            let unready = live_values(chitchat, attributes::READINESS_KEY, attributes::read_ready);
             (members, unready)
         };
         let (sightings, unready) = self.chitchat.with_chitchat(read).await;
         let mut view = self.table.view(sightings, self.clock.monotonic());
         view.lacking = unready;
-        view.malformed_records = self.records.malformed();
+        view.malformed_records = self.records.malformed_count();
         if let Some(received) = view.mode
             && received.version > 0
             && received.supersedes(*self.channels.mode.borrow())
@@ -284,7 +284,7 @@ impl Membership {
         }
         if *previous != view {
             // Other nodes may not know of this membership change yet.
-            self.bypass.activate(self.clock.monotonic());
+            self.filter_bypass.activate(self.clock.monotonic());
             self.channels.view.send_replace(Arc::new(view));
         }
     }
@@ -342,15 +342,15 @@ impl Membership {
             let windows = windows.map_or_else(|| "as configured".to_owned(), |windows| windows.join(", "));
             info!(%rule, %windows, by = %change.by, version = change.count(), "limit override changed");
         }
-        self.publish(attributes::LIMITS, changes.to_text()).await;
+        self.publish(attributes::LIMITS_KEY, changes.to_text()).await;
         drop(self.flusher.request());
     }
 
     /// Applies `mode` locally and republishes it, so that it outlives the node on which it was set.
     async fn apply_mode(&mut self, mode: ModeVersion) {
         let clock = self.clock;
-        self.announced = self.announced.adopt(mode, &self.limiter, || clock.now().wall);
-        self.publish(attributes::MODE, self.announced.to_string()).await;
+        self.announced_mode = self.announced_mode.adopt(mode, &self.limiter, || clock.now().wall);
+        self.publish(attributes::MODE_KEY, self.announced_mode.to_string()).await;
         self.channels.mode.send_replace(mode);
         drop(self.flusher.request());
     }
@@ -359,13 +359,13 @@ impl Membership {
         self.chitchat
             .with_chitchat(|chitchat| chitchat.self_node_state().set(key, &value))
             .await;
-        self.bypass.activate(self.clock.monotonic());
+        self.filter_bypass.activate(self.clock.monotonic());
     }
 
     /// Starts a handshake with peers at once rather than at the next round.
     fn gossip_now(&self) {
-        self.bypass.activate(self.clock.monotonic());
-        for (replica, address) in self.channels.view.borrow().peers.iter().take(URGENT_PEERS_MAX) {
+        self.filter_bypass.activate(self.clock.monotonic());
+        for (replica, address) in self.channels.view.borrow().peers.iter().take(URGENT_FANOUT_MAX) {
             if let Err(error) = self.chitchat.gossip(*address) {
                 debug!(%replica, %error, "failed to start membership handshake");
             }
@@ -374,7 +374,7 @@ impl Membership {
 
     /// Starts a handshake with one node that disappeared without leaving. chitchat may forget the nodes behind a partition
     /// before it heals.
-    fn probe_missing(&mut self) {
+    fn probe_missing_node(&mut self) {
         let missing: Vec<SocketAddr> = self.channels.view.borrow().missing().collect();
         self.probe_index = self.probe_index.wrapping_add(1);
         if let Some(next) = self.probe_index.checked_rem(missing.len()) {
@@ -391,13 +391,13 @@ impl Membership {
     /// Announces the departure, waits up to `wait_max` for a receipt, and stops chitchat. Peers report a node as unreachable
     /// unless they learn that it has left. One peer is enough, because it informs the others.
     async fn depart(&mut self, wait_max: Duration) {
-        self.publish(attributes::PRESENCE, attributes::presence_value(Presence::Left))
+        self.publish(attributes::PRESENCE_KEY, attributes::presence_value(Presence::Left))
             .await;
         self.receipts.start();
         let deadline = self.clock.monotonic().saturating_add(wait_max);
         while !self.channels.view.borrow().peers.is_empty() {
             self.gossip_now();
-            tokio::time::sleep(DEPART_INTERVAL).await;
+            tokio::time::sleep(DEPARTURE_RETRY_INTERVAL).await;
             self.refresh().await;
             if self.is_departure_known() || self.clock.monotonic() >= deadline {
                 break;
@@ -425,7 +425,7 @@ impl Membership {
 }
 
 fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
-    let silence = SILENCE_MIN.max(config.gossip_interval * SILENT_ROUNDS_MIN);
+    let silence = FAILURE_TIMEOUT_MIN.max(config.gossip_interval * MISSED_HEARTBEATS_MIN);
     ChitchatConfig {
         chitchat_id: ChitchatId::new(config.me.node.as_str(), config.me.generation.0, config.advertise),
         cluster_id: config.cluster_id.clone(),
@@ -439,7 +439,7 @@ fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
             // interval alone would be five times as long in an idle cluster.
             phi_threshold: 2.0,
             initial_interval: silence,
-            sampling_window_size: PRIOR_WEIGHT,
+            sampling_window_size: INITIAL_INTERVAL_WEIGHT,
             dead_node_grace_period: DEAD_NODE_GRACE,
             ..FailureDetectorConfig::default()
         },
@@ -460,8 +460,8 @@ fn log_changes(previous: &ClusterView, view: &ClusterView) {
             info!(%replica, "peer left or is unreachable");
         }
     }
-    for replica in mismatched_peers(view) {
-        if !mismatched_peers(previous).any(|known| known == replica) {
+    for replica in peers_with_other_identity_key(view) {
+        if !peers_with_other_identity_key(previous).any(|known| known == replica) {
             error!(
                 %replica,
                 "peer has a different `cluster.identity_secret` or `cluster.id`, so clients are counted \
@@ -481,7 +481,7 @@ fn log_changes(previous: &ClusterView, view: &ClusterView) {
 }
 
 /// Returns the live peers that hash client identities with a different key.
-fn mismatched_peers(view: &ClusterView) -> impl Iterator<Item = &ReplicaId> {
+fn peers_with_other_identity_key(view: &ClusterView) -> impl Iterator<Item = &ReplicaId> {
     let own = view.members.iter().find(|member| member.is_self);
     let own = own.map_or("", |member| member.attributes.config_digest.as_str());
     let is_other = move |member: &&Member| identity_keys_differ(own, &member.attributes.config_digest);

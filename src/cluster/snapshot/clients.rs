@@ -26,37 +26,37 @@ const MAGIC: &[u8; 15] = b"weir clients 1\n";
 const BATCH_BYTES_MAX: usize = 32 << 10;
 /// The maximum number of changes in `.changes`, about 100 kB. Beyond it `.clients` is rewritten, which bounds the cost of a
 /// change.
-const CHANGES_MAX: u64 = 1_000;
+const CHANGES_PER_FILE_MAX: u64 = 1_000;
 
 /// The [`override_versions`](weir_core::clients::Clients::override_versions) that are on disk.
 #[derive(Default)]
 pub(super) struct SavedVersions {
-    in_clients: [u64; 2],
-    in_changes: [u64; 2],
+    in_clients_file: [u64; 2],
+    in_changes_file: [u64; 2],
 }
 
 impl SnapshotStore {
     /// Writes all records of `limiter`. Blocks.
     pub(super) fn write_clients(&self, limiter: &Limiter) -> io::Result<()> {
-        let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut saved = self.saved_versions.lock().unwrap_or_else(PoisonError::into_inner);
         let versions = limiter.clients().override_versions();
         self.write_records(CLIENTS_SUFFIX, limiter, &[0; 3])?;
-        (saved.in_clients, saved.in_changes) = (versions, versions);
+        (saved.in_clients_file, saved.in_changes_file) = (versions, versions);
         self.write_records(CHANGES_SUFFIX, limiter, &versions)
     }
 
     /// Writes the limits and bans that are not on disk yet. Blocks.
     pub(crate) fn save_changes(&self, limiter: &Limiter) -> io::Result<()> {
         self.check_writable()?;
-        let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut saved = self.saved_versions.lock().unwrap_or_else(PoisonError::into_inner);
         let versions = limiter.clients().override_versions();
-        if versions.iter().sum::<u64>() > saved.in_clients.iter().sum::<u64>() + CHANGES_MAX {
+        if versions.iter().sum::<u64>() > saved.in_clients_file.iter().sum::<u64>() + CHANGES_PER_FILE_MAX {
             drop(saved);
             return self.write_clients(limiter);
         }
-        if versions != saved.in_changes {
-            self.write_records(CHANGES_SUFFIX, limiter, &saved.in_clients)?;
-            saved.in_changes = versions;
+        if versions != saved.in_changes_file {
+            self.write_records(CHANGES_SUFFIX, limiter, &saved.in_clients_file)?;
+            saved.in_changes_file = versions;
         }
         Ok(())
     }
@@ -103,7 +103,7 @@ fn read(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotEr
     if magic != *MAGIC {
         return Err(SnapshotError::Strange);
     }
-    while let Some((stream, records)) = format::read_sized(&mut file, BATCH_BYTES_MAX)?.split_first() {
+    while let Some((stream, records)) = format::read_length_prefixed(&mut file, BATCH_BYTES_MAX)?.split_first() {
         if !limiter.clients().restore(*stream, records, now) {
             return Err(SnapshotError::Malformed("failed to decode a record"));
         }
@@ -140,7 +140,7 @@ mod tests {
         let (mut random, mut banned) = (StdRng::seed_from_u64(1), BTreeSet::new());
         let (mut store, mut limiter) = start();
         for step in 0..40 {
-            for _ in 0..[1, 5, CHANGES_MAX / 2][random.random_range(0..3)] {
+            for _ in 0..[1, 5, CHANGES_PER_FILE_MAX / 2][random.random_range(0..3)] {
                 let (key, is_ban) = (random.random_range(0..1_500), random.random_bool(0.7));
                 let client = (ClientId::new(RuleId(1), KeyHash(key)), String::new());
                 let until = if is_ban { Override::FOREVER } else { UnixMillis(0) };

@@ -15,14 +15,14 @@ use super::SnapshotError;
 use super::format::{self, Reader, SnapshotHeader, Writer};
 
 /// The maximum file size, enough for about 30 million counts. Further counts are omitted, which is logged.
-const BYTES_MAX: u64 = 1 << 30;
+const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// The path of a node's snapshot file, and the key of its checksum.
 #[derive(Clone, Debug)]
 pub struct SnapshotFile {
     path: PathBuf,
     node: NodeId,
-    key: hmac::Key,
+    checksum_key: hmac::Key,
 }
 
 /// A snapshot that is being written.
@@ -56,7 +56,7 @@ impl SnapshotFile {
     #[must_use]
     pub fn new(path: PathBuf, node: NodeId, identity_key: &[u8; 16]) -> Self {
         let key = format::checksum_key(identity_key);
-        Self { path, node, key }
+        Self { path, node, checksum_key: key }
     }
 
     /// Returns the snapshot file that `config` specifies, if any.
@@ -112,7 +112,7 @@ impl SnapshotFile {
     /// The directory does not exist, or is not writable.
     pub fn draft(&self, head: &SnapshotHeader) -> io::Result<SnapshotDraft> {
         let file = BufWriter::new(self.create_temp()?);
-        let writer = Writer::new(file, &self.key, self.node.clone(), head)?;
+        let writer = Writer::new(file, &self.checksum_key, self.node.clone(), head)?;
         Ok(SnapshotDraft {
             target: self.clone(),
             writer,
@@ -129,7 +129,7 @@ impl SnapshotFile {
     }
 
     /// Returns the existing files whose names begin with the name of this one, sorted.
-    pub(super) fn with_any_suffix(&self) -> Vec<Self> {
+    pub(super) fn related_files(&self) -> Vec<Self> {
         let start = self.path.file_name().unwrap_or_default().to_string_lossy();
         let directory = fs::read_dir(parent_dir(&self.path));
         let entries = directory.into_iter().flatten().flatten();
@@ -145,7 +145,7 @@ impl SnapshotFile {
         Ok(SignedFile {
             target: self.clone(),
             file: BufWriter::new(self.create_temp()?),
-            checksum: hmac::Context::with_key(&self.key),
+            checksum: hmac::Context::with_key(&self.checksum_key),
         })
     }
 
@@ -184,10 +184,10 @@ impl SnapshotFile {
             Err(error) => return Err(error.into()),
         };
         let metadata = file.metadata()?;
-        if !metadata.is_file() || metadata.len() > BYTES_MAX + (1 << 20) {
+        if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX + (1 << 20) {
             return Err(SnapshotError::Strange);
         }
-        format::verify_checksum(BufReader::new(&file), metadata.len(), &self.key)?;
+        format::verify_checksum(BufReader::new(&file), metadata.len(), &self.checksum_key)?;
         file.rewind()?;
         Ok(Some(file))
     }
@@ -199,7 +199,7 @@ impl SnapshotDraft {
     /// # Errors
     /// The write failed.
     pub fn add(&mut self, rows: Vec<DeltaRow>) -> io::Result<()> {
-        if self.writer.bytes >= BYTES_MAX {
+        if self.writer.bytes >= FILE_BYTES_MAX {
             self.is_full |= !rows.is_empty();
             return Ok(());
         }

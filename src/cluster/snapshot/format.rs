@@ -25,7 +25,7 @@ pub(super) const CHECKSUM_BYTES: usize = 32;
 /// The maximum size of the serialized limit overrides, the same as in gossip.
 const LIMITS_BYTES_MAX: usize = 32 << 10;
 /// The maximum number of rows per frame. A row takes up to 400 bytes, plus 100 if it starts a new group.
-const ROWS_MAX: usize = 128;
+const FRAME_ROWS_MAX: usize = 128;
 
 /// The header of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,14 +64,14 @@ impl<W: Write> Writer<W> {
         };
         writer.put(MAGIC)?;
         writer.put(&head.written_at.0.to_le_bytes())?;
-        writer.put_sized(head.limits.as_bytes())?;
+        writer.put_length_prefixed(head.limits.as_bytes())?;
         Ok(writer)
     }
 
     /// Adds rows, in any order.
     pub(super) fn add(&mut self, mut rows: Vec<DeltaRow>) -> io::Result<()> {
         sort_snapshot(&mut rows);
-        for chunk in rows.chunks(ROWS_MAX) {
+        for chunk in rows.chunks(FRAME_ROWS_MAX) {
             let numbered = (1..).zip(chunk).map(|(version, row)| DeltaRow {
                 version,
                 ..row.clone()
@@ -89,7 +89,7 @@ impl<W: Write> Writer<W> {
                 sent_at: self.written_at,
                 body: Body::Deltas(vec![delta]),
             });
-            self.put_sized(&frame)?;
+            self.put_length_prefixed(&frame)?;
         }
         Ok(())
     }
@@ -101,7 +101,7 @@ impl<W: Write> Writer<W> {
         Ok(self.out)
     }
 
-    fn put_sized(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn put_length_prefixed(&mut self, bytes: &[u8]) -> io::Result<()> {
         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
         self.put(&length.to_le_bytes())?;
         self.put(bytes)
@@ -160,7 +160,7 @@ impl<R: Read> Reader<R> {
         }
         let mut written_at = [0; 8];
         bytes.read_exact(&mut written_at)?;
-        let limits = read_sized(&mut bytes, LIMITS_BYTES_MAX)?;
+        let limits = read_length_prefixed(&mut bytes, LIMITS_BYTES_MAX)?;
         let limits = String::from_utf8(limits)
             .map_err(|_| SnapshotError::Malformed("limit overrides are not valid UTF-8"))?;
         let head = SnapshotHeader {
@@ -180,7 +180,7 @@ impl<R: Read> Reader<R> {
     /// # Errors
     /// The next bytes are not a valid frame of rows.
     pub fn next_rows(&mut self) -> Result<Option<Vec<DeltaRow>>, SnapshotError> {
-        let frame = read_sized(&mut self.input, FRAME_BYTES_MAX)?;
+        let frame = read_length_prefixed(&mut self.input, FRAME_BYTES_MAX)?;
         if frame.is_empty() {
             return Ok(None);
         }
@@ -194,7 +194,7 @@ impl<R: Read> Reader<R> {
 }
 
 /// Reads a length-prefixed byte string of at most `bytes_max` bytes.
-pub(super) fn read_sized(bytes: &mut impl Read, bytes_max: usize) -> Result<Vec<u8>, SnapshotError> {
+pub(super) fn read_length_prefixed(bytes: &mut impl Read, bytes_max: usize) -> Result<Vec<u8>, SnapshotError> {
     let mut length = [0; 4];
     bytes.read_exact(&mut length)?;
     let length = usize::try_from(u32::from_le_bytes(length)).unwrap_or(usize::MAX);
@@ -242,7 +242,7 @@ pub(super) mod tests {
         (0..count).map(row).collect()
     }
 
-    fn written(count: u64) -> Vec<u8> {
+    fn encoded_snapshot(count: u64) -> Vec<u8> {
         let head = SnapshotHeader {
             written_at: UnixMillis(7),
             limits: "[]".to_owned(),
@@ -265,7 +265,7 @@ pub(super) mod tests {
 
     #[test]
     fn the_largest_rows_read_back_as_they_were_written() {
-        let bytes = written(300);
+        let bytes = encoded_snapshot(300);
         verify_checksum(&bytes[..], bytes.len() as u64, &checksum_key(&[1; 16])).unwrap();
         let mut found = read(&bytes).unwrap();
         found.iter_mut().for_each(|row| row.version = 0);
@@ -278,7 +278,7 @@ pub(super) mod tests {
 
     #[test]
     fn no_changed_byte_and_no_other_cluster_passes_the_checksum_and_no_bytes_make_the_reader_panic() {
-        let bytes = written(2);
+        let bytes = encoded_snapshot(2);
         let checked =
             |bytes: &[u8], secret| verify_checksum(bytes, bytes.len() as u64, &checksum_key(&[secret; 16]));
         assert!(matches!(checked(&bytes, 2), Err(SnapshotError::Checksum)));

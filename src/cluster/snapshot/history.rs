@@ -11,7 +11,7 @@ use weir_core::UnixMillis;
 use weir_core::replica::ReplicaId;
 
 use super::{SnapshotError, SnapshotStore, format};
-use crate::history::{BYTES_MAX, History};
+use crate::history::{HISTORY_BYTES_MAX, History};
 
 const HISTORY_SUFFIX: &str = ".history";
 const MAGIC: &[u8; 15] = b"weir history 1\n";
@@ -58,7 +58,7 @@ fn read(mut file: File) -> Result<(UnixMillis, History), SnapshotError> {
     file.read_exact(&mut magic)?;
     file.read_exact(&mut snapshot_at)?;
     // The bound is higher than in gossip, because a stored history also lists the live nodes.
-    let history = serde_json::from_slice(&format::read_sized(&mut file, 8 * BYTES_MAX)?).ok();
+    let history = serde_json::from_slice(&format::read_length_prefixed(&mut file, 8 * HISTORY_BYTES_MAX)?).ok();
     let history = history
         .filter(|_| magic == *MAGIC)
         .ok_or(SnapshotError::Strange)?;

@@ -27,7 +27,7 @@ const WRITE_TIME_MAX: Duration = Duration::from_secs(60);
 pub(crate) struct SnapshotStore {
     pub(super) file: SnapshotFile,
     /// The versions of the client records on disk. Locked while those records are written.
-    pub(super) saved: Mutex<SavedVersions>,
+    pub(super) saved_versions: Mutex<SavedVersions>,
     state: Mutex<StoreState>,
 }
 
@@ -37,7 +37,7 @@ struct StoreState {
     writing_since: Option<UnixMillis>,
     write_error: Option<String>,
     /// Whether a quarantined file was restored, which means that an earlier process ran without it.
-    has_recovered: bool,
+    has_restored_quarantined: bool,
 }
 
 #[derive(Clone)]
@@ -45,14 +45,14 @@ struct UnreadableFile {
     path: PathBuf,
     error: String,
     /// Whether the file could not be renamed, so that a write would destroy it.
-    is_in_place: bool,
+    has_rename_failed: bool,
 }
 
 impl SnapshotStore {
     pub(crate) fn new(file: SnapshotFile) -> Self {
         Self {
             file,
-            saved: Mutex::default(),
+            saved_versions: Mutex::default(),
             state: Mutex::default(),
         }
     }
@@ -66,12 +66,12 @@ impl SnapshotStore {
             Ok(None) => {}
             Err(error) => self.quarantine(suffix, &error).ok()?,
         }
-        let earlier = file.with_suffix(UNREADABLE_SUFFIX).with_any_suffix();
+        let earlier = file.with_suffix(UNREADABLE_SUFFIX).related_files();
         earlier.iter().rev().find_map(|earlier| {
             let loaded = load(earlier).ok()??;
             fs::rename(earlier.path(), file.path()).ok()?;
             info!(path = %earlier.path().display(), "recovered a snapshot file that an earlier start could not load");
-            self.state().has_recovered = true;
+            self.state().has_restored_quarantined = true;
             Some(loaded)
         })
     }
@@ -79,7 +79,7 @@ impl SnapshotStore {
     /// Returns whether the files loaded so far are those that the previous process wrote.
     pub(super) fn is_intact(&self) -> bool {
         let state = self.state();
-        state.unreadable.is_empty() && !state.has_recovered
+        state.unreadable.is_empty() && !state.has_restored_quarantined
     }
 
     /// Renames the file with `suffix`, which failed to load with `error`. Blocks.
@@ -92,7 +92,7 @@ impl SnapshotStore {
         self.state().unreadable.push(UnreadableFile {
             path: path.to_owned(),
             error: error.to_string(),
-            is_in_place: renamed.is_err(),
+            has_rename_failed: renamed.is_err(),
         });
         renamed
     }
@@ -101,14 +101,14 @@ impl SnapshotStore {
     pub(super) fn check_writable(&self) -> io::Result<()> {
         let mut files = self.state().unreadable.clone();
         files.retain(|file| !matches!(file.path.try_exists(), Ok(false)));
-        let in_place = files.iter().find(|file| file.is_in_place);
+        let in_place = files.iter().find(|file| file.has_rename_failed);
         let error = in_place.map(|file| format!("{} can be neither loaded nor renamed", file.path.display()));
         self.state().unreadable = files;
         error.map_or(Ok(()), |error| Err(io::Error::other(error)))
     }
 
     /// Records that a snapshot write started at `now`.
-    pub(super) fn record_start(&self, now: UnixMillis) {
+    pub(super) fn record_write_start(&self, now: UnixMillis) {
         self.state().writing_since = Some(now);
     }
 
@@ -167,7 +167,7 @@ mod tests {
         })
     }
 
-    fn codes(store: &SnapshotStore, now: u64) -> Vec<&'static str> {
+    fn problem_codes(store: &SnapshotStore, now: u64) -> Vec<&'static str> {
         store
             .problems(UnixMillis(now))
             .iter()
@@ -182,18 +182,18 @@ mod tests {
         write(&store(&path, 1), 7).unwrap();
         let wrong = store(&path, 2);
         assert_eq!(
-            (load(&wrong), codes(&wrong, 0)),
+            (load(&wrong), problem_codes(&wrong, 0)),
             (None, vec!["snapshot-unreadable"])
         );
         write(&wrong, 8).unwrap();
         let right = store(&path, 1);
         assert_eq!(load(&right), Some(7));
         assert_eq!(load(&store(&path, 1)), Some(7));
-        let aside = right.file.with_suffix(UNREADABLE_SUFFIX).with_any_suffix();
+        let aside = right.file.with_suffix(UNREADABLE_SUFFIX).related_files();
         assert_eq!(aside.len(), 1, "the file of the wrong secret is kept too");
         fs::remove_file(aside[0].path()).unwrap();
         write(&right, 9).unwrap();
-        assert!(codes(&right, 0).is_empty());
+        assert!(problem_codes(&right, 0).is_empty());
     }
 
     #[test]
@@ -213,10 +213,10 @@ mod tests {
     #[test]
     fn a_write_that_hangs_is_reported_after_a_minute() {
         let store = store(Path::new("unused"), 1);
-        store.record_start(UnixMillis(0));
-        assert!(codes(&store, 60_000).is_empty());
-        assert_eq!(codes(&store, 60_001), ["snapshot-write-failed"]);
+        store.record_write_start(UnixMillis(0));
+        assert!(problem_codes(&store, 60_000).is_empty());
+        assert_eq!(problem_codes(&store, 60_001), ["snapshot-write-failed"]);
         store.record_result(None);
-        assert!(codes(&store, 60_001).is_empty());
+        assert!(problem_codes(&store, 60_001).is_empty());
     }
 }

@@ -18,7 +18,7 @@ use super::{PREVIOUS_SUFFIX, SnapshotError, SnapshotStore};
 use crate::ClusterHandle;
 
 /// The delay of a requested snapshot, so that a series of requests does not keep the disk busy.
-const REQUEST_DELAY: Duration = Duration::from_secs(1);
+const EARLY_WRITE_DELAY: Duration = Duration::from_secs(1);
 
 /// Writes the counts of one node to its snapshot file, one snapshot at a time.
 pub struct SnapshotWriter {
@@ -26,7 +26,7 @@ pub struct SnapshotWriter {
     cluster: Arc<ClusterHandle>,
     /// Whether the final snapshot has started. Locked during each write.
     is_finished: Mutex<bool>,
-    requested: Notify,
+    write_requested: Notify,
     counters: SnapshotCounters,
 }
 
@@ -42,12 +42,12 @@ impl SnapshotWriter {
     /// Creates a writer for the counts of `cluster`.
     #[must_use]
     pub fn new(file: SnapshotFile, cluster: Arc<ClusterHandle>) -> Self {
-        let loaded = cluster.store.clone().filter(|it| it.file.path() == file.path());
+        let loaded = cluster.snapshot_store.clone().filter(|it| it.file.path() == file.path());
         Self {
             store: loaded.unwrap_or_else(|| Arc::new(SnapshotStore::new(file))),
             cluster,
             is_finished: Mutex::new(false),
-            requested: Notify::new(),
+            write_requested: Notify::new(),
             counters: SnapshotCounters::default(),
         }
     }
@@ -55,9 +55,9 @@ impl SnapshotWriter {
     /// Writes a snapshot every `interval`. Never returns.
     pub async fn run(&self, interval: Duration, clock: impl Fn() -> UnixMillis) {
         loop {
-            let requested = tokio::time::timeout(interval, self.requested.notified());
+            let requested = tokio::time::timeout(interval, self.write_requested.notified());
             if requested.await.is_ok() {
-                tokio::time::sleep(REQUEST_DELAY).await;
+                tokio::time::sleep(EARLY_WRITE_DELAY).await;
             }
             self.write(clock()).await;
         }
@@ -65,7 +65,7 @@ impl SnapshotWriter {
 
     /// Makes [`SnapshotWriter::run`] write the next snapshot early.
     pub fn write_soon(&self) {
-        self.requested.notify_one();
+        self.write_requested.notify_one();
     }
 
     /// Writes a snapshot now. A failure is logged, counted and reported as a problem.
@@ -86,7 +86,7 @@ impl SnapshotWriter {
             return Err(SnapshotError::Stopped("this node is shutting down".to_owned()));
         }
         *is_finished = is_last;
-        self.store.record_start(now);
+        self.store.record_write_start(now);
         let outcome = self.try_write(now, is_last).await;
         self.store
             .record_result(outcome.as_ref().err().map(ToString::to_string));
@@ -129,8 +129,8 @@ impl SnapshotWriter {
         }
         let (store, limiter) = (Arc::clone(&self.store), Arc::clone(&self.cluster.limiter.0));
         run_blocking(move || {
-            drafts.ended.map(SnapshotDraft::commit).transpose()?;
-            let written = drafts.all.commit()?;
+            drafts.ended_windows.map(SnapshotDraft::commit).transpose()?;
+            let written = drafts.all_windows.commit()?;
             store.write_clients(&limiter)?;
             if written.is_full {
                 let problem = "the snapshot reached its maximum size, so some counters were omitted";
@@ -155,10 +155,10 @@ impl SnapshotWriter {
 
 /// The files of counts that are being written.
 struct Drafts {
-    all: SnapshotDraft,
+    all_windows: SnapshotDraft,
     /// The copy of ended windows, created for the first row of such a window.
-    ended: Option<SnapshotDraft>,
-    ended_file: SnapshotFile,
+    ended_windows: Option<SnapshotDraft>,
+    ended_windows_file: SnapshotFile,
     now: UnixMillis,
 }
 
@@ -166,9 +166,9 @@ impl Drafts {
     fn new(store: &SnapshotStore, head: &SnapshotHeader) -> io::Result<Self> {
         store.check_writable()?;
         Ok(Self {
-            all: store.file.draft(head)?,
-            ended: None,
-            ended_file: store.file.with_suffix(PREVIOUS_SUFFIX),
+            all_windows: store.file.draft(head)?,
+            ended_windows: None,
+            ended_windows_file: store.file.with_suffix(PREVIOUS_SUFFIX),
             now: head.written_at,
         })
     }
@@ -182,12 +182,12 @@ impl Drafts {
                 written_at: self.now,
                 limits: String::new(),
             };
-            match &mut self.ended {
+            match &mut self.ended_windows {
                 Some(draft) => draft.add(ended)?,
-                none => none.insert(self.ended_file.draft(&head)?).add(ended)?,
+                none => none.insert(self.ended_windows_file.draft(&head)?).add(ended)?,
             }
         }
-        self.all.add(rows)
+        self.all_windows.add(rows)
     }
 }
 

@@ -160,7 +160,7 @@ struct PartialMessage {
     message_id: u32,
     started_at: Duration,
     parts: Vec<Option<Box<[u8]>>>,
-    missing: usize,
+    missing_fragments: usize,
     payload_bytes: usize,
 }
 
@@ -181,7 +181,7 @@ impl Reassembly {
         let known = |partial: &PartialMessage| partial.from == from && partial.message_id == fragment.message;
         let index = match self.partials.iter().position(known) {
             Some(index) => index,
-            None => self.begin(from, fragment, now),
+            None => self.start_message(from, fragment, now),
         };
         let partial = self.partials.get_mut(index)?;
         let added = partial.add(fragment)?;
@@ -190,7 +190,7 @@ impl Reassembly {
             self.remove(index);
             return None;
         }
-        if partial.missing == 0 {
+        if partial.missing_fragments == 0 {
             return Some(self.remove(index).concat());
         }
         while self.bytes > Self::BYTES_MAX {
@@ -205,7 +205,7 @@ impl Reassembly {
         self.expired
     }
 
-    fn begin(&mut self, from: SocketAddr, fragment: Fragment<'_>, now: Duration) -> usize {
+    fn start_message(&mut self, from: SocketAddr, fragment: Fragment<'_>, now: Duration) -> usize {
         let of_peer = |partial: &PartialMessage| partial.from == from;
         if self.partials.iter().filter(|partial| of_peer(partial)).count() >= Self::MESSAGES_PER_PEER_MAX {
             self.remove_oldest(of_peer);
@@ -248,7 +248,7 @@ impl PartialMessage {
             message_id: fragment.message,
             started_at: now,
             parts: vec![None; count],
-            missing: count,
+            missing_fragments: count,
             payload_bytes: 0,
         }
     }
@@ -263,7 +263,7 @@ impl PartialMessage {
             return None;
         }
         *part = Some(fragment.payload.into());
-        self.missing -= 1;
+        self.missing_fragments -= 1;
         self.payload_bytes += fragment.payload.len();
         Some(fragment.payload.len())
     }

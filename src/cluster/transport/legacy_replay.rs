@@ -18,17 +18,17 @@ const HANDSHAKE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Filters replays among the datagrams that have no sequence number.
 #[derive(Debug)]
-pub(crate) struct LegacyGuard {
+pub(crate) struct LegacyReplayGuard {
     /// The node ID and generation of this replica, in chitchat's encoding.
     local_id: Box<[u8]>,
     /// Whether any live member sends datagrams without sequence numbers.
     pub(crate) has_legacy_peers: bool,
-    handshake_at: Option<Duration>,
+    last_handshake_at: Option<Duration>,
     /// Separate from the reassembly of sequenced datagrams, so that a replayed fragment cannot be added to their messages.
     pub(crate) reassembly: Reassembly,
 }
 
-impl LegacyGuard {
+impl LegacyReplayGuard {
     pub(crate) fn new(me: &ReplicaId) -> Self {
         let node = me.node.as_str().as_bytes();
         let length = u16::try_from(node.len()).unwrap_or(u16::MAX).to_le_bytes();
@@ -36,7 +36,7 @@ impl LegacyGuard {
         Self {
             local_id: [&length[..], node, &generation].concat().into(),
             has_legacy_peers: false,
-            handshake_at: None,
+            last_handshake_at: None,
             reassembly: Reassembly::default(),
         }
     }
@@ -55,10 +55,10 @@ impl LegacyGuard {
     /// Returns whether the rate limit allows a handshake at `now`, and records the handshake if so.
     pub(crate) fn allow_handshake(&mut self, now: Duration) -> bool {
         let is_due = self
-            .handshake_at
+            .last_handshake_at
             .is_none_or(|last| now.saturating_sub(last) >= HANDSHAKE_INTERVAL);
         if is_due {
-            self.handshake_at = Some(now);
+            self.last_handshake_at = Some(now);
         }
         is_due
     }

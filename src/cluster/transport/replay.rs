@@ -3,7 +3,7 @@
 //! Pure. An attacker can resend a recorded datagram after a restart of its receiver, which has lost its replay window, or of
 //! its sender, whose state has changed since. A receiver therefore challenges each new sender incarnation with a random nonce.
 //! Only a running node can respond, and the response states which of its sequence numbers are recent. The receiver accepts each
-//! of those once (as in RFC 4303, section 3.4.3). A response is valid for [`PROOF_AGE_MAX`], and is renewed before it expires.
+//! of those once (as in RFC 4303, section 3.4.3). A response is valid for [`VERIFICATION_TTL`], and is renewed before it expires.
 //! Without a valid response, datagrams are buffered until one arrives.
 //!
 //! The state of a sender can be dropped at any time, which only causes a new challenge. No datagram triggers more than one
@@ -19,18 +19,18 @@ use crate::crypto::nonce::{DatagramId, IncarnationId};
 
 /// Sequence numbers younger than this count as recent, and those older than twice this never do. It exceeds any round trip,
 /// because a buffered datagram waits for one.
-pub(crate) const RECENT_AGE: Duration = Duration::from_secs(1);
+pub(crate) const RECENT_SEQUENCE_AGE: Duration = Duration::from_secs(1);
 /// How long a challenge response is valid. A replay of a datagram for another node can be accepted up to this age.
-pub(crate) const PROOF_AGE_MAX: Duration = Duration::from_secs(20);
+pub(crate) const VERIFICATION_TTL: Duration = Duration::from_secs(20);
 /// The age of a response at which a new challenge is sent. With 100 peers that is ten challenges per second, and such peers
 /// exchange datagrams every few seconds.
-const PROOF_RENEW_AGE: Duration = Duration::from_secs(10);
+const REVERIFY_AFTER: Duration = Duration::from_secs(10);
 /// The maximum number of tracked sender incarnations, which is more than chitchat supports. Each takes 1 kB.
-const SENDERS_MAX: usize = 2_048;
+const TRACKED_SENDERS_MAX: usize = 2_048;
 /// How long the state of a sender is retained after its last response.
 const SENDER_RETENTION: Duration = Duration::from_secs(600);
 /// The bounds on datagrams that wait for a challenge response. They fit one round trip of traffic from all peers to a new node.
-const PENDING_MAX: usize = 512;
+const PENDING_DATAGRAMS_MAX: usize = 512;
 const PENDING_BYTES_MAX: usize = 1 << 20;
 const PENDING_AGE_MAX: Duration = Duration::from_secs(2);
 /// The maximum number of outstanding challenges: one for each peer of the largest cluster.
@@ -38,7 +38,7 @@ const CHALLENGES_MAX: usize = 1_024;
 const CHALLENGE_AGE_MAX: Duration = Duration::from_secs(5);
 /// The minimum time before a challenge, which may have been lost, is resent. Another datagram from the sender triggers the
 /// resend.
-const CHALLENGE_INTERVAL: Duration = Duration::from_millis(50);
+const CHALLENGE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A challenge-response message by which two incarnations prove to each other that they are running. A zero field is absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(crate) struct ReplayHandshake {
     /// The nonce of the challenge that this message responds to.
     response: u64,
     /// In a response: the sender's sequence numbers up to this one may be old.
-    recent_after: u64,
+    sequence_floor: u64,
     /// A nonce that the receiver must return in its response.
     challenge: u64,
 }
@@ -58,7 +58,7 @@ impl ReplayHandshake {
 
     pub(crate) fn to_plaintext(self) -> [u8; Self::BYTES] {
         let mut plaintext = [Self::CHANNEL; Self::BYTES];
-        let fields = [self.response, self.recent_after, self.challenge];
+        let fields = [self.response, self.sequence_floor, self.challenge];
         for (chunk, field) in plaintext[1..].chunks_exact_mut(8).zip(fields) {
             chunk.copy_from_slice(&field.to_be_bytes());
         }
@@ -75,7 +75,7 @@ impl ReplayHandshake {
         let (challenge, _) = fields.split_first_chunk()?;
         Some(Self {
             response: u64::from_be_bytes(*response),
-            recent_after: u64::from_be_bytes(*recent_after),
+            sequence_floor: u64::from_be_bytes(*recent_after),
             challenge: u64::from_be_bytes(*challenge),
         })
     }
@@ -102,7 +102,7 @@ impl ReplayDecision {
 /// A decrypted datagram that is buffered until its sender responds to a challenge.
 #[derive(Debug)]
 pub(crate) struct PendingDatagram {
-    stamp: DatagramId,
+    id: DatagramId,
     pub(crate) from: SocketAddr,
     pub(crate) plaintext: Box<[u8]>,
     received_at: Duration,
@@ -130,13 +130,13 @@ struct Challenge {
 #[derive(Debug)]
 pub(crate) struct ReplayGuard {
     me: IncarnationId,
-    sent: DelayedSequence,
+    sent_sequence: DelayedSequence,
     senders: HashMap<IncarnationId, ReplayWindow>,
     // This queue and the following ones are ordered oldest first.
     challenges: VecDeque<Challenge>,
-    pending: VecDeque<PendingDatagram>,
+    pending_datagrams: VecDeque<PendingDatagram>,
     pending_bytes: usize,
-    verified: VecDeque<PendingDatagram>,
+    verified_datagrams: VecDeque<PendingDatagram>,
     rejected: RejectCounts,
 }
 
@@ -144,12 +144,12 @@ impl ReplayGuard {
     pub(crate) fn new(me: IncarnationId) -> Self {
         Self {
             me,
-            sent: DelayedSequence::default(),
+            sent_sequence: DelayedSequence::default(),
             senders: HashMap::new(),
             challenges: VecDeque::new(),
-            pending: VecDeque::new(),
+            pending_datagrams: VecDeque::new(),
             pending_bytes: 0,
-            verified: VecDeque::new(),
+            verified_datagrams: VecDeque::new(),
             rejected: RejectCounts::default(),
         }
     }
@@ -157,9 +157,9 @@ impl ReplayGuard {
     /// Records that `sent` is this node's newest sequence number at `now`. Call it frequently, because responses report an
     /// earlier value. Returns the numbers of datagrams rejected since the last call.
     pub(crate) fn tick(&mut self, sent: u64, now: Duration) -> RejectCounts {
-        self.sent.update(sent, now);
+        self.sent_sequence.update(sent, now);
         let is_old = |held: &PendingDatagram| now.saturating_sub(held.received_at) > PENDING_AGE_MAX;
-        while self.pending.front().is_some_and(is_old) {
+        while self.pending_datagrams.front().is_some_and(is_old) {
             self.drop_oldest();
         }
         std::mem::take(&mut self.rejected)
@@ -167,7 +167,7 @@ impl ReplayGuard {
 
     /// Returns the next buffered datagram whose sender has been verified.
     pub(crate) fn next_verified(&mut self) -> Option<PendingDatagram> {
-        self.verified.pop_front()
+        self.verified_datagrams.pop_front()
     }
 
     /// Checks whether a decrypted datagram is a replay.
@@ -187,8 +187,8 @@ impl ReplayGuard {
             return ReplayDecision::skip(self.handle_handshake(stamp.incarnation, from, handshake, now, rng));
         }
         let window = self.senders.get_mut(&stamp.incarnation);
-        let proof_age = window.as_ref().map_or(Duration::MAX, |it| it.proof_age(now));
-        let is_accepted = if let Some(window) = window.filter(|_| proof_age <= PROOF_AGE_MAX) {
+        let proof_age = window.as_ref().map_or(Duration::MAX, |it| it.verification_age(now));
+        let is_accepted = if let Some(window) = window.filter(|_| proof_age <= VERIFICATION_TTL) {
             if !window.accept(stamp.sequence) {
                 self.rejected.replayed += 1;
                 return ReplayDecision::skip(None);
@@ -200,11 +200,11 @@ impl ReplayGuard {
         };
         // To prevent amplification, a datagram shorter than a handshake triggers none. Every real peer soon sends a longer
         // one.
-        let may_challenge = proof_age >= PROOF_RENEW_AGE && plaintext.len() >= ReplayHandshake::BYTES;
+        let may_challenge = proof_age >= REVERIFY_AFTER && plaintext.len() >= ReplayHandshake::BYTES;
         let challenge = may_challenge.then(|| self.challenge(stamp.incarnation, from, now, rng));
         let reply = challenge.flatten().map(|challenge| ReplayHandshake {
             response: 0,
-            recent_after: 0,
+            sequence_floor: 0,
             challenge,
         });
         ReplayDecision { is_accepted, reply }
@@ -212,19 +212,19 @@ impl ReplayGuard {
 
     fn add_pending(&mut self, stamp: DatagramId, from: SocketAddr, plaintext: &[u8], now: Duration) {
         self.pending_bytes += plaintext.len();
-        self.pending.push_back(PendingDatagram {
-            stamp,
+        self.pending_datagrams.push_back(PendingDatagram {
+            id: stamp,
             from,
             plaintext: plaintext.into(),
             received_at: now,
         });
-        while self.pending.len() > PENDING_MAX || self.pending_bytes > PENDING_BYTES_MAX {
+        while self.pending_datagrams.len() > PENDING_DATAGRAMS_MAX || self.pending_bytes > PENDING_BYTES_MAX {
             self.drop_oldest();
         }
     }
 
     fn drop_oldest(&mut self) {
-        if let Some(held) = self.pending.pop_front() {
+        if let Some(held) = self.pending_datagrams.pop_front() {
             self.pending_bytes -= held.plaintext.len();
             self.rejected.unverified += 1;
         }
@@ -242,7 +242,7 @@ impl ReplayGuard {
             .retain(|sent| now.saturating_sub(sent.first_sent_at) <= CHALLENGE_AGE_MAX);
         let same = |sent: &&mut Challenge| sent.incarnation == incarnation && sent.from == from;
         if let Some(sent) = self.challenges.iter_mut().find(same) {
-            let is_due = now.saturating_sub(sent.last_sent_at) >= CHALLENGE_INTERVAL;
+            let is_due = now.saturating_sub(sent.last_sent_at) >= CHALLENGE_RETRY_INTERVAL;
             return is_due.then(|| {
                 sent.last_sent_at = now;
                 sent.nonce
@@ -277,22 +277,22 @@ impl ReplayGuard {
             is_young && sent.incarnation == incarnation && sent.nonce == handshake.response
         };
         if self.challenges.iter().any(answered) {
-            self.mark_verified(incarnation, handshake.recent_after, now);
+            self.mark_verified(incarnation, handshake.sequence_floor, now);
         }
         if handshake.challenge == 0 {
             return None;
         }
         let window = self.senders.get(&incarnation);
-        let is_known = window.is_some_and(|window| window.proof_age(now) < PROOF_RENEW_AGE);
+        let is_known = window.is_some_and(|window| window.verification_age(now) < REVERIFY_AFTER);
         let challenge = (!is_known).then(|| self.challenge(incarnation, from, now, rng));
         Some(ReplayHandshake {
             response: handshake.challenge,
-            recent_after: self.sent.delayed,
+            sequence_floor: self.sent_sequence.delayed_value,
             challenge: challenge.flatten().unwrap_or(0),
         })
     }
 
-    /// Marks `incarnation` as verified, so that each of its sequence numbers above `recent_after` is accepted once.
+    /// Marks `incarnation` as verified, so that each of its sequence numbers above `sequence_floor` is accepted once.
     fn mark_verified(&mut self, incarnation: IncarnationId, recent_after: u64, now: Duration) {
         self.challenges.retain(|sent| sent.incarnation != incarnation);
         if !self.senders.contains_key(&incarnation) {
@@ -300,14 +300,14 @@ impl ReplayGuard {
         }
         let window = self.senders.entry(incarnation).or_default();
         window.renew(recent_after, now);
-        for held in std::mem::take(&mut self.pending) {
-            if held.stamp.incarnation != incarnation {
-                self.pending.push_back(held);
+        for held in std::mem::take(&mut self.pending_datagrams) {
+            if held.id.incarnation != incarnation {
+                self.pending_datagrams.push_back(held);
                 continue;
             }
             self.pending_bytes -= held.plaintext.len();
-            if window.accept(held.stamp.sequence) {
-                self.verified.push_back(held);
+            if window.accept(held.id.sequence) {
+                self.verified_datagrams.push_back(held);
             } else {
                 self.rejected.replayed += 1;
             }
@@ -316,8 +316,8 @@ impl ReplayGuard {
 
     fn evict_senders(&mut self, now: Duration) {
         self.senders
-            .retain(|_, window| window.proof_age(now) <= SENDER_RETENTION);
-        if self.senders.len() >= SENDERS_MAX {
+            .retain(|_, window| window.verification_age(now) <= SENDER_RETENTION);
+        if self.senders.len() >= TRACKED_SENDERS_MAX {
             let oldest = self.senders.iter().min_by_key(|(_, window)| window.verified_at);
             if let Some(oldest) = oldest.map(|(incarnation, _)| *incarnation) {
                 self.senders.remove(&oldest);
@@ -329,9 +329,9 @@ impl ReplayGuard {
 /// The sliding window of the sequence numbers accepted from one incarnation.
 #[derive(Debug, Default)]
 struct ReplayWindow {
-    newest: u64,
+    newest_sequence: u64,
     /// Sequence numbers up to this one may be old, and are rejected.
-    recent_after: u64,
+    sequence_floor: u64,
     /// One bit for each accepted sequence number, in a ring buffer.
     seen: Box<SeenBitmap>,
     /// The time of the sender's last challenge response.
@@ -341,24 +341,24 @@ struct ReplayWindow {
 impl ReplayWindow {
     fn renew(&mut self, recent_after: u64, now: Duration) {
         self.advance(recent_after);
-        self.recent_after = self.recent_after.max(recent_after);
+        self.sequence_floor = self.sequence_floor.max(recent_after);
         self.verified_at = now;
     }
 
-    fn proof_age(&self, now: Duration) -> Duration {
+    fn verification_age(&self, now: Duration) -> Duration {
         now.saturating_sub(self.verified_at)
     }
 
     /// Accepts `number` and returns true, unless it is a duplicate or may be old.
     fn accept(&mut self, number: u64) -> bool {
         self.advance(number);
-        number > self.recent_after && self.seen.insert(number, self.newest)
+        number > self.sequence_floor && self.seen.insert(number, self.newest_sequence)
     }
 
     fn advance(&mut self, number: u64) {
-        if number > self.newest {
-            self.seen.clear_between(self.newest, number);
-            self.newest = number;
+        if number > self.newest_sequence {
+            self.seen.clear_between(self.newest_sequence, number);
+            self.newest_sequence = number;
         }
     }
 }
@@ -404,9 +404,9 @@ impl SeenBitmap {
 /// Tracks the value that an increasing sequence number had a short time ago.
 #[derive(Debug, Default)]
 struct DelayedSequence {
-    /// The value from at least [`RECENT_AGE`] ago, and at most twice that, given frequent updates. After a process pause it can
+    /// The value from at least [`RECENT_SEQUENCE_AGE`] ago, and at most twice that, given frequent updates. After a process pause it can
     /// be older, which is safe because the process still has the state that it sent before.
-    delayed: u64,
+    delayed_value: u64,
     sample: u64,
     sampled_at: Duration,
 }
@@ -414,8 +414,8 @@ struct DelayedSequence {
 impl DelayedSequence {
     /// Records that the sequence number is `number` at `now`.
     fn update(&mut self, number: u64, now: Duration) {
-        if now.saturating_sub(self.sampled_at) >= RECENT_AGE {
-            self.delayed = self.sample;
+        if now.saturating_sub(self.sampled_at) >= RECENT_SEQUENCE_AGE {
+            self.delayed_value = self.sample;
             self.sample = number;
             self.sampled_at = now;
         }

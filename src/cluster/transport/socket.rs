@@ -18,7 +18,7 @@ use weir_core::replica::ReplicaId;
 use weir_telemetry::log::{debug, info, warn};
 
 use super::fragment::{self, Content, Reassembly};
-use super::legacy_replay::LegacyGuard;
+use super::legacy_replay::LegacyReplayGuard;
 use super::replay::{ReplayGuard, ReplayHandshake};
 use super::stats::TransportCounters;
 use crate::crypto::nonce::{IncarnationId, Sequencer};
@@ -146,11 +146,11 @@ impl Transport {
     fn send_handshake(&self, to: SocketAddr, handshake: ReplayHandshake) {
         let mut datagram = Vec::new();
         self.encrypt(&[&handshake.to_plaintext()], &mut datagram);
-        self.count_sent(to, self.socket.get_ref().send_to(&datagram, self.target(to)));
+        self.count_sent(to, self.socket.get_ref().send_to(&datagram, self.mapped_address(to)));
     }
 
     async fn send(&self, to: SocketAddr, datagram: &[u8]) {
-        let target = self.target(to);
+        let target = self.mapped_address(to);
         for _ in 0..=SEND_RETRIES_MAX {
             let sent = self.socket.get_ref().send_to(datagram, target);
             if !matches!(&sent, Err(error) if error.kind() == io::ErrorKind::WouldBlock) {
@@ -174,7 +174,7 @@ impl Transport {
         }
     }
 
-    fn target(&self, to: SocketAddr) -> SocketAddr {
+    fn mapped_address(&self, to: SocketAddr) -> SocketAddr {
         match to.ip() {
             IpAddr::V4(ip) if self.is_ipv6 => (ip.to_ipv6_mapped(), to.port()).into(),
             _ => to,
@@ -256,8 +256,8 @@ pub(crate) struct Receiver {
     transport: Arc<Transport>,
     datagram: Box<[u8]>,
     reassembly: Reassembly,
-    guard: ReplayGuard,
-    legacy_guard: LegacyGuard,
+    replay_guard: ReplayGuard,
+    legacy_guard: LegacyReplayGuard,
     rng: StdRng,
 }
 
@@ -265,11 +265,11 @@ impl Receiver {
     /// Creates the receiver of the replica `me`.
     pub(crate) fn new(transport: Arc<Transport>, me: &ReplicaId) -> Self {
         Self {
-            guard: ReplayGuard::new(transport.sequence.incarnation()),
+            replay_guard: ReplayGuard::new(transport.sequence.incarnation()),
             transport,
             datagram: vec![0; RECEIVE_BYTES_MAX].into(),
             reassembly: Reassembly::default(),
-            legacy_guard: LegacyGuard::new(me),
+            legacy_guard: LegacyReplayGuard::new(me),
             rng: StdRng::from_os_rng(),
         }
     }
@@ -290,10 +290,10 @@ impl Receiver {
     /// Returns the next datagram, or `None` if none is waiting.
     pub(crate) fn receive(&mut self, now: Duration) -> Option<Received<'_>> {
         let counters = &self.transport.counters;
-        let rejected = self.guard.tick(self.transport.sequence.last(), now);
+        let rejected = self.replay_guard.tick(self.transport.sequence.last_sequence(), now);
         counters.replayed.add(rejected.replayed);
         counters.unverified.add(rejected.unverified);
-        if let Some(pending) = self.guard.next_verified() {
+        if let Some(pending) = self.replay_guard.next_verified() {
             let plaintext = self.datagram.get_mut(..pending.plaintext.len())?;
             plaintext.copy_from_slice(&pending.plaintext);
             let received = decode(plaintext, pending.from, &mut self.reassembly, counters, now);
@@ -332,7 +332,7 @@ impl Receiver {
                 decode(plaintext, from, &mut self.reassembly, counters, now)
             });
         };
-        let decision = self.guard.check(stamp, from, plaintext, now, &mut self.rng);
+        let decision = self.replay_guard.check(stamp, from, plaintext, now, &mut self.rng);
         if let Some(handshake) = decision.reply {
             self.transport.send_handshake(from, handshake);
         }
@@ -373,7 +373,7 @@ fn decode<'a>(
 fn decode_legacy<'a>(
     plaintext: &'a [u8],
     from: SocketAddr,
-    guard: &mut LegacyGuard,
+    guard: &mut LegacyReplayGuard,
     counters: &TransportCounters,
     now: Duration,
 ) -> Received<'a> {
@@ -381,7 +381,7 @@ fn decode_legacy<'a>(
     let is_unverified = match &received {
         Received::Frame(_) => !guard.has_legacy_peers,
         Received::Message(_, message) if guard.has_local_id(message) => false,
-        Received::Message(_, message) if !LegacyGuard::may_have_changes(message) => return Received::Nothing,
+        Received::Message(_, message) if !LegacyReplayGuard::may_have_changes(message) => return Received::Nothing,
         Received::Message(..) => true,
         Received::Unverified(_) | Received::Nothing => false,
     };

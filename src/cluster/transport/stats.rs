@@ -6,9 +6,9 @@ use crate::crypto::seal::DecryptError;
 
 /// A monotonic counter. Its ordering is relaxed, because each counter is read independently, for display.
 #[derive(Debug, Default)]
-pub(crate) struct Total(AtomicU64);
+pub(crate) struct AtomicCounter(AtomicU64);
 
-impl Total {
+impl AtomicCounter {
     pub(crate) fn add(&self, amount: u64) {
         self.0.fetch_add(amount, Ordering::Relaxed);
     }
@@ -21,25 +21,25 @@ impl Total {
 /// The live counters of one transport.
 #[derive(Debug, Default)]
 pub(crate) struct TransportCounters {
-    pub(crate) datagrams_received: Total,
-    pub(crate) bytes_received: Total,
-    pub(crate) datagrams_sent: Total,
-    pub(crate) bytes_sent: Total,
-    pub(crate) receive_errors: Total,
-    pub(crate) send_errors: Total,
-    pub(crate) send_blocked: Total,
-    pub(crate) too_long: Total,
-    pub(crate) malformed: Total,
-    pub(crate) queue_full: Total,
-    pub(crate) incomplete: Total,
-    pub(crate) replayed: Total,
-    pub(crate) unverified: Total,
-    too_short: Total,
-    unknown_version: Total,
-    protection_mismatch: Total,
-    unknown_key: Total,
-    bad_tag: Total,
-    wrong_cluster: Total,
+    pub(crate) datagrams_received: AtomicCounter,
+    pub(crate) bytes_received: AtomicCounter,
+    pub(crate) datagrams_sent: AtomicCounter,
+    pub(crate) bytes_sent: AtomicCounter,
+    pub(crate) receive_errors: AtomicCounter,
+    pub(crate) send_errors: AtomicCounter,
+    pub(crate) send_blocked: AtomicCounter,
+    pub(crate) too_long: AtomicCounter,
+    pub(crate) malformed: AtomicCounter,
+    pub(crate) queue_full: AtomicCounter,
+    pub(crate) incomplete: AtomicCounter,
+    pub(crate) replayed: AtomicCounter,
+    pub(crate) unverified: AtomicCounter,
+    too_short: AtomicCounter,
+    unknown_version: AtomicCounter,
+    protection_mismatch: AtomicCounter,
+    unknown_key: AtomicCounter,
+    bad_tag: AtomicCounter,
+    wrong_cluster: AtomicCounter,
 }
 
 impl TransportCounters {

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory, Error, Parser};
 use weir_cli::args as current;
 
-use super::unsupported;
+use super::unsupported_error;
 use crate::cli::args::{
     CheckArgs, CompletionsArgs, ConvertArgs, KeygenArgs, LimitsArgs, ManArgs, ModeArgs, RosterArgs, RunArgs,
     SchemaArgs, StatusArgs,

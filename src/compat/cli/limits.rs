@@ -6,7 +6,7 @@ use clap::Error;
 use weir_cli::args as current;
 use weir_core::WindowLimit;
 
-use super::unsupported;
+use super::unsupported_error;
 use crate::cli::args::AdminNode;
 use crate::compat::Convert;
 

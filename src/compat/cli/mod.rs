@@ -60,7 +60,7 @@ pub(crate) mod limits;
 pub(crate) mod run;
 
 /// Returns the error for a command or flag that the released types cannot hold.
-fn unsupported(name: &str) -> clap::Error {
+fn unsupported_error(name: &str) -> clap::Error {
     let message =
         format!("`{name}` is not available through `weir::cli::args`; call `weir::cli::main` instead\n");
     clap::Error::raw(clap::error::ErrorKind::UnknownArgument, message)

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use clap::Error;
 use weir_cli::args as current;
 
-use super::unsupported;
+use super::unsupported_error;
 use crate::compat::Convert as _;
 use crate::config::{Config, ConfigError, ConfigErrors, Layer};
 use crate::kong::Summary;
@@ -86,7 +86,7 @@ impl RunArgs {
         let released: Self = args.convert();
         let kept = released.current().given_flags();
         match given.into_iter().find(|flag| !kept.contains(flag)) {
-            Some(flag) => Err(unsupported(flag)),
+            Some(flag) => Err(unsupported_error(flag)),
             None => Ok(released),
         }
     }

@@ -159,16 +159,16 @@ impl ErrorCollector {
     pub fn error(&self, at: &Location, problem: impl Into<String>, remedy: impl Into<String>) {
         let error = ConfigError {
             origin: at.origin.clone(),
-            key: at.key.to_string(),
+            key: at.path.to_string(),
             problem: problem.into(),
             remedy: remedy.into(),
         };
-        self.errors.borrow_mut().push((error, at.key.clone()));
+        self.errors.borrow_mut().push((error, at.path.clone()));
     }
 
     /// Adds the errors that arose before parsing. One that has a key explains why that value is invalid, and replaces the
     /// parser's errors about it. Each of the `warnings` about an invalid value is added as a hint.
-    pub(crate) fn add_causes(&self, causes: Vec<ConfigError>, warnings: Vec<ConfigError>) {
+    pub(crate) fn add_load_errors(&self, causes: Vec<ConfigError>, warnings: Vec<ConfigError>) {
         let mut errors = self.errors.borrow_mut();
         let with_key = |error: &&ConfigError| !error.key.is_empty();
         let keyed = causes.iter().filter(with_key);
@@ -205,7 +205,7 @@ pub struct Location {
     /// The source of the value.
     pub origin: Origin,
     /// The key path of the value.
-    pub key: KeyPath,
+    pub path: KeyPath,
 }
 
 impl Location {
@@ -213,13 +213,13 @@ impl Location {
     pub fn child(&self, key: &str) -> Self {
         Self {
             origin: self.origin.clone(),
-            key: self.key.child(key),
+            path: self.path.child(key),
         }
     }
 }
 
 /// Returns the entry of the lowercase `names` that `text` most likely misspells.
-pub fn nearest<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn closest_name<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let text = text.to_lowercase();
     let distance = |name: &str| strsim::damerau_levenshtein(&text, name);
     let (edits, name) = names
@@ -231,7 +231,7 @@ pub fn nearest<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> Opti
     (edits * 3 <= name.len().max(3)).then_some(name)
 }
 
-/// Returns a "did you mean" remedy with the [`nearest`] name, or an empty string if none is close.
+/// Returns a "did you mean" remedy with the [`closest_name`] name, or an empty string if none is close.
 pub fn did_you_mean<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
-    nearest(text, names).map_or_else(String::new, |name| format!("did you mean `{name}`?"))
+    closest_name(text, names).map_or_else(String::new, |name| format!("did you mean `{name}`?"))
 }

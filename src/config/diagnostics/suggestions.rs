@@ -1,7 +1,7 @@
 //! Remedies for the terms of other gateways.
 
 /// Keys of Weir, each with the names that other products use.
-const SYNONYMS: [(&str, &[&str]); 11] = [
+const KEY_SYNONYMS: [(&str, &[&str]); 11] = [
     (
         "windows",
         &["limit", "limits", "rate_limit", "requests", "quota", "period"],
@@ -20,13 +20,13 @@ const SYNONYMS: [(&str, &[&str]); 11] = [
 
 /// Returns the key among `known` that means the same as `unknown`.
 pub(crate) fn synonym(unknown: &str, known: &[&str]) -> Option<&'static str> {
-    let mut synonyms = SYNONYMS.iter();
+    let mut synonyms = KEY_SYNONYMS.iter();
     let found = synonyms.find(|(key, others)| known.contains(key) && others.contains(&unknown));
     found.map(|(key, _)| *key)
 }
 
 /// Returns the remedy for an `algorithm` that Weir configures with other keys or names.
-pub(crate) fn algorithm(text: &str) -> &'static str {
+pub(crate) fn algorithm_hint(text: &str) -> &'static str {
     let text = text.to_ascii_lowercase();
     let mentions = |words: &[&str]| words.iter().any(|word| text.contains(word));
     if mentions(&["leaky"]) {

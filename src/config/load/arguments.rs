@@ -61,7 +61,7 @@ impl Argument {
             variable,
             value_name: key.flag.map_or("", |flag| flag.value_name),
             help: help(key),
-            values: match key.values {
+            values: match key.value_type {
                 ValueType::Boolean => ArgumentValues::Switch,
                 ValueType::List(_) | ValueType::ObjectList(_) => ArgumentValues::Many,
                 _ => ArgumentValues::One,
@@ -85,7 +85,7 @@ pub fn arguments() -> &'static [Argument] {
 fn collect_arguments(section: &Settings, prefix: &[&'static str], arguments: &mut Vec<Argument>) {
     for key in section.all_keys() {
         let path = [prefix, &[key.name]].concat();
-        if let ValueType::Object(subsection) = key.values {
+        if let ValueType::Object(subsection) = key.value_type {
             collect_arguments(subsection, &path, arguments);
         }
         arguments.extend(Argument::from_key(path, key));
@@ -100,10 +100,10 @@ pub(crate) fn variable_name(flag: &str) -> String {
 
 /// Returns the help text of `key`, with its default appended unless the key is secret or the text already has it.
 fn help(key: &Key) -> String {
-    let default = match key.absent {
-        IfAbsent::Error => "none".to_owned(),
+    let default = match key.if_absent {
+        IfAbsent::Required => "none".to_owned(),
         IfAbsent::Default(value) => value.to_owned(),
-        IfAbsent::Described(words) => words.replace('`', ""),
+        IfAbsent::DocumentedDefault(words) => words.replace('`', ""),
     };
     if key.is_secret() || key.help.contains("[default: ") {
         key.help.to_owned()

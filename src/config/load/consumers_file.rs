@@ -11,7 +11,7 @@ use crate::tree::{MapEntry, Node, Value};
 pub const CONSUMERS_FILE_BYTES_MAX: usize = 32 << 20;
 
 /// The maximum number of YAML values in a consumers file.
-const NODES_MAX: usize = 2_000_000;
+const YAML_NODES_MAX: usize = 2_000_000;
 
 impl Layer {
     /// Returns the path in the `consumers_file` setting. The caller reads that file for [`Layer::add_consumers`].
@@ -35,7 +35,7 @@ impl Layer {
     pub fn add_consumers(&mut self, name: &str, text: &str) -> Result<(), ConfigErrors> {
         let bounds = crate::yaml::Bounds {
             bytes: CONSUMERS_FILE_BYTES_MAX,
-            nodes: NODES_MAX,
+            nodes: YAML_NODES_MAX,
         };
         let root = yaml_parser::parse(name, text, bounds)?;
         let invalid = |origin: &Origin| {

@@ -34,13 +34,13 @@ impl Layer {
     /// The text is too large, is not YAML, is nested too deeply, or is not a mapping, which a merge would otherwise treat as an
     /// empty file. Keys and values are not validated here.
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
-        let root = yaml_parser::parse(name, text, yaml_parser::BOUNDS)?;
+        let root = yaml_parser::parse(name, text, yaml_parser::FILE_BOUNDS)?;
         if let Some(error) = detect_foreign_format(&root) {
             return Err(error.into());
         }
         match root.value {
             Value::Map(_) => Ok(Self::from_root(root)),
-            _ => Err(root.not_a_mapping().into()),
+            _ => Err(root.not_mapping_error().into()),
         }
     }
 
@@ -57,12 +57,12 @@ impl Layer {
     /// Sets one value by its path, such as `["sync", "tick"]`.
     pub fn set(&mut self, path: &[&str], origin: Origin, text: &str) {
         let value = Node::scalar(origin, text);
-        self.root.put(path, value);
+        self.root.insert_at(path, value);
     }
 
     /// Sets a list of values by its path.
     pub fn set_list(&mut self, path: &[&str], origin: &Origin, texts: &[String]) {
-        self.root.put(path, Node::scalars(origin, texts));
+        self.root.insert_at(path, Node::scalars(origin, texts));
     }
 
     /// Sets the single rule that `--limit` and `--limit-by` define. It is named `default`, and applies to every request.
@@ -75,22 +75,22 @@ impl Layer {
     pub fn set_rule_with(&mut self, windows: (Origin, &[String]), keys: &[(&str, Origin, &str)]) {
         let (origin, texts) = windows;
         let mut rule = Node::map(origin.clone());
-        rule.put(&["name"], Node::scalar(origin.clone(), "default"));
+        rule.insert_at(&["name"], Node::scalar(origin.clone(), "default"));
         if !texts.is_empty() || keys.iter().all(|(key, ..)| *key == "by") {
-            rule.put(&["windows"], Node::scalars(&origin, texts));
+            rule.insert_at(&["windows"], Node::scalars(&origin, texts));
         }
         for (key, origin, text) in keys {
-            rule.put(&[key], Node::scalar(origin.clone(), text));
+            rule.insert_at(&[key], Node::scalar(origin.clone(), text));
         }
-        self.root.put(&["rules"], Node::list(origin, vec![rule]));
+        self.root.insert_at(&["rules"], Node::list(origin, vec![rule]));
     }
 
     /// Sets the single upstream that `--upstream` defines. It is named `default`, and has the given `targets`.
     pub fn set_upstream(&mut self, origin: Origin, targets: &[String]) {
         let mut upstream = Node::map(origin.clone());
-        upstream.put(&["name"], Node::scalar(origin.clone(), "default"));
-        upstream.put(&["targets"], Node::scalars(&origin, targets));
-        self.root.put(&["upstreams"], Node::list(origin, vec![upstream]));
+        upstream.insert_at(&["name"], Node::scalar(origin.clone(), "default"));
+        upstream.insert_at(&["targets"], Node::scalars(&origin, targets));
+        self.root.insert_at(&["upstreams"], Node::list(origin, vec![upstream]));
     }
 
     /// Adds an error about the value that `origin` sets.
@@ -113,7 +113,7 @@ impl Layer {
 
     /// Whether the setting `key`, such as `upstreams[0].retries.on`, has a value other than its default.
     pub(crate) fn is_customized(&self, key: &str) -> bool {
-        let root = (&self.root, ValueType::Object(&ROOT), IfAbsent::Error);
+        let root = (&self.root, ValueType::Object(&ROOT), IfAbsent::Required);
         let found = key.split('.').try_fold(root, |(node, values, _), step| {
             let (name, index) = step.split_once('[').unwrap_or((step, ""));
             let (values, setting) = values.child(name).expect("the key is a setting");
@@ -122,7 +122,7 @@ impl Layer {
                 (Value::List(nodes), Ok(index)) => nodes.get(index)?,
                 _ => node,
             };
-            Some((node, values, setting?.absent))
+            Some((node, values, setting?.if_absent))
         });
         found.is_some_and(|(node, values, absent)| node.differs_from_default(values, absent))
     }
@@ -195,7 +195,7 @@ impl Node {
     fn differs_from_default(&self, values: ValueType, absent: IfAbsent) -> bool {
         if let Value::Map(entries) = &self.value {
             return entries.iter().any(|entry| match values.child(&entry.key) {
-                Some((values, Some(key))) => entry.node.differs_from_default(values, key.absent),
+                Some((values, Some(key))) => entry.node.differs_from_default(values, key.if_absent),
                 _ => true,
             });
         }

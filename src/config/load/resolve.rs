@@ -52,16 +52,16 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
     limits.rules = traffic.rules;
     limits.rules.extend(ratelimit.rules().map(Into::into));
     let snapshot_at = root.locate("limits").child("snapshot");
-    snapshot::check(&snapshot_at, &limits, &sync, &report);
+    snapshot::check_restorable(&snapshot_at, &limits, &sync, &report);
     let consumers_file = root.value("consumers_file", path).map(|found| found.value);
     let (proxy, address_header) = proxy::read(&mut root, surroundings);
     let access_log = access_log::read(&mut root);
     let tracing = tracing::read(&mut root);
-    listeners::check_trust(&listen, &forward_auth, &proxy, &report);
+    listeners::check_proxy_trust(&listen, &forward_auth, &proxy, &report);
     let log = log::read(&mut root);
     let reload = reload::read(&mut root);
     root.finish();
-    report.add_causes(layer.errors.clone(), layer.warnings.clone());
+    report.add_load_errors(layer.errors.clone(), layer.warnings.clone());
     if let Some(errors) = report.into_errors() {
         return Err(errors);
     }
@@ -83,8 +83,8 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, 
         routes: traffic.routes.into(),
         proxy,
         downstream: DownstreamConfig {
-            address_header,
-            forward_auth,
+            client_ip_header: address_header,
+            forward_auth_listeners: forward_auth,
         },
         access_log,
         tracing,

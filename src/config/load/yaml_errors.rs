@@ -6,7 +6,7 @@ use granit_parser::{ErrorKind, ScanError};
 
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
-use crate::text::scalars::shown;
+use crate::text::scalars::sanitize_for_message;
 
 /// Returns the problem and the remedy for `error` in `text`.
 pub(crate) fn explain(error: &ScanError, text: &str) -> (String, &'static str) {
@@ -15,7 +15,7 @@ pub(crate) fn explain(error: &ScanError, text: &str) -> (String, &'static str) {
         .split_last()
         .map_or(("", &[][..]), |(line, above)| (line, above));
     let problem = match safe_excerpt(&Line::new(line), above) {
-        Some(excerpt) => format!("invalid YAML: {} (in `{}`)", error.kind(), shown(&excerpt)),
+        Some(excerpt) => format!("invalid YAML: {} (in `{}`)", error.kind(), sanitize_for_message(&excerpt)),
         None => format!("invalid YAML: {}", error.kind()),
     };
     // The parser may notice a missing separator only on the next line.
@@ -82,7 +82,7 @@ fn remedy(error: &ScanError, line: &str) -> &'static str {
 struct Line<'t> {
     /// The column after the indentation and dashes.
     column: usize,
-    is_item: bool,
+    is_list_item: bool,
     key: Option<&'t str>,
     value: &'t str,
 }
@@ -100,7 +100,7 @@ impl<'t> Line<'t> {
         let value = entry.map_or(content, |(_, value)| value);
         Self {
             column: line.len() - content.len(),
-            is_item: item.is_some(),
+            is_list_item: item.is_some(),
             key: entry.map(|(key, _)| key),
             value: value.split('#').next().unwrap_or_default().trim(),
         }
@@ -109,7 +109,7 @@ impl<'t> Line<'t> {
 
 /// Returns the part of `line` that is safe to show.
 fn safe_excerpt(line: &Line<'_>, above: &[&str]) -> Option<String> {
-    let dash = if line.is_item { "- " } else { "" };
+    let dash = if line.is_list_item { "- " } else { "" };
     let setting = setting_of(line, above).filter(|values| values.secret_format().is_none());
     // Further keys and the credentials of URLs may be secrets.
     let is_single = !line.value.contains(['{', '@', '?'])
@@ -121,7 +121,7 @@ fn safe_excerpt(line: &Line<'_>, above: &[&str]) -> Option<String> {
         Some(key) => Some(format!("{dash}{key}: …")),
         // Broken indentation can attribute an item to the wrong list, so only wildcard hosts are shown.
         None => {
-            (line.is_item && is_public && line.value.starts_with("*.")).then(|| format!("- {}", line.value))
+            (line.is_list_item && is_public && line.value.starts_with("*.")).then(|| format!("- {}", line.value))
         }
     }
 }

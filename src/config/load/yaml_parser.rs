@@ -17,19 +17,19 @@ pub const FILE_BYTES_MAX: usize = 8 << 20;
 
 /// The maximum number of values after alias expansion, which prevents a "billion laughs" attack. 10,000 routes with their
 /// upstreams, at about 20 values each, take less than half of it.
-const NODES_MAX: usize = 500_000;
+const YAML_NODES_MAX: usize = 500_000;
 
 /// The YAML merge key, which imports the keys of other mappings (<https://yaml.org/type/merge.html>).
 const MERGE_KEY: &str = "<<";
 
 /// The maximum number of interned strings per file. Keys and common values appear early, so a larger set would only add unique
 /// ones.
-const INTERNED_MAX: usize = 1024;
+const INTERNED_STRINGS_MAX: usize = 1024;
 
 /// The size bounds of a configuration file.
-pub(crate) const BOUNDS: Bounds = Bounds {
+pub(crate) const FILE_BOUNDS: Bounds = Bounds {
     bytes: FILE_BYTES_MAX,
-    nodes: NODES_MAX,
+    nodes: YAML_NODES_MAX,
 };
 
 /// Parses one YAML document. An empty document yields an empty map.
@@ -58,13 +58,13 @@ pub struct Document {
 pub fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Document>, ConfigError> {
     let mut builder = TreeBuilder::new(name);
     let mut budget = Budget::new(bounds);
-    if let Err(exceeded) = budget.begin(text) {
+    if let Err(exceeded) = budget.begin_text(text) {
         return Err(ConfigError::new(builder.origin(1, 1), exceeded.to_string(), ""));
     }
     for next in Parser::new_from_str(text) {
         let (event, span) = next.map_err(|error| builder.syntax_error(&error, text))?;
         let origin = builder.origin_of(span.start);
-        if let Err(exceeded) = budget.count(&event) {
+        if let Err(exceeded) = budget.count_event(&event) {
             return Err(ConfigError::new(origin, exceeded.to_string(), ""));
         }
         builder.handle_event(event, origin)?;
@@ -78,14 +78,14 @@ struct OpenCollection {
     /// The key whose value has not been parsed yet.
     pending_key: Option<(Arc<str>, Origin)>,
     /// The maps that `<<` merges into this one. Its own keys take precedence, and then the earliest map.
-    merged: Vec<Node>,
+    merged_maps: Vec<Node>,
     anchor: usize,
 }
 
 impl OpenCollection {
     /// Returns the finished node, including its merged keys.
     fn close(self) -> Node {
-        let Self { mut node, merged, .. } = self;
+        let Self { mut node, merged_maps: merged, .. } = self;
         if let Value::Map(entries) = &mut node.value
             && !merged.is_empty()
         {
@@ -155,26 +155,26 @@ impl TreeBuilder {
             Event::Scalar(text, style, anchor, tag) => {
                 self.reject_tag(tag.is_some(), &origin)?;
                 let value = self.scalar(&text, style);
-                self.finish(Node { origin, value }, anchor)
+                self.finish_node(Node { origin, value }, anchor)
             }
             Event::SequenceStart(_, anchor, tag) => {
                 self.reject_tag(tag.is_some(), &origin)?;
-                self.start(origin, Value::List(Vec::new()), anchor);
+                self.open_collection(origin, Value::List(Vec::new()), anchor);
                 Ok(())
             }
             Event::MappingStart(_, anchor, tag) => {
                 self.reject_tag(tag.is_some(), &origin)?;
-                self.start(origin, Value::Map(Vec::new()), anchor);
+                self.open_collection(origin, Value::Map(Vec::new()), anchor);
                 Ok(())
             }
             Event::SequenceEnd | Event::MappingEnd => match self.stack.pop() {
                 Some(open) => {
                     let anchor = open.anchor;
-                    self.finish(open.close(), anchor)
+                    self.finish_node(open.close(), anchor)
                 }
                 None => Ok(()),
             },
-            Event::Alias(anchor) => self.alias(anchor, origin),
+            Event::Alias(anchor) => self.expand_alias(anchor, origin),
             Event::DocumentStart(..) => {
                 self.document_start = origin;
                 Ok(())
@@ -189,24 +189,24 @@ impl TreeBuilder {
             return Value::Null;
         }
         let text = self.interned.get(text).map_or_else(|| text.into(), Arc::clone);
-        if self.interned.len() < INTERNED_MAX {
+        if self.interned.len() < INTERNED_STRINGS_MAX {
             self.interned.insert(Arc::clone(&text));
         }
         Value::Scalar(text)
     }
 
-    fn start(&mut self, origin: Origin, value: Value, anchor: usize) {
+    fn open_collection(&mut self, origin: Origin, value: Value, anchor: usize) {
         let node = Node { origin, value };
         self.stack.push(OpenCollection {
             node,
             pending_key: None,
-            merged: Vec::new(),
+            merged_maps: Vec::new(),
             anchor,
         });
     }
 
     /// Registers the anchor of a complete node, and adds the node to the innermost open list or map.
-    fn finish(&mut self, node: Node, anchor: usize) -> Result<(), ConfigError> {
+    fn finish_node(&mut self, node: Node, anchor: usize) -> Result<(), ConfigError> {
         if anchor > 0 {
             self.anchors.insert(anchor, node.clone());
         }
@@ -227,7 +227,7 @@ impl TreeBuilder {
         match (&mut open.node.value, open.pending_key.take()) {
             (Value::List(nodes), _) => nodes.push(node),
             (Value::Map(_), Some((key, _))) if *key == *MERGE_KEY => {
-                open.merged.append(&mut merge_sources(node)?);
+                open.merged_maps.append(&mut merge_sources(node)?);
             }
             (Value::Map(entries), Some((key, key_origin))) => entries.push(MapEntry {
                 key,
@@ -249,7 +249,7 @@ impl TreeBuilder {
         Ok(())
     }
 
-    fn alias(&mut self, anchor: usize, origin: Origin) -> Result<(), ConfigError> {
+    fn expand_alias(&mut self, anchor: usize, origin: Origin) -> Result<(), ConfigError> {
         let Some(node) = self.anchors.get(&anchor) else {
             return Err(ConfigError::new(
                 origin,

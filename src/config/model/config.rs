@@ -103,7 +103,7 @@ impl Config {
     /// Returns the name of the header in which trusted proxies send the client's address.
     #[must_use]
     pub fn client_ip_header(&self) -> &str {
-        let single = self.downstream.address_header.as_ref();
+        let single = self.downstream.client_ip_header.as_ref();
         single.map_or(self.proxy.client_ip_header.name(), HeaderName::as_str)
     }
 }
@@ -145,7 +145,7 @@ impl Config {
 impl Config {
     /// Returns whether any rule starts in bounded mode.
     #[must_use]
-    pub fn is_bounded(&self) -> bool {
+    pub fn has_bounded_rules(&self) -> bool {
         let mut rules = self.limits.rules.iter();
         rules.any(|rule| rule.mode.unwrap_or(self.sync.mode) == SyncMode::Bounded)
     }

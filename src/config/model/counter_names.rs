@@ -14,8 +14,8 @@ pub struct CounterNames {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct UpstreamNames {
-    key: String,
-    group: String,
+    counter_key: String,
+    rule_group: String,
 }
 
 impl CounterNames {
@@ -26,7 +26,7 @@ impl CounterNames {
 
     /// Makes `by: upstream` count the requests of `upstream` under `key`. A rule for one upstream of `group` applies to all of them.
     pub fn add_upstream(&mut self, upstream: String, key: String, group: String) {
-        self.upstreams.insert(upstream, UpstreamNames { key, group });
+        self.upstreams.insert(upstream, UpstreamNames { counter_key: key, rule_group: group });
     }
 
     /// Returns the key of `route` for `by: route`.
@@ -38,7 +38,7 @@ impl CounterNames {
     /// Returns the key of `upstream` for `by: upstream`.
     #[must_use]
     pub fn upstream_key<'n>(&'n self, upstream: &'n str) -> &'n str {
-        self.upstreams.get(upstream).map_or(upstream, |names| &names.key)
+        self.upstreams.get(upstream).map_or(upstream, |names| &names.counter_key)
     }
 
     /// Returns the group of the upstreams that share their rules with `upstream`.
@@ -46,7 +46,7 @@ impl CounterNames {
     pub fn upstream_group<'n>(&'n self, upstream: &'n str) -> &'n str {
         self.upstreams
             .get(upstream)
-            .map_or(upstream, |names| &names.group)
+            .map_or(upstream, |names| &names.rule_group)
     }
 
     pub(crate) fn extend(&mut self, other: Self) {

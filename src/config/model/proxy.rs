@@ -31,9 +31,9 @@ impl ClientIpHeader {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DownstreamConfig {
     /// `proxy.client_ip_header`, if it names a header with a single address.
-    pub address_header: Option<HeaderName>,
-    /// The indices of the listeners with `forward_auth`.
-    pub forward_auth: Vec<usize>,
+    pub client_ip_header: Option<HeaderName>,
+    /// The indices of the listeners with `forward_auth_listeners`.
+    pub forward_auth_listeners: Vec<usize>,
 }
 
 /// Size limits and timeouts for requests.

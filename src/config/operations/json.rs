@@ -27,7 +27,7 @@ impl Config {
     }
 
     fn section_json(&self, section: &Settings) -> Value {
-        let value = |key: &Key| match (key.value, key.values) {
+        let value = |key: &Key| match (key.to_json, key.value_type) {
             (Some(value), _) => without_nulls(value(self)),
             (None, ValueType::Object(below)) => self.section_json(below),
             (None, _) => Value::Null,
@@ -45,8 +45,8 @@ impl Settings {
         for (name, value) in entries {
             match self.all_keys().find(|key| key.name == name) {
                 // A default value is documented, so it is not a secret.
-                Some(key) if matches!(key.absent, IfAbsent::Default(default) if value == default) => {}
-                Some(key) => key.values.redact(value),
+                Some(key) if matches!(key.if_absent, IfAbsent::Default(default) if value == default) => {}
+                Some(key) => key.value_type.redact(value),
                 None => *value = REDACTED.into(),
             }
         }

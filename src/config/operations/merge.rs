@@ -64,15 +64,15 @@ impl Config {
     fn report_conflicts(&self, others: &Self, report: &ErrorCollector) {
         let location = |key: &str| Location {
             origin: Origin::Nowhere,
-            key: key.into(),
+            path: key.into(),
         };
         let names = |config: &Self| {
             let listeners = config.listen.iter().filter_map(|one| one.name.as_deref());
             [
-                keyed_names("listen", listeners),
-                keyed_names("upstreams", config.upstreams.iter().map(|one| &*one.name)),
-                keyed_names("routes", config.routes.iter().map(|one| &*one.name)),
-                keyed_names("rules", config.limits.rules.iter().map(|one| &*one.name)),
+                names_with_section("listen", listeners),
+                names_with_section("upstreams", config.upstreams.iter().map(|one| &*one.name)),
+                names_with_section("routes", config.routes.iter().map(|one| &*one.name)),
+                names_with_section("rules", config.limits.rules.iter().map(|one| &*one.name)),
             ]
             .into_iter()
             .flatten()
@@ -126,7 +126,7 @@ fn credential_ids(consumer: &Consumer) -> impl Iterator<Item = CredentialId<'_>>
     credentials.chain(issuers.map(|issuer| CredentialId::Issuer(&issuer.name)))
 }
 
-fn keyed_names<'c>(key: &'static str, names: impl Iterator<Item = &'c str>) -> Vec<(&'static str, String)> {
+fn names_with_section<'c>(key: &'static str, names: impl Iterator<Item = &'c str>) -> Vec<(&'static str, String)> {
     names.map(|name| (key, name.to_owned())).collect()
 }
 

@@ -9,7 +9,7 @@ use http::HeaderName;
 use http::header::{COOKIE, HOST};
 use thiserror::Error;
 use weir_auth::{AuthConfig, CredentialSource};
-use weir_rules::{CountBy, KeyPart, Rule, RuleScope, family_name, has_service_key};
+use weir_rules::{CountBy, KeyPart, Rule, RuleScope, parent_rule_name, has_service_key};
 
 use crate::Config;
 use crate::model::routes::external_auth::ExternalAuth;
@@ -21,9 +21,9 @@ use crate::model::rules::headers::rule_headers;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CredentialType {
     /// A JWT.
-    Token,
+    Jwt,
     /// An API key.
-    Key,
+    ApiKey,
     /// A user name and password.
     Password,
 }
@@ -33,8 +33,8 @@ impl CredentialType {
     #[must_use]
     pub fn from_source(source: &CredentialSource) -> Self {
         match source {
-            CredentialSource::Token(_) => Self::Token,
-            CredentialSource::Header(_) | CredentialSource::Query(_) | CredentialSource::Bearer => Self::Key,
+            CredentialSource::Token(_) => Self::Jwt,
+            CredentialSource::Header(_) | CredentialSource::Query(_) | CredentialSource::Bearer => Self::ApiKey,
             CredentialSource::Basic => Self::Password,
         }
     }
@@ -55,7 +55,7 @@ pub struct QuotaRule {
     pub routes: Vec<(usize, usize)>,
     /// Whether a client-chosen part of the key also selects the route. If so, every route must accept the caller, because each
     /// protects some of the counters.
-    pub needs_all_routes: bool,
+    pub must_pass_all_routes: bool,
     /// Whether the client chooses a part of the key. If so, a secret in a route's header or query conditions protects the
     /// counters.
     pub has_client_chosen_key: bool,
@@ -66,15 +66,15 @@ pub struct QuotaRule {
 pub enum QuotaOmission {
     /// The routes have no listener in common.
     #[error("its routes are on other listeners")]
-    Listeners,
+    NoSharedListener,
     /// The routes differ in `auth`, `basic_auth` or `external_auth`.
     #[error("its routes use another authentication")]
-    Authentication,
+    DifferentAuth,
 }
 
 /// A route and one of its upstreams, if it has any.
 struct Destination<'c> {
-    indexes: (usize, usize),
+    route_and_upstream_index: (usize, usize),
     route: &'c RouteConfig,
     /// The headers that the route sets from JWT claims or from the response of its authentication service.
     verified_headers: Vec<&'c HeaderName>,
@@ -85,11 +85,11 @@ impl Config {
     /// omitted.
     #[must_use]
     pub fn quota_rules(&self, quota: &RouteConfig) -> Vec<(&Rule, Result<QuotaRule, QuotaOmission>)> {
-        let all = self.limited_destinations();
+        let all = self.rate_limited_destinations();
         let (mut by_route, mut by_upstream) = (HashMap::<_, Vec<_>>::new(), HashMap::<_, Vec<_>>::new());
         let group = |name| self.counter_names.upstream_group(name);
         for destination in &all {
-            let Destination { route, indexes, .. } = destination;
+            let Destination { route, route_and_upstream_index: indexes, .. } = destination;
             by_route.entry(&*route.name).or_default().push(destination);
             if let Some(upstream) = route.upstreams().nth(indexes.1) {
                 by_upstream.entry(group(upstream)).or_default().push(destination);
@@ -98,7 +98,7 @@ impl Config {
         let mut rules = Vec::new();
         // Tiers precede their rule.
         let definitions = &self.limits.rules;
-        for family in definitions.chunk_by(|one, next| family_name(one) == family_name(next)) {
+        for family in definitions.chunk_by(|one, next| parent_rule_name(one) == parent_rule_name(next)) {
             let Some(rule) = family.last().filter(|rule| is_keyed_by_caller(rule)) else {
                 continue;
             };
@@ -117,7 +117,7 @@ impl Config {
         rules
     }
 
-    fn limited_destinations(&self) -> Vec<Destination<'_>> {
+    fn rate_limited_destinations(&self) -> Vec<Destination<'_>> {
         let mut all = Vec::new();
         for (index, route) in self.routes.iter().enumerate() {
             if self.extensions.is_quota_route(route) || route.terms.tls_passthrough {
@@ -130,7 +130,7 @@ impl Config {
                 let copied = external_auth.flat_map(|auth| &auth.copy_headers);
                 let claims = forward.into_iter().flat_map(Forward::claim_headers);
                 all.push(Destination {
-                    indexes: (index, upstream),
+                    route_and_upstream_index: (index, upstream),
                     route,
                     verified_headers: copied.chain(claims).collect(),
                 });
@@ -169,7 +169,7 @@ fn quota_rule(
         } else {
             has_client_chosen_key |=
                 matches!(part, CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Query(_));
-            needs_all_routes |= scope.iter().any(|to| matches_on(to.route, part));
+            needs_all_routes |= scope.iter().any(|to| matches_on_key_part(to.route, part));
         }
     }
     needs_all_routes &= !parts
@@ -192,14 +192,14 @@ fn quota_rule(
     });
     Ok(QuotaRule {
         name: rule.name.clone(),
-        routes: scope.iter().map(|to| to.indexes).collect(),
-        needs_all_routes,
+        routes: scope.iter().map(|to| to.route_and_upstream_index).collect(),
+        must_pass_all_routes: needs_all_routes,
         has_client_chosen_key,
     })
 }
 
 /// Returns whether a match condition of `route` reads the value that `part` counts by.
-fn matches_on(route: &RouteConfig, part: &CountBy) -> bool {
+fn matches_on_key_part(route: &RouteConfig, part: &CountBy) -> bool {
     let mut headers = route.matches.iter().flat_map(|one| &one.headers);
     let mut query = route.matches.iter().flat_map(|one| &one.query);
     match part {
@@ -220,7 +220,7 @@ fn omission_reason(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmis
         || quota.listeners.is_empty()
         || route.listeners.iter().any(|name| quota.listeners.contains(name));
     if !shares_listener {
-        return Some(QuotaOmission::Listeners);
+        return Some(QuotaOmission::NoSharedListener);
     }
     let (needed, checked) = (&route.terms, &quota.terms);
     let is_authenticated = is_satisfied(route.auth.as_ref(), quota.auth.as_ref(), covers_auth)
@@ -234,7 +234,7 @@ fn omission_reason(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmis
             checked.external_auth.as_ref(),
             covers_external_auth,
         );
-    (!is_authenticated).then_some(QuotaOmission::Authentication)
+    (!is_authenticated).then_some(QuotaOmission::DifferentAuth)
 }
 
 fn covers_auth(checked: &AuthConfig, needed: &AuthConfig) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use weir_auth::{CredentialSource, TokenLocation};
-use weir_rules::{CountBy, PropertiesByRule, RuleProperties, family_name};
+use weir_rules::{CountBy, PropertiesByRule, RuleProperties, parent_rule_name};
 
 use crate::Config;
 use crate::model::rules::selector::RuleSelector;
@@ -12,14 +12,14 @@ impl Config {
     /// Returns, by rule name, the limiter's settings that [`Rule`](weir_rules::Rule) lacks. Rules with only defaults are
     /// omitted.
     #[must_use]
-    pub fn rule_traits(&self) -> PropertiesByRule {
+    pub fn rule_properties(&self) -> PropertiesByRule {
         let rules = &self.limits.rules;
         // For tiers with basic selectors, the admin API can derive the tier from the client's name.
         let tiers = rules.iter().filter(|rule| {
             rule.overrides.is_some()
                 && (rule.shares_counters || rule.only.iter().any(RuleSelector::is_extended))
         });
-        let tracked: HashSet<_> = tiers.map(|tier| family_name(tier)).collect();
+        let tracked: HashSet<_> = tiers.map(|tier| parent_rule_name(tier)).collect();
         let auths = self.routes.iter().flat_map(|route| &route.auth);
         let credentials: HashSet<_> = auths
             .flat_map(|auth| &auth.from)
@@ -29,9 +29,9 @@ impl Config {
             let traits = RuleProperties {
                 reports_usage: rule.reports_usage,
                 report_period: rule.report_period,
-                shares_counters: rule.shares_counters,
-                tracks_tier: tracked.contains(family_name(rule)),
-                counts_credentials: (rule.count_by.parts().iter()).any(|part| credentials.contains(part)),
+                uses_parent_counters: rule.shares_counters,
+                tracks_tier: tracked.contains(parent_rule_name(rule)),
+                counts_by_credential: (rule.count_by.parts().iter()).any(|part| credentials.contains(part)),
             };
             (traits != RuleProperties::default()).then(|| (rule.name.clone(), traits))
         });

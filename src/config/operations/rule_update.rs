@@ -1,7 +1,7 @@
 //! Validates a change to a rule in a running cluster, with the same errors as in the file.
 
 use serde_json::json;
-use weir_rules::{Rule, SyncMode, Windows, family_name};
+use weir_rules::{Rule, SyncMode, Windows, parent_rule_name};
 
 use crate::Config;
 use crate::diagnostics::error::{ErrorCollector, Origin};
@@ -19,7 +19,7 @@ impl Config {
     pub fn override_conflict(&self, live: &[(String, Windows)], mode: SyncMode) -> Option<String> {
         live.iter().find_map(|(name, windows)| {
             let texts: Vec<_> = windows.iter().map(ToString::to_string).collect();
-            let problem = self.check_change(self.rule(name)?, &texts, live, mode).err()?;
+            let problem = self.check_limit_change(self.rule(name)?, &texts, live, mode).err()?;
             Some(format!(
                 "rule `{name}` has a runtime override ({}) that conflicts with this configuration: \
                  {problem}. Remove the override first: `weir limits unset {name}`",
@@ -28,17 +28,17 @@ impl Config {
         })
     }
 
-    /// Like [`Config::check_change`], but assumes that no other runtime overrides exist.
+    /// Like [`Config::check_limit_change`], but assumes that no other runtime overrides exist.
     ///
     /// # Errors
-    /// The same as for [`Config::check_change`].
+    /// The same as for [`Config::check_limit_change`].
     pub fn check_rule_windows(
         &self,
         rule: &Rule,
         windows: &[String],
         mode: SyncMode,
     ) -> Result<Windows, String> {
-        self.check_change(rule, windows, &[], mode)
+        self.check_limit_change(rule, windows, &[], mode)
     }
 
     /// Parses and validates new `windows` for `rule`, given the cluster's `mode` and the runtime overrides `live` of other
@@ -46,7 +46,7 @@ impl Config {
     ///
     /// # Errors
     /// All errors that a configuration file with the changed rule and its tiers would cause, as one message.
-    pub fn check_change(
+    pub fn check_limit_change(
         &self,
         rule: &Rule,
         windows: &[String],
@@ -54,7 +54,7 @@ impl Config {
         mode: SyncMode,
     ) -> Result<Windows, String> {
         let members = self.limits.rules.iter();
-        let members = members.filter(|it| family_name(it) == family_name(rule));
+        let members = members.filter(|it| parent_rule_name(it) == parent_rule_name(rule));
         let mut family: Vec<RuleDefinition> = members.cloned().collect();
         for (name, windows) in live {
             if let Some(member) = family.iter_mut().find(|it| it.name == *name) {
@@ -63,7 +63,7 @@ impl Config {
         }
         // A rule of the rate limit service has no other settings.
         let plain = || json!({ "name": "live", "by": "all", "hits": rule.hits.get(), "mode": rule.mode });
-        let mut json = crate::sections::rules::json::all_to_json(&family)
+        let mut json = crate::sections::rules::json::rules_to_json(&family)
             .get(0)
             .cloned()
             .unwrap_or_else(plain);
@@ -75,7 +75,7 @@ impl Config {
             None => &mut json,
         };
         if let Some(keys) = changed.as_object_mut() {
-            keys.retain(|key, _| !limit_kinds::KEYS.contains(&key.as_str()));
+            keys.retain(|key, _| !limit_kinds::SETTING_KEYS.contains(&key.as_str()));
         }
         changed["windows"] = windows.into();
         // The names that the rule refers to were checked before, and there may be a hundred thousand of them.
@@ -99,7 +99,7 @@ impl Config {
         let mut limits = windows
             .collect::<Result<_, weir_rules::RuleError>>()
             .map_err(|error| error.to_string())?;
-        limit_kinds::inherit(&mut limits, &rule.windows);
+        limit_kinds::inherit_queue_and_ban(&mut limits, &rule.windows);
         Ok(limits.into())
     }
 }
@@ -108,12 +108,12 @@ impl Config {
 mod tests {
     use super::*;
 
-    const FILE: &str = "node_id: a\nadmin: {token: secret}\ncluster: {identity_secret: secret}\n\
+    const CONFIG_YAML: &str = "node_id: a\nadmin: {token: secret}\ncluster: {identity_secret: secret}\n\
         upstreams: [{name: up, targets: [http://h:1]}]\n\
         rules: [{name: r, by: ip, windows: [5/minute, 100/hour], upstream: up, hits: 3}]\n";
 
     fn check(mode: SyncMode, windows: &[&str]) -> Result<Windows, String> {
-        let config = Config::from_yaml("test", FILE).unwrap_or_else(|errors| panic!("{errors}"));
+        let config = Config::from_yaml("test", CONFIG_YAML).unwrap_or_else(|errors| panic!("{errors}"));
         let windows: Vec<_> = windows.iter().map(|text| (*text).to_owned()).collect();
         config.check_rule_windows(&config.limits.rules[0], &windows, mode)
     }
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn windows_are_checked_whoever_else_is_in_the_configuration() {
         let whom = "consumers: [{name: alice}]\nroutes: [{name: home, upstream: up, auth: on}]\n";
-        let file = FILE.replace("upstream: up, hits", "route: home, for: 'consumer:alice', hits");
+        let file = CONFIG_YAML.replace("upstream: up, hits", "route: home, for: 'consumer:alice', hits");
         let mut config =
             Config::from_yaml("test", &format!("{file}{whom}")).unwrap_or_else(|errors| panic!("{errors}"));
         let alice = config.consumers[0].clone();
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn what_was_set_live_stands_against_what_it_does_not_go_with() {
         let live = |text: &str| [("r".to_owned(), Windows::from_iter([text.parse().unwrap()]))];
-        let config = Config::from_yaml("test", FILE).unwrap_or_else(|errors| panic!("{errors}"));
+        let config = Config::from_yaml("test", CONFIG_YAML).unwrap_or_else(|errors| panic!("{errors}"));
         let objection = |text, mode| config.override_conflict(&live(text), mode);
         assert_eq!(objection("3/day", SyncMode::Gossip), None);
         let hits = objection("2/day", SyncMode::Gossip).unwrap();
@@ -196,7 +196,7 @@ mod tests {
             let load = |own: &str, tier: &str| {
                 let tier = format!("{{name: t, for: private, windows: [{tier}], counters: {counters}}}");
                 let rule = format!("{{name: r, windows: [{own}], {setting}, overrides: [{tier}]}}");
-                let head = FILE.split("rules:").next().unwrap();
+                let head = CONFIG_YAML.split("rules:").next().unwrap();
                 Config::from_yaml("test", &format!("{head}rules: [{rule}]"))
             };
             let config = load("50/hour", "60/hour").unwrap();
@@ -208,7 +208,7 @@ mod tests {
                 {
                     let set = texts(set).iter().map(|it| it.parse().unwrap()).collect();
                     let (rule, live) = (config.rule(name).unwrap(), [(other.to_owned(), set)]);
-                    let checked = config.check_change(rule, &texts(new), &live, SyncMode::Gossip);
+                    let checked = config.check_limit_change(rule, &texts(new), &live, SyncMode::Gossip);
                     assert_eq!(
                         checked.is_ok(),
                         is_valid,

@@ -6,12 +6,12 @@ use crate::sections::limiter::limits::MAX_KEYS;
 /// The minimum memory per counter in a full table, in bytes: the size measured on three nodes, plus the counts of evicted keys.
 const COUNTER_BYTES_MIN: u64 = 300;
 /// Above this percentage of the budget, a node is under memory pressure.
-const PRESSURE_PERCENT: u64 = 70;
+const MEMORY_PRESSURE_PERCENT: u64 = 70;
 /// By default the table has one counter for this many bytes of the budget. That is less than half of the budget on three
-/// nodes, and below [`PRESSURE_PERCENT`] if ten nodes count every key.
+/// nodes, and below [`MEMORY_PRESSURE_PERCENT`] if ten nodes count every key.
 const BUDGET_BYTES_PER_COUNTER: u64 = 1_024;
 /// The smallest valid `limits.max_keys`.
-const KEYS_MIN: u32 = 1_024;
+const TABLE_SIZE_MIN: u32 = 1_024;
 
 impl Config {
     /// Returns the size of the counter table under a memory budget of `budget_bytes`.
@@ -31,13 +31,13 @@ impl Config {
     #[must_use]
     pub fn smaller_table_size(&self, budget_bytes: u64) -> Option<u32> {
         let table_bytes = u64::from(self.table_size(budget_bytes)) * COUNTER_BYTES_MIN;
-        (table_bytes > budget_bytes / 100 * PRESSURE_PERCENT).then(|| recommended_size(budget_bytes))
+        (table_bytes > budget_bytes / 100 * MEMORY_PRESSURE_PERCENT).then(|| recommended_size(budget_bytes))
     }
 }
 
 fn recommended_size(budget_bytes: u64) -> u32 {
     let counters = u32::try_from(budget_bytes / BUDGET_BYTES_PER_COUNTER);
-    counters.unwrap_or(u32::MAX).max(KEYS_MIN)
+    counters.unwrap_or(u32::MAX).max(TABLE_SIZE_MIN)
 }
 
 #[cfg(test)]

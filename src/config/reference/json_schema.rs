@@ -18,7 +18,7 @@ const DURATION_PATTERN: &str = "^([0-9]+ *(nsec|ns|usec|us|µs|msec|ms|seconds?|
 const SIZE_PATTERN: &str = r"^[0-9][0-9_]*(\.[0-9]+)? *([Bb]|[KkMmGgTt]([Bb]|[Ii][Bb]?))?$";
 
 /// The pattern of a reference to an environment variable or a file.
-const SECRET_REFERENCE: &str = r"\$\{[^}]+\}";
+const SECRET_REFERENCE_PATTERN: &str = r"\$\{[^}]+\}";
 
 /// Returns the JSON Schema of a configuration file, for editors and for validation before `weir check`.
 #[must_use]
@@ -43,9 +43,9 @@ fn add_definition(section: &'static Settings, definitions: &mut Map<String, Valu
         return;
     }
     definitions.insert(section.name.to_owned(), Value::Null);
-    let keys = || section.all_keys().filter(|key| key.in_file);
+    let keys = || section.all_keys().filter(|key| key.is_allowed_in_file);
     let properties: Map<_, _> = keys().map(|key| (key.name.to_owned(), property(key))).collect();
-    let required = keys().filter(|key| matches!(key.absent, IfAbsent::Error));
+    let required = keys().filter(|key| matches!(key.if_absent, IfAbsent::Required));
     let required: Vec<_> = required.map(|key| key.name).collect();
     let mut schema = json!({
         // A section whose keys are all commented out is empty.
@@ -57,21 +57,21 @@ fn add_definition(section: &'static Settings, definitions: &mut Map<String, Valu
         schema["required"] = required.into();
     }
     definitions.insert(section.name.to_owned(), schema);
-    for (_, below) in keys().flat_map(|key| key.values.sections()) {
+    for (_, below) in keys().flat_map(|key| key.value_type.sections()) {
         add_definition(below, definitions);
     }
 }
 
 fn property(key: &Key) -> Value {
-    let mut schema = key.values.schema();
+    let mut schema = key.value_type.schema();
     let mut description = without_links(key.doc);
-    if let ValueType::Duration(..) | ValueType::AnyOf(_) = key.values {
-        description = format!("{description} Values: {}.", without_links(&key.values.describe()));
+    if let ValueType::Duration(..) | ValueType::AnyOf(_) = key.value_type {
+        description = format!("{description} Values: {}.", without_links(&key.value_type.describe()));
     }
-    match key.absent {
-        IfAbsent::Error | IfAbsent::Described("none") => {}
+    match key.if_absent {
+        IfAbsent::Required | IfAbsent::DocumentedDefault("none") => {}
         IfAbsent::Default(value) => schema["default"] = yaml_value(value),
-        IfAbsent::Described(words) => {
+        IfAbsent::DocumentedDefault(words) => {
             description = format!("{description} Default: {}.", without_links(words));
         }
     }
@@ -127,7 +127,7 @@ impl ValueType {
             Self::MapOf(item) => {
                 json!({ "type": ["object", "null"], "additionalProperties": item.schema() })
             }
-            Self::Anything => json!({}),
+            Self::Ignored => json!({}),
         }
     }
 
@@ -151,7 +151,7 @@ impl TextFormat {
             schema["pattern"] = match self.redaction {
                 Redaction::Never => self.pattern.into(),
                 Redaction::All | Redaction::AfterPrefix(_) => {
-                    format!("{}|{SECRET_REFERENCE}", self.pattern).into()
+                    format!("{}|{SECRET_REFERENCE_PATTERN}", self.pattern).into()
                 }
             };
         }

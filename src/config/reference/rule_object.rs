@@ -33,7 +33,7 @@ pub fn rule_from_object(origin: &Origin, object: &Value) -> Item {
 
 fn rule_settings() -> &'static Settings {
     let rules = ROOT.all_keys().find(|key| key.name == "rules");
-    let sections = rules.expect("the configuration has rules").values.sections();
+    let sections = rules.expect("the configuration has rules").value_type.sections();
     sections.first().expect("rules are sections").1
 }
 
@@ -55,7 +55,7 @@ fn rename_keys(section: &Settings, origin: &Origin, value: &Value) -> Item {
     let mut item = Item::section(origin);
     for (name, value) in entries.iter().filter(|(_, value)| !value.is_null()) {
         let key = section.all_keys().find(|key| camel_case(key.name) == *name);
-        let Some(Key { name, values, .. }) = key else {
+        let Some(Key { name, value_type: values, .. }) = key else {
             item.put(name, Item::of_json(origin, value));
             continue;
         };
@@ -93,10 +93,10 @@ fn section_schema(settings: &Settings, without: &[&str]) -> Value {
 }
 
 fn property(key: &Key) -> Value {
-    let mut schema = schema(&key.values);
+    let mut schema = schema(&key.value_type);
     let mut description = without_links(key.doc);
     if schema.get("type").is_none() {
-        description = format!("{description} Values: {}.", without_links(&key.values.describe()));
+        description = format!("{description} Values: {}.", without_links(&key.value_type.describe()));
     }
     schema["description"] = description.into();
     schema
@@ -113,7 +113,7 @@ fn schema(values: &ValueType) -> Value {
         ValueType::Object(below) => section_schema(below, &[]),
         ValueType::ObjectList(below) => json!({"type": "array", "items": section_schema(below, &[])}),
         ValueType::MapOf(item) => json!({"type": "object", "additionalProperties": schema(item)}),
-        ValueType::AnyOf(_) | ValueType::List(_) | ValueType::Bytes(..) | ValueType::Anything => {
+        ValueType::AnyOf(_) | ValueType::List(_) | ValueType::Bytes(..) | ValueType::Ignored => {
             json!({"x-kubernetes-preserve-unknown-fields": true})
         }
     }

@@ -11,7 +11,7 @@ pub(crate) struct TextFormat {
     /// Examples of valid values. If one is a number, the schema allows unquoted values.
     pub(crate) examples: &'static [&'static str],
     /// Examples of values that both the pattern and the readers reject.
-    pub(crate) invalid: &'static [&'static str],
+    pub(crate) invalid_examples: &'static [&'static str],
     pub(crate) redaction: Redaction,
 }
 
@@ -37,7 +37,7 @@ const fn format(doc: &'static str, pattern: &'static str) -> TextFormat {
         doc,
         pattern,
         examples: &[],
-        invalid: &[],
+        invalid_examples: &[],
         redaction: Redaction::Never,
     }
 }
@@ -47,8 +47,8 @@ impl TextFormat {
         Self { examples, ..self }
     }
 
-    const fn invalid(self, invalid: &'static [&'static str]) -> Self {
-        Self { invalid, ..self }
+    const fn invalid_examples(self, invalid: &'static [&'static str]) -> Self {
+        Self { invalid_examples: invalid, ..self }
     }
 
     const fn redaction(self, redaction: Redaction) -> Self {
@@ -83,24 +83,24 @@ fn without_query(path: &str) -> &str {
 pub(crate) static ADDRESS: TextFormat =
     format("`ADDRESS:PORT`", r"^([0-9.]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$")
         .examples(&["127.0.0.1:8443", "[::1]:8443"])
-        .invalid(&["localhost:80", "127.0.0.1", "8000"]);
+        .invalid_examples(&["localhost:80", "127.0.0.1", "8000"]);
 
 /// An [`ADDRESS`] that peers can send to.
 pub(crate) static PEER_ADDRESS: TextFormat = format(ADDRESS.doc, ADDRESS.pattern)
     .examples(&["10.0.0.1:7946"])
-    .invalid(ADDRESS.invalid);
+    .invalid_examples(ADDRESS.invalid_examples);
 
 pub(crate) static SEED: TextFormat = format("`HOST:PORT`", r"^[^\s/]+:[0-9]{1,5}$")
     .examples(&["10.0.0.2:7946", "weir-0.weir:7946"])
-    .invalid(&["10.0.0.2", "http://10.0.0.2:7946"]);
+    .invalid_examples(&["10.0.0.2", "http://10.0.0.2:7946"]);
 
-pub(crate) static SERVICE: TextFormat = format("`NAME:PORT`", SEED.pattern)
+pub(crate) static DISCOVERY_NAME: TextFormat = format("`NAME:PORT`", SEED.pattern)
     .examples(&["weir-peers:7946"])
-    .invalid(&["weir-peers"]);
+    .invalid_examples(&["weir-peers"]);
 
 pub(crate) static NETWORK: TextFormat = format("CIDR or IP address", "^[0-9A-Fa-f:.]+(/[0-9]{1,3})?$")
     .examples(&["10.0.0.0/8", "2001:db8::/32", "192.0.2.7"])
-    .invalid(&["10.0.0.0/", "lan"]);
+    .invalid_examples(&["10.0.0.0/", "lan"]);
 
 pub(crate) static TARGET_URL: TextFormat = format(
     "`http://HOST[:PORT][/PATH]`, `https://…` or `unix:/PATH`",
@@ -111,88 +111,88 @@ pub(crate) static TARGET_URL: TextFormat = format(
     "https://app.example.com/api",
     "unix:/run/app.sock",
 ])
-.invalid(&["127.0.0.1:9000", "ftp://app", "unix:app.sock"]);
+.invalid_examples(&["127.0.0.1:9000", "ftp://app", "unix:app.sock"]);
 
 pub(crate) static COLLECTOR_URL: TextFormat = format("`http://HOST[:PORT]`", r"^http://[^\s?#]+$")
     .examples(&["http://127.0.0.1:4318", "http://collector"])
-    .invalid(&["127.0.0.1:4318", "https://collector"]);
+    .invalid_examples(&["127.0.0.1:4318", "https://collector"]);
 
 pub(crate) static NAME: TextFormat = format(
     "1 to 512 letters, digits, `-`, `_`, `.`",
     "^[A-Za-z0-9._-]{1,512}$",
 )
 .examples(&["app", "7"])
-.invalid(&["", "two words"]);
+.invalid_examples(&["", "two words"]);
 
 pub(crate) static NODE_NAME: TextFormat =
     format("1 to 64 letters, digits, `-`, `_`, `.`", "^[A-Za-z0-9._-]{1,64}$")
         .examples(NAME.examples)
-        .invalid(NAME.invalid);
+        .invalid_examples(NAME.invalid_examples);
 
 /// A reference to a name that is defined elsewhere.
 pub(crate) static NAME_REF: TextFormat = format("name", NAME.pattern)
     .examples(&["app"])
-    .invalid(NAME.invalid);
+    .invalid_examples(NAME.invalid_examples);
 
 /// The value of a Kubernetes label.
-pub(crate) static LABEL: TextFormat = format(
+pub(crate) static LABEL_VALUE: TextFormat = format(
     "up to 63 letters, digits, `-`, `_`, `.`",
     "^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$",
 )
 .examples(&["weir", "7"])
-.invalid(&["", "-a", "two words"]);
+.invalid_examples(&["", "-a", "two words"]);
 
 pub(crate) static LABEL_KEY: TextFormat = format(
     "`NAME` or `DOMAIN/NAME`",
     "^([A-Za-z0-9.-]+/)?[A-Za-z0-9._-]{1,63}$",
 )
 .examples(&["app", "service.k8s.aws/nlb"])
-.invalid(&["", "two words"]);
+.invalid_examples(&["", "two words"]);
 
-pub(crate) static KEY_PATTERN: TextFormat = format("`KEY`, `PREFIX*`", r"^([A-Za-z0-9./_-]+\*?|\*)$")
+pub(crate) static LABEL_KEY_PATTERN: TextFormat = format("`KEY`, `PREFIX*`", r"^([A-Za-z0-9./_-]+\*?|\*)$")
     .examples(&["team", "example.com/*", "*"])
-    .invalid(&["", "two words"]);
+    .invalid_examples(&["", "two words"]);
 
 pub(crate) static SHARED_HOST: TextFormat = format("`NAME`, `*.NAME`, `*`", r"^((\*\.)?[A-Za-z0-9.-]+|\*)$")
     .examples(&["example.com", "*.example.com", "*"])
-    .invalid(&["http://example.com", "example.com:80", "example.*"]);
+    .invalid_examples(&["http://example.com", "example.com:80", "example.*"]);
 
 pub(crate) static LISTENER_NAME: TextFormat = format(
     "1 to 253 letters, digits, `-`, `_`, `.`",
     "^[A-Za-z0-9._-]{1,253}$",
 )
 .examples(&["app", "7"])
-.invalid(&["", "two words"]);
+.invalid_examples(&["", "two words"]);
 
-pub(crate) static ANNOTATION: TextFormat = format("string", "").examples(&["nlb", "3600"]);
+pub(crate) static ANNOTATION_VALUE: TextFormat = format("string", "").examples(&["nlb", "3600"]);
 
 pub(crate) static NAMESPACE: TextFormat = format(
     "up to 63 lowercase letters, digits, `-`",
     "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$",
 )
 .examples(&["shop"])
-.invalid(&["", "Shop", "a.b"]);
+.invalid_examples(&["", "Shop", "a.b"]);
 
 pub(crate) static OBJECT_REF: TextFormat = format("`NAMESPACE/NAME`", "^[a-z0-9-]+/[a-z0-9.-]+$")
     .examples(&["shop/wildcard"])
-    .invalid(&["", "wildcard", "a/b/c"]);
+    .invalid_examples(&["", "wildcard", "a/b/c"]);
 
 pub(crate) static CONTROLLER: TextFormat = format("`DOMAIN/PATH`", "^[A-Za-z0-9.-]+/.+$")
     .examples(&["example.com/gateway"])
-    .invalid(&["gateway"]);
+    .invalid_examples(&["gateway"]);
 
 /// A reference to a listener by name.
 pub(crate) static LISTENER_REF: TextFormat = format(NAME_REF.doc, LISTENER_NAME.pattern)
     .examples(NAME_REF.examples)
-    .invalid(LISTENER_NAME.invalid);
+    .invalid_examples(LISTENER_NAME.invalid_examples);
 
 pub(crate) static CLUSTER_ID: TextFormat = format("1 to 64 bytes", "^.{1,64}$")
     .examples(&["shop", "7"])
-    .invalid(&[""]);
+    .invalid_examples(&[""]);
 
-pub(crate) static FILE: TextFormat = format("file path", "^.+$")
+pub(crate) static FILE_PATH: TextFormat = format("file path", "^.+$")
     .examples(&[FILE_EXAMPLE])
-    .invalid(&[""]);
+    .invalid_examples(&[""]);
 
 /// Certificates or a key, as a file path or inline PEM.
 pub(crate) static PEM: TextFormat = format("file path or PEM", r"^(\s*-----BEGIN|[^\r\n]+$)")
@@ -200,56 +200,56 @@ pub(crate) static PEM: TextFormat = format("file path or PEM", r"^(\s*-----BEGIN
         FILE_EXAMPLE,
         "-----BEGIN PRIVATE KEY-----\nYSBrZXkgdGhhdCBvcGVucyBub3RoaW5n\n-----END PRIVATE KEY-----\n",
     ])
-    .invalid(&["", "two\nlines"])
+    .invalid_examples(&["", "two\nlines"])
     .redaction(Redaction::AfterPrefix(pem::redact_pem));
 
 /// A shared secret for signing JWTs.
 pub(crate) static JWT_SECRET: TextFormat = format("string or `base64:DATA`", "^.+$")
     .examples(&["a-long-random-text", "base64:c2VjcmV0"])
-    .invalid(&[""])
+    .invalid_examples(&[""])
     .redaction(Redaction::All);
 
 pub(crate) static PUBLIC_KEY: TextFormat = format("PEM", r"^\s*-----BEGIN ")
     .examples(&[
         "-----BEGIN PUBLIC KEY-----\nMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEMqJFo2vpH0xf5Vig739/n5erzJfb\nk10V4FTaqAPe1iMhBLUNjepVbBw4ou9sPIvF2aRLCBJKiyGEXM6tghvpEQ==\n-----END PUBLIC KEY-----\n",
     ])
-    .invalid(&["", "MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE"]);
+    .invalid_examples(&["", "MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE"]);
 
 pub(crate) static CLAIM_VALUE: TextFormat = format("1 to 512 bytes", "^.{1,512}$")
     .examples(&["app"])
-    .invalid(&[""]);
+    .invalid_examples(&[""]);
 
 pub(crate) static HTPASSWD_LINE: TextFormat = format("`NAME:HASH`", "^[^:]+:[${]")
     .examples(&["ann:{PLAIN}correct-horse-battery"])
-    .invalid(&["", "ann", "ann:password"])
+    .invalid_examples(&["", "ann", "ann:password"])
     .redaction(Redaction::All);
 
 pub(crate) static COOKIE_ATTRIBUTES: TextFormat = format(HEADER_VALUE.doc, HEADER_VALUE.pattern)
     .examples(&["Path=/app; Max-Age=3600"])
-    .invalid(HEADER_VALUE.invalid);
+    .invalid_examples(HEADER_VALUE.invalid_examples);
 
 pub(crate) static SIGN_IN_URL: TextFormat = format(
     "URL or path with optional `{method}`, `{scheme}`, `{host}`, `{uri}`",
     r"^(/|(https?|\{scheme\})://)[^\s$]*$",
 )
 .examples(&["/login", "https://id.example.com/start?rd={scheme}://{host}{uri}"])
-.invalid(&["", "login", "https://$host/start"]);
+.invalid_examples(&["", "login", "https://$host/start"]);
 
 pub(crate) static JWKS_URL: TextFormat = format("`https://HOST[:PORT]/PATH`", r"^https?://[^\s@]+$")
     .examples(&["https://id.example.com/.well-known/jwks.json"])
-    .invalid(&["id.example.com/keys", "ftp://id.example.com/keys"]);
+    .invalid_examples(&["id.example.com/keys", "ftp://id.example.com/keys"]);
 
 /// A selector for a consumer or a group.
-pub(crate) static CALLER: TextFormat = format("`consumer:NAME`, `group:NAME`", "^(consumer|group):.+$")
+pub(crate) static CALLER_SELECTOR: TextFormat = format("`consumer:NAME`, `group:NAME`", "^(consumer|group):.+$")
     .examples(&["consumer:app"])
-    .invalid(&["app", "group:", "10.0.0.0/8"]);
+    .invalid_examples(&["app", "group:", "10.0.0.0/8"]);
 
 pub(crate) static SECRET: TextFormat = format("visible ASCII", "^[!-~]{1,4096}$")
     .examples(&["a-long-random-text", "7"])
-    .invalid(&["", "two words"])
+    .invalid_examples(&["", "two words"])
     .redaction(Redaction::All);
 
-pub(crate) static WINDOW: TextFormat = format("`HITS/PERIOD`", r"^ *([0-9][0-9_,]*[kKM]?|\$[0-9][0-9_,.]*[kKM]?) *(r|reqs?|requests?|hits?)? *(/| [Pp]er ) *([Ss](ec(ond)?)?s?|[Mm]in(ute)?s?|[Hh](r|our)?s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*) *$|^[0-9]+r/m$")
+pub(crate) static WINDOW_LIMIT: TextFormat = format("`HITS/PERIOD`", r"^ *([0-9][0-9_,]*[kKM]?|\$[0-9][0-9_,.]*[kKM]?) *(r|reqs?|requests?|hits?)? *(/| [Pp]er ) *([Ss](ec(ond)?)?s?|[Mm]in(ute)?s?|[Hh](r|our)?s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*) *$|^[0-9]+r/m$")
     .examples(&[
         "5/minute",
         "100/10s",
@@ -261,22 +261,22 @@ pub(crate) static WINDOW: TextFormat = format("`HITS/PERIOD`", r"^ *([0-9][0-9_,
         "10r/s",
         "1k/min",
     ])
-    .invalid(&["5", "5/minit", "x/minute", "5/m"]);
+    .invalid_examples(&["5", "5/minit", "x/minute", "5/m"]);
 
 pub(crate) static PERIOD: TextFormat = format("a period, such as `month`", r"^(([Ss](ec(ond)?)?|[Mm]in(ute)?|[Hh](r|our)?)s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*[a-z])$")
     .examples(&["month", "month-from-15@Europe/Berlin", "10s"])
-    .invalid(&["monthly", "5/month"]);
+    .invalid_examples(&["monthly", "5/month"]);
 
 /// An amount of dollars. It has no valid example, because only some rules accept it.
 pub(crate) static DOLLARS: TextFormat = format(
     "dollars, such as `$0.05`, with `usage: cost`",
     r"^\$[0-9][0-9_,]*([kKM]|\.[0-9]{1,6})?$",
 )
-.invalid(&["$"]);
+.invalid_examples(&["$"]);
 
 pub(crate) static COUNT_BY: TextFormat = format("`header:NAME`, `cookie:NAME`, `query:NAME`, `claim:NAME`; join up to four with `+`", r"^((ip|path|method|route|upstream|consumer|credential|group|client_cert|model|(header|cookie|query|claim):[^+]+)(\+|$)){1,4}$")
     .examples(&["header:x-api-key", "claim:sub", "consumer+path"])
-    .invalid(&["header:", "ip+", "heather:x"]);
+    .invalid_examples(&["header:", "ip+", "heather:x"]);
 
 pub(crate) static SELECTOR: TextFormat = format("IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`", "^(private|(consumer|group|client_cert|model):.+|(header|claim):[^=]+=.+|path:/.*|[0-9A-Fa-f:.]+(/[0-9]{1,3})?)$")
     .examples(&[
@@ -286,12 +286,12 @@ pub(crate) static SELECTOR: TextFormat = format("IP address, CIDR, `private`, `c
         "header:x-probe=secret",
         "path:/healthz",
     ])
-    .invalid(&["lan", "path:", "header:x-probe", "10.0.0.0/"])
+    .invalid_examples(&["lan", "path:", "header:x-probe", "10.0.0.0/"])
     .redaction(Redaction::AfterPrefix(selector_prefix));
 
-pub(crate) static CONSUMER: TextFormat = format("1 to 128 bytes", "^.{1,128}$")
+pub(crate) static CONSUMER_NAME: TextFormat = format("1 to 128 bytes", "^.{1,128}$")
     .examples(&["app"])
-    .invalid(&[""]);
+    .invalid_examples(&[""]);
 
 pub(crate) static CREDENTIAL: TextFormat = format(
     "`sha256:` and 64 hex digits, or [`plain:${NAME}`](secrets.md)",
@@ -301,7 +301,7 @@ pub(crate) static CREDENTIAL: TextFormat = format(
     "sha256:36e2ae9bbf84da6f3a5db617e8fe54b0c8486474616059d76d5e7ff1cd26a6b3",
     "plain:a-long-random-text",
 ])
-.invalid(&["sha256:", "plain:", "alice-paid-key"])
+.invalid_examples(&["sha256:", "plain:", "alice-paid-key"])
 .redaction(Redaction::All);
 
 pub(crate) static TIMESTAMP: TextFormat = format(
@@ -309,14 +309,14 @@ pub(crate) static TIMESTAMP: TextFormat = format(
     r"^[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[+-][0-9:]+)$",
 )
 .examples(&["2030-01-31T00:00:00Z", "2030-01-31T00:00:00.5+01:00"])
-.invalid(&["2030-01-31", "2030-01-31T00:00:00", "30d"]);
+.invalid_examples(&["2030-01-31", "2030-01-31T00:00:00", "30d"]);
 
 pub(crate) static CREDENTIAL_SOURCE: TextFormat = format(
     "`header:NAME`, `query:NAME`, `jwt:header:NAME`, `jwt:cookie:NAME`, `jwt:query:NAME`",
     "^((jwt:)?(header|query)|jwt:cookie):.+$",
 )
 .examples(&["header:x-key", "query:api_key", "jwt:cookie:session"])
-.invalid(&["header:", "x-api-key", "cookie:session"]);
+.invalid_examples(&["header:", "x-api-key", "cookie:session"]);
 
 pub(crate) static HASH_BY: TextFormat = format(
     "`hash:` and `path`, `consumer`, `header:NAME`, `cookie:NAME`, `query:NAME`; join fallbacks with \
@@ -324,39 +324,39 @@ pub(crate) static HASH_BY: TextFormat = format(
     "^hash:((ip|path|consumer|(header|cookie|query):[^ /]+)(/|$)){1,4}$",
 )
 .examples(&["hash:cookie:session", "hash:header:x-user/ip"])
-.invalid(&["hash:cookie:", "hash:x", "hash:ip/"]);
+.invalid_examples(&["hash:cookie:", "hash:x", "hash:ip/"]);
 
 pub(crate) static LOG_FILTER: TextFormat = format("log filter", "").examples(&["info", "info,weir=debug"]);
 
-pub(crate) static SERVED_HOST: TextFormat = format("`NAME`, `*.NAME`", r"^(\*\.)?[A-Za-z0-9._-]+$")
+pub(crate) static CERTIFICATE_HOST: TextFormat = format("`NAME`, `*.NAME`", r"^(\*\.)?[A-Za-z0-9._-]+$")
     .examples(&["example.com", "*.example.com"])
-    .invalid(&["http://example.com", "example.com:80", "example.*"]);
+    .invalid_examples(&["http://example.com", "example.com:80", "example.*"]);
 
-pub(crate) static HOST: TextFormat = format(
+pub(crate) static HOST_PATTERN: TextFormat = format(
     "`NAME`, `*.NAME`, `?.NAME`, `NAME.*`",
     r"^([*?]\.)?[A-Za-z0-9._-]+(\.\*)?$|^\[[0-9A-Fa-f:.]+\]$",
 )
 .examples(&["example.com", "*.example.com", "?.example.com", "example.*"])
-.invalid(&["http://example.com", "example.com:80", "a.*.com"]);
+.invalid_examples(&["http://example.com", "example.com:80", "a.*.com"]);
 
 pub(crate) static HOST_NAME: TextFormat = format("hostname", r"^[A-Za-z0-9._-]+$|^\[?[0-9A-Fa-f:.]+\]?$")
     .examples(&["app.example.com"])
-    .invalid(&["http://example.com", "*.example.com"]);
+    .invalid_examples(&["http://example.com", "*.example.com"]);
 
 pub(crate) static HOST_AND_PORT: TextFormat = format(
     "`HOST[:PORT]`",
     r"^([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?$",
 )
 .examples(&["app.internal", "app.internal:8080"])
-.invalid(&["http://example.com", "*.example.com"]);
+.invalid_examples(&["http://example.com", "*.example.com"]);
 
 pub(crate) static PATH: TextFormat = format("path", r"^/[^\s?#]*$")
     .examples(&["/api", "/"])
-    .invalid(&["api", "/api?x=1", ""]);
+    .invalid_examples(&["api", "/api?x=1", ""]);
 
 pub(crate) static PATH_AND_QUERY: TextFormat = format("path with optional query", r"^/[^\s#]*$")
     .examples(&["/healthz", "/healthz?full=1"])
-    .invalid(&["healthz", ""])
+    .invalid_examples(&["healthz", ""])
     .redaction(Redaction::AfterPrefix(without_query));
 
 pub(crate) static PATTERN: TextFormat =
@@ -365,67 +365,67 @@ pub(crate) static PATTERN: TextFormat =
 /// A regular expression that header or query values are matched against.
 pub(crate) static VALUE_PATTERN: TextFormat = format(PATTERN.doc, PATTERN.pattern)
     .examples(PATTERN.examples)
-    .invalid(PATTERN.invalid)
+    .invalid_examples(PATTERN.invalid_examples)
     .redaction(Redaction::All);
 
-pub(crate) static REPLACEMENT: TextFormat = format("path; `$1` is the first capture group", "^[/$][^?#]*$")
+pub(crate) static PATH_REPLACEMENT: TextFormat = format("path; `$1` is the first capture group", "^[/$][^?#]*$")
     .examples(&["/v2/x", "$0"])
-    .invalid(&["v2", "/v2?x"]);
+    .invalid_examples(&["v2", "/v2?x"]);
 
 pub(crate) static METHOD: TextFormat = format("uppercase method", "^[^a-z ]+$")
     .examples(&["GET"])
-    .invalid(&["get", ""]);
+    .invalid_examples(&["get", ""]);
 
 pub(crate) static HEADER_NAME: TextFormat = format("name", "^[!#$%&'*+.^_`|~0-9A-Za-z-]+$")
     .examples(&["x-internal"])
-    .invalid(&["", "two words"]);
+    .invalid_examples(&["", "two words"]);
 
 pub(crate) static HEADER_VALUE: TextFormat = format("printable ASCII", "^([!-~]([ -~]*[!-~])?)?$")
     .examples(&["injected by weir", "1"])
-    .invalid(&[" x", "é"])
+    .invalid_examples(&[" x", "é"])
     .redaction(Redaction::All);
 
 /// The value of a header or query parameter, or the text of a response.
-pub(crate) static VALUE: TextFormat = format("string", "")
+pub(crate) static REDACTED_VALUE: TextFormat = format("string", "")
     .examples(&["beta", "1"])
     .redaction(Redaction::All);
 
 /// The name of a header or query parameter.
-pub(crate) static FIELD_NAME: TextFormat = format(VALUE.doc, VALUE.pattern)
-    .examples(VALUE.examples)
-    .invalid(VALUE.invalid);
+pub(crate) static FIELD_NAME: TextFormat = format(REDACTED_VALUE.doc, REDACTED_VALUE.pattern)
+    .examples(REDACTED_VALUE.examples)
+    .invalid_examples(REDACTED_VALUE.invalid_examples);
 
 /// The `Content-Type` of a body.
 pub(crate) static CONTENT_TYPE: TextFormat = format(HEADER_VALUE.doc, HEADER_VALUE.pattern)
     .examples(HEADER_VALUE.examples)
-    .invalid(HEADER_VALUE.invalid);
+    .invalid_examples(HEADER_VALUE.invalid_examples);
 
 pub(crate) static SINGLE_LINE: TextFormat = format("single line", "^.+$")
     .examples(&["Not from here."])
-    .invalid(&[""]);
+    .invalid_examples(&[""]);
 
-pub(crate) static ORIGIN: TextFormat = format(
+pub(crate) static CORS_ORIGIN: TextFormat = format(
     "`*`, `https://HOST[:PORT]`",
     r"^(\*|null|[A-Za-z][A-Za-z0-9+.-]*://[^\s/]+)$",
 )
 .examples(&["*", "https://www.example.com"])
-.invalid(&["www.example.com", "https://www.example.com/", ""]);
+.invalid_examples(&["www.example.com", "https://www.example.com/", ""]);
 
 pub(crate) static STATUS_RANGE: TextFormat = format("status range", "^[2-5][0-9]{2}-[2-5][0-9]{2}$")
     .examples(&["200-299"])
-    .invalid(&["2xx", "100-199"]);
+    .invalid_examples(&["2xx", "100-199"]);
 
 pub(crate) static COUNTED_STATUSES: TextFormat = format(
     "`401`, `4xx`, `400-404`",
     "^[2-5]([0-9]{2}|xx)$|^[2-5][0-9]{2}-[2-5][0-9]{2}$",
 )
 .examples(&["401", "4xx", "400-404"])
-.invalid(&["", "6xx", "4x"]);
+.invalid_examples(&["", "6xx", "4x"]);
 
 pub(crate) static MEDIA_TYPE: TextFormat = format("media type", "^[^/,; ]+/[^,; ]+ *(;.*)?$")
     .examples(&["application/problem+json", "text/plain; charset=utf-8"])
-    .invalid(&["", "json"]);
+    .invalid_examples(&["", "json"]);
 
 pub(crate) static DESCRIPTOR_TEXT: TextFormat = format("1 to 256 bytes", "^.{1,256}$")
     .examples(&["remote_address", "7"])
-    .invalid(&[""]);
+    .invalid_examples(&[""]);

@@ -6,11 +6,11 @@ use super::setting::Setting;
 use crate::diagnostics::error::{ErrorCollector, Location, Origin, did_you_mean};
 use crate::diagnostics::key_path::KeyPath;
 use crate::diagnostics::suggestions::synonym;
-use crate::text::scalars::{BadValue, shown};
+use crate::text::scalars::{BadValue, sanitize_for_message};
 use crate::tree::{MapEntry, Node, Value};
 
 /// The default maximum length of a list. It exceeds what operators maintain by hand, and bounds the cost of validation.
-pub(crate) const LIST_MAX: usize = 1000;
+pub(crate) const LIST_ITEMS_MAX: usize = 1000;
 
 /// The prefixes of values such as `header:NAME`.
 const VALUE_PREFIXES: [&str; 10] = [
@@ -39,7 +39,7 @@ pub(crate) enum ListItem<'a, T> {
 
 /// A reader for one mapping. It records the keys that are read, and [`Section::finish`] reports the others as unknown.
 pub(crate) struct Section<'a> {
-    report: &'a ErrorCollector,
+    errors: &'a ErrorCollector,
     /// The location and key path of the section.
     pub(crate) at: Location,
     entries: &'a [MapEntry],
@@ -54,13 +54,13 @@ impl<'a> Section<'a> {
             Value::Map(entries) => entries.as_slice(),
             Value::Null => &[],
             Value::Scalar(_) | Value::List(_) => {
-                let error = node.not_a_mapping();
+                let error = node.not_mapping_error();
                 report.error(&at, error.problem, error.remedy);
                 &[]
             }
         };
         let section = Self {
-            report,
+            errors: report,
             at,
             entries,
             known_keys: Vec::new(),
@@ -72,7 +72,7 @@ impl<'a> Section<'a> {
     /// Returns an empty section at the location of `key`.
     pub(crate) fn empty_section(&self, key: &str) -> Section<'a> {
         Section {
-            report: self.report,
+            errors: self.errors,
             at: self.locate(key),
             entries: &[],
             known_keys: Vec::new(),
@@ -83,12 +83,12 @@ impl<'a> Section<'a> {
     pub(crate) fn section(&mut self, key: &'a str) -> Section<'a> {
         let path = self.path(key);
         match self.node(key) {
-            Some(node) => Section::open(node, path, self.report),
+            Some(node) => Section::open(node, path, self.errors),
             None => Section {
-                report: self.report,
+                errors: self.errors,
                 at: Location {
                     origin: Origin::Nowhere,
-                    key: path,
+                    path,
                 },
                 entries: &[],
                 known_keys: Vec::new(),
@@ -98,18 +98,18 @@ impl<'a> Section<'a> {
 
     /// Returns the value of `setting`, or its default if it is absent or invalid. An invalid value is reported.
     pub(crate) fn read<T>(&mut self, setting: &Setting<T>) -> T {
-        let found = self.find(setting);
+        let found = self.optional_spanned(setting);
         found.map_or_else(|| setting.default(), |found| found.value)
     }
 
     /// Returns the value of `setting` with its location, or `None` if it is absent or invalid. An invalid value is reported.
-    pub(crate) fn find<T>(&mut self, setting: &Setting<T>) -> Option<Spanned<T>> {
+    pub(crate) fn optional_spanned<T>(&mut self, setting: &Setting<T>) -> Option<Spanned<T>> {
         self.value(setting.key.name, |text| setting.parse(text))
     }
 
-    /// Like [`Self::find`], but without the location.
+    /// Like [`Self::optional_spanned`], but without the location.
     pub(crate) fn optional<T>(&mut self, setting: &Setting<T>) -> Option<T> {
-        self.find(setting).map(|found| found.value)
+        self.optional_spanned(setting).map(|found| found.value)
     }
 
     /// Like [`Self::value`], but without the location.
@@ -148,7 +148,7 @@ impl<'a> Section<'a> {
     ) -> Option<Spanned<T>> {
         let node = self.node(key)?;
         let path = self.path(key);
-        read_scalar(node, path, self.report, &read)
+        read_scalar(node, path, self.errors, &read)
     }
 
     /// Returns the value of `key`, or `default` if it is absent or invalid.
@@ -167,7 +167,7 @@ impl<'a> Section<'a> {
         key: &'a str,
         read: impl Fn(&str) -> Result<T, BadValue>,
     ) -> Option<Spanned<Vec<Spanned<T>>>> {
-        self.values_up_to(key, LIST_MAX, read)
+        self.values_up_to(key, LIST_ITEMS_MAX, read)
     }
 
     /// Like [`Self::values`], but allows `max` items, for generated lists that can be longer.
@@ -180,14 +180,14 @@ impl<'a> Section<'a> {
         let node = self.node(key)?;
         let path = self.path(key);
         if let Value::Scalar(_) = node.value {
-            let found = read_scalar(node, path.clone(), self.report, &read);
+            let found = read_scalar(node, path.clone(), self.errors, &read);
             return Some(Spanned {
                 value: found.into_iter().collect(),
                 at: node.at(path),
             });
         }
         let values = self.elements_up_to(node, &path, max);
-        let values = values.filter_map(|(path, element)| read_scalar(element, path, self.report, &read));
+        let values = values.filter_map(|(path, element)| read_scalar(element, path, self.errors, &read));
         Some(Spanned {
             value: values.collect(),
             at: node.at(path),
@@ -196,7 +196,7 @@ impl<'a> Section<'a> {
 
     /// Returns the sections in the list `key`, or an empty list if it is absent.
     pub(crate) fn sections(&mut self, key: &'a str) -> Vec<Section<'a>> {
-        self.sections_up_to(key, LIST_MAX).collect()
+        self.sections_up_to(key, LIST_ITEMS_MAX).collect()
     }
 
     /// Like [`Self::sections`], but allows `max` items, for generated lists that can be longer. Opens the sections lazily.
@@ -209,7 +209,7 @@ impl<'a> Section<'a> {
             origin: Origin::Nowhere,
             value: Value::Null,
         };
-        let (node, report) = (self.node(key).unwrap_or(&ABSENT), self.report);
+        let (node, report) = (self.node(key).unwrap_or(&ABSENT), self.errors);
         let sections = self.elements_up_to(node, &self.path(key), max);
         sections.map(move |(path, element)| Section::open(element, path, report))
     }
@@ -223,7 +223,7 @@ impl<'a> Section<'a> {
     ) -> Option<Vec<ListItem<'a, T>>> {
         let node = self.node(key)?;
         let path = self.path(key);
-        let report = self.report;
+        let report = self.errors;
         let element = |(path, node): (KeyPath, &'a Node)| match node.value {
             Value::Map(_) => Some(ListItem::Section(Section::open(node, path, report))),
             _ => read_scalar(node, path, report, &read).map(ListItem::Value),
@@ -258,7 +258,7 @@ impl<'a> Section<'a> {
         let entry = self.entries.iter().find(|entry| &*entry.key == key);
         Location {
             origin: entry.map_or(&self.at.origin, |entry| &entry.key_origin).clone(),
-            key: self.path(key),
+            path: self.path(key),
         }
     }
 
@@ -270,13 +270,13 @@ impl<'a> Section<'a> {
     /// Reports an error if `key` is absent. Does not validate its value.
     pub(crate) fn require(&self, key: &'a str, remedy: &str) {
         if !self.has(key) {
-            self.report.error(&self.at.child(key), "missing", remedy);
+            self.errors.error(&self.at.child(key), "missing", remedy);
         }
     }
 
     /// Reports an error at `key`.
     pub(crate) fn reject(&self, key: &str, problem: impl Into<String>, remedy: impl Into<String>) {
-        self.report.error(&self.locate(key), problem, remedy);
+        self.errors.error(&self.locate(key), problem, remedy);
     }
 
     /// Reports the keys that were never read, and suggests the most similar known key for each.
@@ -287,7 +287,7 @@ impl<'a> Section<'a> {
             }
             let at = Location {
                 origin: entry.key_origin.clone(),
-                key: self.path(&entry.key),
+                path: self.path(&entry.key),
             };
             let mut remedy = match synonym(&entry.key, &self.known_keys) {
                 Some(key) => format!("did you mean `{key}`?"),
@@ -296,8 +296,8 @@ impl<'a> Section<'a> {
             if remedy.is_empty() {
                 remedy = format!("valid keys are {}", self.known_keys.join(", "));
             }
-            self.report
-                .error(&at, format!("unknown key `{}`", shown(&entry.key)), remedy);
+            self.errors
+                .error(&at, format!("unknown key `{}`", sanitize_for_message(&entry.key)), remedy);
         }
     }
 
@@ -317,7 +317,7 @@ impl<'a> Section<'a> {
     /// Reports `key` if it is present but null or empty, where that would silently remove a restriction.
     pub(crate) fn reject_empty(&self, key: &str, remedy: &str) {
         if let Some(node) = self.peek(key).filter(|node| node.is_empty()) {
-            self.report
+            self.errors
                 .error(&node.at(self.path(key)), "must not be empty", remedy);
         }
     }
@@ -327,7 +327,7 @@ impl<'a> Section<'a> {
         for key in keys {
             if let Some(node) = self.peek(key).filter(|node| node.value == Value::Null) {
                 let remedy = "add an entry, or remove the key to lift the restriction";
-                self.report
+                self.errors
                     .error(&node.at(self.path(key)), "has no value", remedy);
             }
         }
@@ -346,7 +346,7 @@ impl<'a> Section<'a> {
     }
 
     fn path(&self, key: &str) -> KeyPath {
-        self.at.key.child(&shown(key))
+        self.at.path.child(&sanitize_for_message(key))
     }
 
     fn elements(
@@ -354,7 +354,7 @@ impl<'a> Section<'a> {
         node: &'a Node,
         path: &KeyPath,
     ) -> impl Iterator<Item = (KeyPath, &'a Node)> + use<'a> {
-        self.elements_up_to(node, path, LIST_MAX)
+        self.elements_up_to(node, path, LIST_ITEMS_MAX)
     }
 
     fn elements_up_to(
@@ -369,14 +369,14 @@ impl<'a> Section<'a> {
             Value::Scalar(_) | Value::Map(_) => {
                 let at = node.at(path.clone());
                 let problem = format!("expected a list, found {}", node.kind());
-                self.report.error(&at, problem, "start each item with `- `");
+                self.errors.error(&at, problem, "start each item with `- `");
                 &[]
             }
         };
         if nodes.len() > max {
             let at = node.at(path.clone());
             let problem = format!("too many items ({})", nodes.len());
-            self.report.error(&at, problem, format!("the maximum is {max}"));
+            self.errors.error(&at, problem, format!("the maximum is {max}"));
         }
         let path = path.clone();
         let numbered = nodes.iter().take(max).enumerate();
@@ -389,10 +389,10 @@ impl<'a> Section<'a> {
             if let Some(first) = seen.insert(&*entry.key, &entry.key_origin) {
                 let at = Location {
                     origin: entry.key_origin.clone(),
-                    key: self.path(&entry.key),
+                    path: self.path(&entry.key),
                 };
                 let problem = format!("duplicate key, first set at {first}");
-                self.report.error(&at, problem, "remove one of them");
+                self.errors.error(&at, problem, "remove one of them");
             }
         }
     }

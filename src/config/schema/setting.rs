@@ -25,14 +25,14 @@ impl<T> Setting<T> {
     /// Parses one value.
     pub(crate) fn parse(&self, text: &str) -> Result<T, BadValue> {
         match self.parser {
-            Parser::Typed(read) => read(text, &self.key.values),
+            Parser::Typed(read) => read(text, &self.key.value_type),
             Parser::Custom(read) => read(text),
         }
     }
 
     /// Returns the default value.
     pub(crate) fn default(&self) -> T {
-        let IfAbsent::Default(text) = self.key.absent else {
+        let IfAbsent::Default(text) = self.key.if_absent else {
             panic!("`{}` has no default: ask for it by `find`", self.key.name);
         };
         self.parse(text).expect("every default is read by a test")
@@ -67,19 +67,19 @@ impl Settings {
 #[derive(Clone, Copy)]
 pub(crate) struct Key {
     pub(crate) name: &'static str,
-    pub(crate) values: ValueType,
-    pub(crate) absent: IfAbsent,
+    pub(crate) value_type: ValueType,
+    pub(crate) if_absent: IfAbsent,
     pub(crate) flag: Option<Flag>,
     /// The help text of the flag, without the default.
     pub(crate) help: &'static str,
     /// The environment variable of a setting that has no flag, such as a secret.
     pub(crate) env_var: Option<&'static str>,
     /// Whether the key is allowed in a file. If not, only its environment variable can set it.
-    pub(crate) in_file: bool,
+    pub(crate) is_allowed_in_file: bool,
     /// Returns the setting's value in a configuration, as JSON. `None` if a parent section or the child keys serialize it.
-    pub(crate) value: Option<fn(&Config) -> Json>,
-    pub(crate) reload: ReloadPolicy,
-    pub(crate) references: ReferenceMode,
+    pub(crate) to_json: Option<fn(&Config) -> Json>,
+    pub(crate) reload_policy: ReloadPolicy,
+    pub(crate) reference_mode: SecretReferenceMode,
     /// A short description in Markdown, without the allowed values and the default.
     pub(crate) doc: &'static str,
 }
@@ -88,11 +88,11 @@ pub(crate) struct Key {
 #[derive(Clone, Copy)]
 pub(crate) enum IfAbsent {
     /// The key is required.
-    Error,
+    Required,
     /// The key defaults to this value.
     Default(&'static str),
     /// The key has no literal default, and this text documents the behavior.
-    Described(&'static str),
+    DocumentedDefault(&'static str),
 }
 
 /// Whether a change of a setting takes effect on reload or needs a restart.
@@ -106,11 +106,11 @@ pub(crate) enum ReloadPolicy {
 
 /// The meaning of `${NAME}` and `${file:PATH}` in a setting whose value is redacted.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ReferenceMode {
+pub(crate) enum SecretReferenceMode {
     /// A reference provides one value.
-    Value,
+    SingleValue,
     /// A reference provides one list item per line.
-    Lines,
+    ItemPerLine,
     /// Like `Value`, for a setting whose values are sent upstream, and its children. Unless the value is a credential, an unset
     /// `${NAME}` is literal text.
     Forwarded,
@@ -140,15 +140,15 @@ pub(crate) const fn section(name: &'static str, keys: &'static [Key]) -> Setting
 pub(crate) const fn key(name: &'static str, values: ValueType) -> Key {
     Key {
         name,
-        values,
-        absent: IfAbsent::Described("none"),
+        value_type: values,
+        if_absent: IfAbsent::DocumentedDefault("none"),
         flag: None,
         help: "",
         env_var: None,
-        in_file: true,
-        value: None,
-        reload: ReloadPolicy::Live,
-        references: ReferenceMode::Value,
+        is_allowed_in_file: true,
+        to_json: None,
+        reload_policy: ReloadPolicy::Live,
+        reference_mode: SecretReferenceMode::SingleValue,
         doc: "",
     }
 }
@@ -156,24 +156,24 @@ pub(crate) const fn key(name: &'static str, values: ValueType) -> Key {
 impl Key {
     /// Returns whether the whole value is redacted.
     pub(crate) fn is_secret(&self) -> bool {
-        matches!(self.values, ValueType::Text(form) if matches!(form.redaction, Redaction::All))
+        matches!(self.value_type, ValueType::Text(form) if matches!(form.redaction, Redaction::All))
     }
 
     /// Makes the key required.
     pub(crate) const fn required(mut self) -> Self {
-        self.absent = IfAbsent::Error;
+        self.if_absent = IfAbsent::Required;
         self
     }
 
     /// Sets the default value, as it would be written in a file.
     pub(crate) const fn default(mut self, value: &'static str) -> Self {
-        self.absent = IfAbsent::Default(value);
+        self.if_absent = IfAbsent::Default(value);
         self
     }
 
     /// Sets the documented behavior of an absent key that has no literal default.
     pub(crate) const fn default_doc(mut self, text: &'static str) -> Self {
-        self.absent = IfAbsent::Described(text);
+        self.if_absent = IfAbsent::DocumentedDefault(text);
         self
     }
 
@@ -202,37 +202,37 @@ impl Key {
     }
 
     /// Disables references to secrets, because clients receive the value.
-    pub(crate) const fn sent_to_clients(mut self) -> Self {
-        self.references = ReferenceMode::Literal;
+    pub(crate) const fn mark_client_visible(mut self) -> Self {
+        self.reference_mode = SecretReferenceMode::Literal;
         self
     }
 
     /// Marks the value as only forwarded to upstreams: Weir makes no decision based on it.
-    pub(crate) const fn sent_to_upstreams(mut self) -> Self {
-        self.references = ReferenceMode::Forwarded;
+    pub(crate) const fn mark_forwarded(mut self) -> Self {
+        self.reference_mode = SecretReferenceMode::Forwarded;
         self
     }
 
     /// Makes a referenced file or variable provide one list item per line.
-    pub(crate) const fn one_per_line(mut self) -> Self {
-        self.references = ReferenceMode::Lines;
+    pub(crate) const fn split_secret_lines(mut self) -> Self {
+        self.reference_mode = SecretReferenceMode::ItemPerLine;
         self
     }
 
     pub(crate) const fn env_only(mut self) -> Self {
-        self.in_file = false;
+        self.is_allowed_in_file = false;
         self
     }
 
     /// Sets the function that returns the setting's value in a configuration, as JSON.
-    pub(crate) const fn value(mut self, value: fn(&Config) -> Json) -> Self {
-        self.value = Some(value);
+    pub(crate) const fn to_json(mut self, value: fn(&Config) -> Json) -> Self {
+        self.to_json = Some(value);
         self
     }
 
     /// Marks the setting and its children as taking effect only after a restart.
     pub(crate) const fn needs_restart(mut self) -> Self {
-        self.reload = ReloadPolicy::Restart;
+        self.reload_policy = ReloadPolicy::Restart;
         self
     }
 

@@ -33,7 +33,7 @@ pub(crate) enum ValueType {
     /// A map from user-chosen names to values of this type.
     MapOf(&'static ValueType),
     /// Any value, which is ignored.
-    Anything,
+    Ignored,
 }
 
 impl ValueType {
@@ -61,7 +61,7 @@ impl ValueType {
             Self::Object(_) => "section".to_owned(),
             Self::ObjectList(_) => "list of sections".to_owned(),
             Self::MapOf(item) => format!("map of {}", item.describe()),
-            Self::Anything => "any".to_owned(),
+            Self::Ignored => "any".to_owned(),
         }
     }
 
@@ -70,7 +70,7 @@ impl ValueType {
         match self {
             Self::Object(section) | Self::ObjectList(section) => {
                 let key = section.all_keys().find(|key| key.name == name)?;
-                Some((key.values, Some(key)))
+                Some((key.value_type, Some(key)))
             }
             Self::MapOf(item) => Some((**item, None)),
             Self::List(item) => item.child(name),
@@ -93,7 +93,7 @@ impl ValueType {
     pub(crate) fn is_scalar_or_list(&self) -> bool {
         !matches!(
             self,
-            Self::Object(_) | Self::ObjectList(_) | Self::MapOf(_) | Self::Anything
+            Self::Object(_) | Self::ObjectList(_) | Self::MapOf(_) | Self::Ignored
         )
     }
 

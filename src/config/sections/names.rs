@@ -8,7 +8,7 @@ use super::upstreams::timeouts::UpstreamTimeouts;
 use crate::diagnostics::error::{ErrorCollector, Location, did_you_mean};
 use crate::model::extensions::Extensions;
 use crate::schema::section_reader::{Section, Spanned};
-use crate::text::scalars::valid_name;
+use crate::text::scalars::parse_name;
 
 /// The maximum number of unknown names that get a suggestion. Each is compared with all known names, and more are not shown at
 /// once.
@@ -19,7 +19,7 @@ const SUGGESTIONS_MAX: usize = 100;
 pub(crate) struct NameRegistry {
     pub(crate) extensions: Extensions,
     pub(crate) listeners: HashMap<String, Location>,
-    /// Whether all listeners have `forward_auth`, so that no upstream is needed.
+    /// Whether all listeners have `forward_auth_listeners`, so that no upstream is needed.
     pub(crate) is_forward_auth_only: bool,
     pub(crate) rules: HashMap<String, Location>,
     pub(super) upstreams: HashMap<String, Location>,
@@ -89,7 +89,7 @@ pub(crate) fn unique_name(
     report: &ErrorCollector,
 ) -> Option<String> {
     section.require("name", "set a unique name");
-    let found = section.value("name", valid_name)?;
+    let found = section.value("name", parse_name)?;
     register_name(found, names, report)
 }
 
@@ -102,7 +102,7 @@ pub(crate) fn register_name(
     if let Some(first) = names.get(&found.value) {
         let problem = format!(
             "duplicate name `{}`, first used by {} at {}",
-            found.value, first.key, first.origin
+            found.value, first.path, first.origin
         );
         report.error(&found.at, problem, "choose a different name");
         return None;
@@ -116,7 +116,7 @@ pub(crate) fn register_name(
 pub(crate) type FirstUses<K> = HashMap<K, Box<str>>;
 
 pub(super) fn describe_location(at: &Location) -> Box<str> {
-    format!("{} at {}", at.key, at.origin).as_str().into()
+    format!("{} at {}", at.path, at.origin).as_str().into()
 }
 
 pub(crate) fn check_unique(

@@ -24,7 +24,7 @@ use super::server::proxy::PROXY;
 use super::server::reload::RELOAD;
 use super::upstreams::settings::UPSTREAM;
 use crate::model::upstreams::upstream::UpstreamConfig;
-use crate::schema::forms::{CONSUMER, FILE};
+use crate::schema::forms::{CONSUMER_NAME, FILE_PATH};
 use crate::schema::setting::{Settings, key, section};
 use crate::schema::values::ValueType::{List, Object, ObjectList, Text};
 
@@ -49,30 +49,30 @@ pub(crate) static ROOT: Settings = section(
         key("limits", Object(&LIMITS)).doc("Settings shared by all rate limit rules."),
         key("rules", ObjectList(&RULE))
             .doc("Rate limit rules. A request must pass every rule that applies.")
-            .value(|config| super::rules::json::all_to_json(&config.limits.rules)),
+            .to_json(|config| super::rules::json::rules_to_json(&config.limits.rules)),
         key("consumers", ObjectList(&CONSUMERS))
             .doc("API consumers and their credentials.")
-            .value(|config| consumer_list::all_to_json(&config.consumers, &config.extensions.key_expiries)),
-        key("consumers_file", Text(&FILE))
+            .to_json(|config| consumer_list::all_to_json(&config.consumers, &config.extensions.key_expiries)),
+        key("consumers_file", Text(&FILE_PATH))
             .doc("Additional file with a `consumers` list, up to 32 MiB. At most 100,000 consumers in total.")
-            .value(|config| json!(config.consumers_file)),
-        key("consumer_groups", List(&Text(&CONSUMER)))
+            .to_json(|config| json!(config.consumers_file)),
+        key("consumer_groups", List(&Text(&CONSUMER_NAME)))
             .doc("Declared groups, which may be empty. If set, undeclared groups are errors.")
             .default_doc("groups of all consumers")
-            .value(|config| json!(Some(&config.consumer_groups).filter(|groups| !groups.is_empty()))),
+            .to_json(|config| json!(Some(&config.consumer_groups).filter(|groups| !groups.is_empty()))),
         key("ratelimit", Object(&RATELIMIT)).doc("Rate limit service for Envoy, nginx and other proxies."),
         key("dns", Object(&DNS)).doc("DNS resolution of upstream targets."),
         key("upstreams", ObjectList(&UPSTREAM))
             .doc("Upstream services (backends).")
             .flag("--upstream", "URL")
             .help("Upstream server, as `http://HOST[:PORT][/PATH]`; repeat for round-robin load balancing")
-            .value(|config| config.upstreams.iter().map(UpstreamConfig::to_json).collect()),
+            .to_json(|config| config.upstreams.iter().map(UpstreamConfig::to_json).collect()),
         key("routing", Object(&ROUTING))
             .doc("Path handling for route matching.")
-            .value(|config| config.routing.to_json()),
+            .to_json(|config| config.routing.to_json()),
         key("routes", ObjectList(&ROUTE))
             .doc("Routes. If omitted, all requests go to the only upstream.")
-            .value(|config| {
+            .to_json(|config| {
                 config
                     .routes
                     .iter()

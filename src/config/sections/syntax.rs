@@ -11,7 +11,7 @@ use weir_rules::{CountBy, Hits, OverflowPolicy, RuleError, SyncMode, WindowLimit
 
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::upstream::Target;
-use crate::text::scalars::{BadValue, fail, integer, invalid, shown, socket_addr};
+use crate::text::scalars::{BadValue, fail, integer, invalid, sanitize_for_message, socket_addr};
 
 /// The maximum length of a route or target path, far above any handwritten one.
 const PATH_BYTES_MAX: usize = 1024;
@@ -21,9 +21,9 @@ const RULE_TEXT_BYTES_MAX: usize = 256;
 
 /// Reads a limit over a window, such as `5/minute` or `100/10s`.
 pub(crate) fn window_limit(text: &str) -> Result<WindowLimit, BadValue> {
-    let limit: WindowLimit = parse_rule(text)?;
+    let limit: WindowLimit = parse_rule_value(text)?;
     if !limit.is_window() {
-        let problem = format!("`{}` is not allowed here", shown(text));
+        let problem = format!("`{}` is not allowed here", sanitize_for_message(text));
         return fail(problem, "use HITS/PERIOD, such as `5/minute`");
     }
     Ok(limit)
@@ -31,13 +31,13 @@ pub(crate) fn window_limit(text: &str) -> Result<WindowLimit, BadValue> {
 
 /// Parses the `by` value of a rule, which selects the rate limit key.
 pub(crate) fn count_by(text: &str) -> Result<CountBy, BadValue> {
-    parse_rule(text)
+    parse_rule_value(text)
 }
 
 /// Parses a part of a rule. Errors have no separate remedy, because the rule parsers already suggest the nearest valid word.
-pub(crate) fn parse_rule<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, BadValue> {
+pub(crate) fn parse_rule_value<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, BadValue> {
     if text.len() > RULE_TEXT_BYTES_MAX || text.chars().any(char::is_control) {
-        let problem = format!("`{}` is too long or contains control characters", shown(text));
+        let problem = format!("`{}` is too long or contains control characters", sanitize_for_message(text));
         return fail(problem, "");
     }
     text.parse().or_else(|RuleError(problem)| fail(problem, ""))
@@ -52,7 +52,7 @@ pub(crate) fn hits(text: &str) -> Result<Hits, BadValue> {
 /// Parses a server URL: `http://HOST[:PORT][/PATH]`, or the same with `https`.
 pub(crate) fn target(text: &str) -> Result<Target, BadValue> {
     const FORM: &str = "use http://HOST:PORT or http://HOST:PORT/PATH";
-    let problem = || format!("invalid server URL `{}`", shown(&without_secrets(text)));
+    let problem = || format!("invalid server URL `{}`", sanitize_for_message(&redact_url(text)));
     if !text.contains("://") {
         let guess = format!("http://{text}");
         return match target(&guess) {
@@ -85,7 +85,7 @@ pub(crate) fn target(text: &str) -> Result<Target, BadValue> {
     if port == 0 || !(is_host_name(host) || host.parse::<Ipv6Addr>().is_ok()) {
         return fail(problem(), FORM);
     }
-    plain_path(uri.path()).or_else(|why| fail(why, FORM))?;
+    parse_url_path(uri.path()).or_else(|why| fail(why, FORM))?;
     let base_path = Some(uri.path()).filter(|path| *path != "/").unwrap_or_default();
     Ok(Target {
         tls,
@@ -110,7 +110,7 @@ pub(crate) fn target_or_service(has_services: bool) -> impl Fn(&str) -> Result<T
         None if text.starts_with(Target::UNIX_PREFIX) && !has_services => unix_target(text),
         None => target(text),
         Some(_) if !has_services => fail(
-            format!("target `{}` is only allowed in Kubernetes resources", shown(text)),
+            format!("target `{}` is only allowed in Kubernetes resources", sanitize_for_message(text)),
             "use http://HOST:PORT with the DNS name of the Service",
         ),
         Some(reference) => service_target(text, reference),
@@ -156,7 +156,7 @@ fn service_target(text: &str, reference: &str) -> Result<Target, BadValue> {
 }
 
 /// Redacts `url` for error messages, because its userinfo or query may contain a password.
-fn without_secrets(url: &str) -> String {
+fn redact_url(url: &str) -> String {
     let hidden = |shown: &str| format!("{shown}…");
     match (url.contains('@'), url.split_once('?')) {
         (true, _) => hidden(url.find("://").map_or("", |at| &url[..at + "://".len()])),
@@ -168,11 +168,11 @@ fn without_secrets(url: &str) -> String {
 /// Parses the path and optional query of a request that Weir originates, such as a health check.
 pub(crate) fn request_path(text: &str) -> Result<String, BadValue> {
     let (bare, query) = text.split_once('?').unwrap_or((text, ""));
-    let plain = plain_path(bare).is_ok() && query.bytes().all(|b| b.is_ascii_graphic() && b != b'#');
+    let plain = parse_url_path(bare).is_ok() && query.bytes().all(|b| b.is_ascii_graphic() && b != b'#');
     if plain && text.len() <= PATH_BYTES_MAX {
         Ok(text.to_owned())
     } else {
-        let problem = format!("invalid path `{}`", shown(&without_secrets(text)));
+        let problem = format!("invalid path `{}`", sanitize_for_message(&redact_url(text)));
         fail(problem, "use an absolute path, such as `/healthz`")
     }
 }
@@ -223,7 +223,7 @@ pub(crate) fn peer_addr(text: &str) -> Result<SocketAddr, BadValue> {
 /// Parses the `HOST:PORT` of a seed node.
 pub(crate) fn seed(text: &str) -> Result<String, BadValue> {
     let remedy = "use HOST:PORT, such as `10.0.0.2:7946` or `weir-0.weir:7946`";
-    let problem = || format!("invalid seed address `{}`", shown(text));
+    let problem = || format!("invalid seed address `{}`", sanitize_for_message(text));
     let Some((host, port)) = text.rsplit_once(':') else {
         return fail(problem(), remedy);
     };
@@ -239,7 +239,7 @@ pub(crate) fn seed(text: &str) -> Result<String, BadValue> {
 pub(crate) fn discovery_name(text: &str) -> Result<String, BadValue> {
     let remedy = "use NAME:PORT, such as `weir-peers:7946`";
     if text.parse::<SocketAddr>().is_ok() {
-        let problem = format!("expected a DNS name, found IP address `{}`", shown(text));
+        let problem = format!("expected a DNS name, found IP address `{}`", sanitize_for_message(text));
         return fail(problem, "move it to `cluster.seeds` (--seed)");
     }
     seed(text).or_else(|_| invalid("DNS name and port", text, remedy))
@@ -266,12 +266,12 @@ pub(crate) fn network(text: &str) -> Result<ipnet::IpNet, BadValue> {
     let address = text.parse::<IpAddr>().map(ipnet::IpNet::from);
     let network = address.or_else(|_| text.parse());
     network
-        .map(canonical)
+        .map(unmap_ipv4)
         .or_else(|_| invalid("CIDR range", text, "use ADDRESS/BITS, such as `10.0.0.0/8`"))
 }
 
 /// Converts an IPv4-mapped IPv6 network to IPv4 (RFC 4291 section 2.5.5.2).
-fn canonical(network: ipnet::IpNet) -> ipnet::IpNet {
+fn unmap_ipv4(network: ipnet::IpNet) -> ipnet::IpNet {
     let v4_bits = network.prefix_len().checked_sub(96);
     match (network.addr().to_canonical(), v4_bits) {
         (IpAddr::V4(v4), Some(bits)) if network.addr().is_ipv6() => {
@@ -305,7 +305,7 @@ pub(crate) fn log_filter(text: &str) -> Result<String, BadValue> {
         }
         let remedy = did_you_mean(level, LEVELS);
         if !LEVELS.contains(&level.to_lowercase().as_str()) && !remedy.is_empty() {
-            return fail(format!("unknown log level `{}`", shown(level)), remedy);
+            return fail(format!("unknown log level `{}`", sanitize_for_message(level)), remedy);
         }
     }
     #[cfg(feature = "gateway")]
@@ -343,13 +343,13 @@ pub(crate) fn is_host_name(text: &str) -> bool {
 }
 
 /// Validates an absolute URL path and removes its trailing slash, so `/` becomes empty.
-pub(crate) fn plain_path(text: &str) -> Result<String, String> {
+pub(crate) fn parse_url_path(text: &str) -> Result<String, String> {
     let allowed = |b: u8| b.is_ascii_graphic() && !b"?#\\\"<>^`{|}".contains(&b);
     let path = text.strip_suffix('/').unwrap_or(text);
     let dots = path.split('/').any(|segment| segment == "." || segment == "..");
     let rooted = text.starts_with('/');
     if !rooted || dots || text.contains("//") || !text.bytes().all(allowed) || text.len() > PATH_BYTES_MAX {
-        return Err(format!("invalid path `{}`", shown(text)));
+        return Err(format!("invalid path `{}`", sanitize_for_message(text)));
     }
     Ok(path.to_owned())
 }

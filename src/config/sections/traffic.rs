@@ -10,10 +10,10 @@ use super::consumers::consumer;
 use super::names::{NameRegistry, unique_name};
 use super::routes;
 use super::routes::reader::RouteDefaults;
-use super::routes::settings::{IDLE_TIMEOUT, QUOTA};
+use super::routes::settings::{IDLE_TIMEOUT, RESPOND_WITH_QUOTA};
 use super::rules::{self, rule};
 use super::server::{dns, listeners};
-use super::upstreams::timeouts::{UpstreamTimeouts, override_defaults};
+use super::upstreams::timeouts::{UpstreamTimeouts, extend_default_timeouts};
 use crate::diagnostics::error::{ErrorCollector, Origin};
 use crate::maxima;
 use crate::model::extensions::Extensions;
@@ -154,7 +154,7 @@ pub(super) fn route(
     let auth =
         super::consumers::auth::auth(&mut section, names, report).unwrap_or_else(|| common.1.auth.clone());
     let passthrough = section.locate("tls_passthrough");
-    if section.is_section("respond") && section.section("respond").read(&QUOTA) {
+    if section.is_section("respond") && section.section("respond").read(&RESPOND_WITH_QUOTA) {
         names.extensions.quota_routes.extend(name.clone());
         let respond = section.section("respond");
         for key in ["status", "body", "content_type"]
@@ -179,7 +179,7 @@ pub(super) fn route(
         auth,
         ..route?
     };
-    if let Some(idle) = idle.or(override_defaults(&mut route.action, &names.upstream_timeouts)) {
+    if let Some(idle) = idle.or(extend_default_timeouts(&mut route.action, &names.upstream_timeouts)) {
         names.extensions.idle_timeouts.insert(route.name.clone(), idle);
     }
     routes::passthrough::check_passthrough(&route, &passthrough, report);

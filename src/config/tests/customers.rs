@@ -4,7 +4,7 @@ use super::errors;
 use crate::Config;
 use crate::load::layer::Layer;
 
-fn document(rule: &str, route: &str) -> String {
+fn config_text(rule: &str, route: &str) -> String {
     format!(
         "node_id: n1\nall_routes: {{auth: {{from: [jwt, 'header:x-id']}}}}\n\
          consumers: [{{name: app, tokens: [{{issuer: id, audience: api, secret: {secret}}}]}}]\n\
@@ -16,7 +16,7 @@ fn document(rule: &str, route: &str) -> String {
 
 #[test]
 fn the_json_and_the_digest_have_every_setting() {
-    let load = |rule: &str| Config::from_yaml("w.yaml", &document(rule, "quota: true")).unwrap();
+    let load = |rule: &str| Config::from_yaml("w.yaml", &config_text(rule, "quota: true")).unwrap();
     let mut digests = vec![load("by: ip").digest()];
     for rule in [
         "by: group",
@@ -64,8 +64,8 @@ rules:
 
 #[test]
 fn a_header_that_authentication_reads_is_a_credential() {
-    let config = Config::from_yaml("w.yaml", &document("by: 'header:x-id'", "")).unwrap();
-    assert!(config.rule_traits()["plan"].counts_credentials);
+    let config = Config::from_yaml("w.yaml", &config_text("by: 'header:x-id'", "")).unwrap();
+    assert!(config.rule_properties()["plan"].counts_by_credential);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn settings_without_effect_are_errors() {
             "cannot be combined with `quota`",
         ),
     ] {
-        let errors = errors(&document(rule, route));
+        let errors = errors(&config_text(rule, route));
         assert!(
             errors.len() == 1 && errors[0].contains(expected),
             "{rule}: {errors:?}"

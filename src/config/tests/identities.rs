@@ -10,10 +10,10 @@ use crate::load::layer::Layer;
 use crate::model::config::Config;
 use crate::model::surroundings::HostInfo;
 
-const COUNT_BY: &str = include_str!("../../../docs/examples/count-by.yaml");
-const CONSUMERS: &str = include_str!("../../../docs/examples/consumers.yaml");
-const EXEMPTIONS: &str = include_str!("../../../docs/examples/exemptions.yaml");
-const ONE_OF: &str = include_str!("../../../docs/examples/one-of.yaml");
+const COUNT_BY_YAML: &str = include_str!("../../../docs/examples/count-by.yaml");
+const CONSUMERS_YAML: &str = include_str!("../../../docs/examples/consumers.yaml");
+const EXEMPTIONS_YAML: &str = include_str!("../../../docs/examples/exemptions.yaml");
+const ONE_OF_YAML: &str = include_str!("../../../docs/examples/one-of.yaml");
 
 fn read(text: &str) -> Config {
     Config::from_yaml("w.yaml", text).unwrap_or_else(|errors| panic!("{errors}"))
@@ -21,16 +21,16 @@ fn read(text: &str) -> Config {
 
 #[test]
 fn the_examples_read_back_from_their_json_but_for_their_secrets() {
-    for text in [COUNT_BY, ONE_OF] {
+    for text in [COUNT_BY_YAML, ONE_OF_YAML] {
         let config = read(text);
         assert_eq!(read(&config.to_unredacted_json().to_string()), config);
     }
-    let shown = read(EXEMPTIONS).to_json().to_string();
+    let shown = read(EXEMPTIONS_YAML).to_json().to_string();
     assert!(
         shown.contains("header:x-probe=(redacted)") && !shown.contains("7Gv0"),
         "{shown}"
     );
-    let shown = format!("{:?} {}", read(CONSUMERS), read(CONSUMERS).to_json());
+    let shown = format!("{:?} {}", read(CONSUMERS_YAML), read(CONSUMERS_YAML).to_json());
     let hash = CredentialHash::of_key(b"alice-paid-key").to_string();
     assert!(
         shown.contains("\"carol\":\"(redacted)\"") && !shown.contains(&hash[10..20]),
@@ -40,7 +40,7 @@ fn the_examples_read_back_from_their_json_but_for_their_secrets() {
 
 #[test]
 fn an_override_inherits_its_rule_for_selected_clients() {
-    let config = read(CONSUMERS);
+    let config = read(CONSUMERS_YAML);
     let rules: Vec<_> = config
         .limits
         .rules

@@ -256,7 +256,7 @@ fn forward_auth_needs_trusted_proxies_and_warns_of_each_limit_that_it_cannot_enf
     written["consumers"] = serde_json::json!([]);
     let again = Config::from_yaml("w.yaml", &written.to_string()).unwrap();
     assert_eq!(
-        (&again.downstream, &plain.downstream.forward_auth),
+        (&again.downstream, &plain.downstream.forward_auth_listeners),
         (&plain.downstream, &vec![0])
     );
     for (old, new) in [

@@ -4,12 +4,12 @@ use crate::Config;
 use crate::load::layer::Layer;
 use crate::model::surroundings::HostInfo;
 
-const HEAD: &str =
+const BASE_YAML: &str =
     "node_id: a\nupstreams: [{name: a, targets: ['http://a']}, {name: b, targets: ['http://b']}]\n";
 
 /// Returns the configuration with its warnings, or its errors.
 fn load(route: &str, rule: &str) -> Result<(Config, String), String> {
-    let text = format!("{HEAD}routes: [{{name: r, {route}}}]\nrules: [{{name: l, windows: 9/day, {rule}}}]");
+    let text = format!("{BASE_YAML}routes: [{{name: r, {route}}}]\nrules: [{{name: l, windows: 9/day, {rule}}}]");
     let layer = Layer::from_yaml("test", &text).unwrap();
     let config = Config::resolve(layer.clone(), &HostInfo::default()).map_err(|errors| errors.to_string())?;
     let warnings = config.warnings(&layer).iter().map(ToString::to_string).collect();
@@ -90,7 +90,7 @@ fn each_mistake_is_reported_at_its_key() {
 fn forward_auth_reports_a_route_that_lists_models() {
     let listen = "listen: [{address: '127.0.0.1:1', forward_auth: true}]\nproxy: {trusted_proxies: 10.0.0.1}";
     for (llm, has_gap) in [("on", false), ("{models: {m: a}}", true)] {
-        let text = format!("{HEAD}{listen}\nroutes: [{{name: r, upstream: a, llm: {llm}}}]");
+        let text = format!("{BASE_YAML}{listen}\nroutes: [{{name: r, upstream: a, llm: {llm}}}]");
         let config = Config::from_yaml("test", &text).unwrap();
         assert_eq!(config.forward_auth_gap().is_some(), has_gap, "{llm}");
     }

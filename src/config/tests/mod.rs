@@ -29,13 +29,13 @@ use crate::operations::cluster_digest::identity_keys_differ;
 
 pub(super) use self::secrets::load_with_secret;
 
-const MINIMAL: &str = include_str!("../../../docs/examples/minimal.yaml");
-const THREE_NODES: &str = include_str!("../../../docs/examples/three-nodes.yaml");
-const UPSTREAMS: &str = include_str!("../../../docs/examples/upstreams.yaml");
-const ROUTES: &str = include_str!("../../../docs/examples/routes.yaml");
+const MINIMAL_YAML: &str = include_str!("../../../docs/examples/minimal.yaml");
+const THREE_NODES_YAML: &str = include_str!("../../../docs/examples/three-nodes.yaml");
+const UPSTREAMS_YAML: &str = include_str!("../../../docs/examples/upstreams.yaml");
+const ROUTES_YAML: &str = include_str!("../../../docs/examples/routes.yaml");
 
 /// The required settings that all test configurations share.
-const BASE: &str = "node_id: a\nupstreams: [{name: app, targets: [http://h:1]}]\n";
+const BASE_YAML: &str = "node_id: a\nupstreams: [{name: app, targets: [http://h:1]}]\n";
 
 /// The configurations of `docs/examples`, with the names of their files.
 pub(super) fn examples() -> Vec<(String, String)> {
@@ -63,10 +63,10 @@ fn errors(text: &str) -> Vec<String> {
 }
 
 fn with_base(text: &str) -> String {
-    format!("{BASE}{text}")
+    format!("{BASE_YAML}{text}")
 }
 
-fn in_kubernetes() -> HostInfo {
+fn kubernetes_host() -> HostInfo {
     HostInfo {
         pod_name: Some("weir-0".to_owned()),
         pod_ip: Some("10.0.0.1".parse().unwrap()),
@@ -116,7 +116,7 @@ fn merge_keys_fill_in_missing_settings() {
 fn the_examples_load_and_read_back_from_their_json() {
     for (name, text) in examples() {
         let layer = Layer::from_yaml(&name, &text).unwrap();
-        let config = Config::resolve(layer, &in_kubernetes()).unwrap_or_else(|errors| panic!("{errors}"));
+        let config = Config::resolve(layer, &kubernetes_host()).unwrap_or_else(|errors| panic!("{errors}"));
         let json = config.to_unredacted_json().to_string();
         // Without the hashes of its consumers it is another one.
         if !json.contains("(redacted)") {
@@ -127,7 +127,7 @@ fn the_examples_load_and_read_back_from_their_json() {
 
 #[test]
 fn a_full_file_becomes_the_values_it_says() {
-    let config = Config::from_yaml("w.yaml", ROUTES).unwrap();
+    let config = Config::from_yaml("w.yaml", ROUTES_YAML).unwrap();
     let search = &config.limits.rules[1];
     assert_eq!(
         search.count_by,
@@ -174,8 +174,8 @@ fn hosts_targets_and_prefixes_are_normalised() {
 
 #[test]
 fn the_environment_provides_defaults() {
-    let layer = || Layer::from_yaml("w.yaml", THREE_NODES).unwrap();
-    let config = Config::resolve(layer(), &in_kubernetes()).unwrap();
+    let layer = || Layer::from_yaml("w.yaml", THREE_NODES_YAML).unwrap();
+    let config = Config::resolve(layer(), &kubernetes_host()).unwrap();
     assert_eq!((config.node_id.as_str(), config.proxy.workers), ("weir-0", 4));
     assert_eq!(config.cluster.advertise, Some("10.0.0.1:7946".parse().unwrap()));
     let mut named = Layer::default();
@@ -185,7 +185,7 @@ fn the_environment_provides_defaults() {
         Origin::Variable("X".into()),
         "10.0.0.9:1",
     );
-    let config = Config::resolve(named.over(layer()), &in_kubernetes()).unwrap();
+    let config = Config::resolve(named.over(layer()), &kubernetes_host()).unwrap();
     assert_eq!(config.node_id.as_str(), "b");
     assert_eq!(config.cluster.advertise, Some("10.0.0.9:1".parse().unwrap()));
     let host = HostInfo {
@@ -193,7 +193,7 @@ fn the_environment_provides_defaults() {
         ..HostInfo::default()
     };
     let error = Config::resolve(
-        Layer::from_yaml("w.yaml", &MINIMAL.replace("node_id: a", "")).unwrap(),
+        Layer::from_yaml("w.yaml", &MINIMAL_YAML.replace("node_id: a", "")).unwrap(),
         &host,
     );
     assert!(
@@ -243,10 +243,10 @@ fn nodes_agree_on_digest_and_identity_key_exactly_when_they_should() {
     );
     assert_ne!(secret.identity_key(), config("cluster: {id: ab}").identity_key());
     // Computed with another implementation; a change would make every client a new one on upgrade.
-    assert_eq!(base.identity_key(), IDENTITY_KEY_OF_WEIR);
+    assert_eq!(base.identity_key(), EXPECTED_IDENTITY_KEY);
 }
 
-const IDENTITY_KEY_OF_WEIR: [u8; 16] = [
+const EXPECTED_IDENTITY_KEY: [u8; 16] = [
     0xa5, 0x3e, 0x1b, 0x42, 0xaa, 0x17, 0x59, 0xdc, 0x48, 0x55, 0x00, 0x42, 0x4d, 0x69, 0x41, 0x37,
 ];
 
@@ -273,7 +273,7 @@ proptest! {
     fn no_change_of_a_valid_file_makes_reading_panic(
         edits in prop::collection::vec((any::<prop::sample::Index>(), "[ -~\n]{0,3}", 0usize..4), 1..8)
     ) {
-        let mut text = ROUTES.to_owned();
+        let mut text = ROUTES_YAML.to_owned();
         for (index, insert, remove) in edits {
             let start = index.index(text.len());
             let end = (start + remove).min(text.len());

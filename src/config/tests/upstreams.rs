@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 
-use super::{UPSTREAMS, errors};
+use super::{UPSTREAMS_YAML, errors};
 use crate::Config;
 use crate::load::layer::Layer;
 use crate::model::surroundings::HostInfo;
@@ -18,7 +18,7 @@ fn upstream(more: &str) -> String {
 
 #[test]
 fn a_full_upstream_becomes_the_values_it_says() {
-    let config = Config::from_yaml("w.yaml", UPSTREAMS).unwrap();
+    let config = Config::from_yaml("w.yaml", UPSTREAMS_YAML).unwrap();
     let [app, cache, grpc] = config.upstreams.as_slice() else {
         panic!("not three upstreams");
     };

@@ -48,7 +48,7 @@ pub(crate) fn text(duration: Duration) -> String {
 }
 
 /// Formats `duration` as a JSON string, or returns `word` if it is `None`.
-pub(crate) fn text_or(duration: Option<Duration>, word: &str) -> Value {
+pub(crate) fn duration_or(duration: Option<Duration>, word: &str) -> Value {
     duration.map_or_else(|| word.to_owned(), text).into()
 }
 

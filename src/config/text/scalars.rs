@@ -25,11 +25,11 @@ pub(crate) fn fail<T>(problem: impl Into<String>, remedy: impl Into<String>) -> 
 
 /// Returns the error that `text` is not a valid `kind`.
 pub(crate) fn invalid<T>(kind: &str, text: &str, remedy: impl Into<String>) -> Result<T, BadValue> {
-    fail(format!("invalid {kind} `{}`", shown(text)), remedy)
+    fail(format!("invalid {kind} `{}`", sanitize_for_message(text)), remedy)
 }
 
 /// Returns `text` for quoting in a message: truncated to 80 characters, with unprintable ones replaced.
-pub fn shown(text: &str) -> String {
+pub fn sanitize_for_message(text: &str) -> String {
     const CHARS_MAX: usize = 80;
     // Fast path: this runs for every key of every route.
     if text.len() <= CHARS_MAX && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
@@ -152,14 +152,14 @@ pub(crate) fn boolean(text: &str) -> Result<bool, BadValue> {
         "true" | "True" | "TRUE" | "1" => Ok(true),
         "false" | "False" | "FALSE" | "0" => Ok(false),
         _ => fail(
-            format!("invalid value `{}`: expected `true` or `false`", shown(text)),
+            format!("invalid value `{}`: expected `true` or `false`", sanitize_for_message(text)),
             "",
         ),
     }
 }
 
 /// Maps `true` back to `on` and `false` to `off`, because YAML 1.1 tools such as Helm turn those words into booleans.
-pub(crate) fn on_off(text: &str) -> &str {
+pub(crate) fn bool_to_on_off(text: &str) -> &str {
     match text {
         "true" | "True" | "TRUE" => "on",
         "false" | "False" | "FALSE" => "off",
@@ -184,7 +184,7 @@ pub(crate) fn socket_addr(text: &str) -> Result<SocketAddr, BadValue> {
 const NAME_BYTES_MAX: usize = 512;
 
 /// Reads a name: ASCII letters, digits, `-`, `_` and `.`.
-pub(crate) fn valid_name(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_name(text: &str) -> Result<String, BadValue> {
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(allowed) {
         Ok(text.to_owned())
@@ -206,19 +206,19 @@ pub(crate) fn secret(text: &str) -> Result<String, BadValue> {
 }
 
 fn out_of_range<T>(text: &str, low: impl Display, high: impl Display) -> Result<T, BadValue> {
-    let problem = format!("`{}` is out of range", shown(text));
+    let problem = format!("`{}` is out of range", sanitize_for_message(text));
     fail(problem, format!("use {low} to {high}"))
 }
 
 /// Matches a value that is only a variable placeholder, in the syntax of shells, decK, Helm, Kubernetes, Caddy or Kong.
-static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
+static PLACEHOLDER_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r"^(?:\$\{[^{}]*\}|\$?\{\{.*\}\}|\$\([A-Z0-9_]+\)|\{(?:\$|env\.|file\.|vault://)[^{}]+\})$";
     Regex::new(pattern).expect("a valid pattern")
 });
 
 /// Rejects a credential that is only a placeholder, which anyone who has seen the configuration could use.
 pub(crate) fn reject_placeholder(text: &str) -> Result<(), BadValue> {
-    if text.starts_with(['$', '{']) && PLACEHOLDER.is_match(text) {
+    if text.starts_with(['$', '{']) && PLACEHOLDER_REGEX.is_match(text) {
         return fail(
             "the secret is an unexpanded placeholder",
             "set the value itself, or use `${UPPERCASE_NAME}`, `${env:NAME}` or `${file:PATH}` in the \

@@ -7,7 +7,7 @@ use crate::Config;
 use crate::model::routes::route::RouteConfig;
 
 /// Issuers that sign tokens for anyone who creates an account or project there.
-const SHARED_ISSUERS: [&str; 6] = [
+const PUBLIC_JWT_ISSUERS: [&str; 6] = [
     "accounts.google.com",
     "https://accounts.google.com",
     "https://appleid.apple.com",
@@ -16,7 +16,7 @@ const SHARED_ISSUERS: [&str; 6] = [
     "https://token.actions.githubusercontent.com",
 ];
 
-pub(super) fn accepts_tokens(route: &RouteConfig) -> bool {
+pub(super) fn accepts_jwt(route: &RouteConfig) -> bool {
     let mut sources = route.auth.iter().flat_map(|auth| &auth.from);
     sources.any(|source| matches!(source, CredentialSource::Token(_)))
 }
@@ -24,7 +24,7 @@ pub(super) fn accepts_tokens(route: &RouteConfig) -> bool {
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     for (index, consumer) in config.consumers.iter().enumerate() {
         for (position, issuer) in consumer.issuers.iter().enumerate() {
-            if SHARED_ISSUERS.contains(&&*issuer.name)
+            if PUBLIC_JWT_ISSUERS.contains(&&*issuer.name)
                 && issuer.audiences.is_empty()
                 && issuer.claims.is_empty()
             {
@@ -41,7 +41,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         }
     }
     let ignores_tokens = |route: &RouteConfig| {
-        !accepts_tokens(route)
+        !accepts_jwt(route)
             && route
                 .auth
                 .as_ref()
@@ -93,7 +93,7 @@ fn check_usage(config: &Config, warnings: &mut Warnings<'_>) {
             "add `header:x-api-key` or `bearer` to `auth.from`",
         );
     }
-    match config.routes.iter().position(accepts_tokens) {
+    match config.routes.iter().position(accepts_jwt) {
         None if has_issuers => {
             let problem = "JWT issuers are configured, but no route accepts JWTs";
             warnings.add(

@@ -7,24 +7,24 @@ use crate::load::layer::Layer;
 pub(super) const WARNINGS_MAX: usize = 100;
 
 pub(super) struct Warnings<'l> {
-    pub(super) layer: &'l Layer,
-    pub(super) found: Vec<ConfigError>,
+    pub(super) source: &'l Layer,
+    pub(super) entries: Vec<ConfigError>,
 }
 
 impl Warnings<'_> {
     pub(super) fn add(&mut self, key: &str, problem: impl Into<String>, remedy: &str) {
-        if self.found.len() >= WARNINGS_MAX {
+        if self.entries.len() >= WARNINGS_MAX {
             return;
         }
         let warning = ConfigError {
-            origin: self.layer.origin_of(key),
+            origin: self.source.origin_of(key),
             key: key.to_owned(),
             problem: problem.into(),
             remedy: remedy.to_owned(),
         };
         // Overrides repeat the settings of their rule.
-        if !self.found.contains(&warning) {
-            self.found.push(warning);
+        if !self.entries.contains(&warning) {
+            self.entries.push(warning);
         }
     }
 }

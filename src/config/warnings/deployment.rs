@@ -11,7 +11,7 @@ use crate::Config;
 use crate::diagnostics::error::did_you_mean;
 use crate::model::proxy::ClientIpHeader;
 use crate::model::rules::selector::RuleSelector;
-use crate::text::scalars::shown;
+use crate::text::scalars::sanitize_for_message;
 
 /// The shortest calendar month.
 const MONTH: Duration = Duration::from_secs(28 * 86_400);
@@ -19,8 +19,8 @@ const MONTH: Duration = Duration::from_secs(28 * 86_400);
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     check_gossip(config, warnings);
     check_trusted_proxies(config, warnings);
-    check_clients(config, warnings);
-    if let Some(header) = &config.downstream.address_header {
+    check_client_identity(config, warnings);
+    if let Some(header) = &config.downstream.client_ip_header {
         let remedy = did_you_mean(header.as_str(), ClientIpHeader::ALL.map(ClientIpHeader::name));
         if !remedy.is_empty() {
             let problem = format!("all clients of a proxy that does not send `{header}` count as one");
@@ -37,7 +37,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             &format!("rules[{index}]"),
             format!(
                 "the quota of rule `{}` resets when all nodes restart together",
-                shown(&rule.name)
+                sanitize_for_message(&rule.name)
             ),
             "set `limits.snapshot.path` (--snapshot) to persist it",
         );
@@ -53,7 +53,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
-fn check_clients(config: &Config, warnings: &mut Warnings<'_>) {
+fn check_client_identity(config: &Config, warnings: &mut Warnings<'_>) {
     let cluster = &config.cluster;
     let is_unencrypted = cluster.key.is_none() && cluster.key_file.is_none();
     let has_peers = !cluster.seeds.is_empty() || !cluster.dns.is_empty();

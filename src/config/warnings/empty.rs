@@ -5,11 +5,11 @@
 use super::Warnings;
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
-use crate::text::scalars::shown;
+use crate::text::scalars::sanitize_for_message;
 use crate::tree::{Node, Value};
 
 pub(super) fn check(warnings: &mut Warnings<'_>) {
-    visit(&warnings.layer.root, ValueType::Object(&ROOT), "", warnings);
+    visit(&warnings.source.root, ValueType::Object(&ROOT), "", warnings);
 }
 
 fn visit(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>) {
@@ -27,7 +27,7 @@ fn visit(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>
                 let Some((values, _)) = values.child(&entry.key) else {
                     continue;
                 };
-                let path = [path, if path.is_empty() { "" } else { "." }, &shown(&entry.key)].concat();
+                let path = [path, if path.is_empty() { "" } else { "." }, &sanitize_for_message(&entry.key)].concat();
                 if matches!(entry.node.value, Value::Null) {
                     warnings.add(
                         &path,
@@ -36,7 +36,7 @@ fn visit(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>
                     );
                 } else if !entry.node.is_empty() {
                     visit(&entry.node, values, &path, warnings);
-                } else if let Some(effect) = effect_of_empty(&path, node) {
+                } else if let Some(effect) = empty_list_effect(&path, node) {
                     let remedy = "add an entry, or remove the key if that is intended";
                     warnings.add(&path, format!("is empty, so {effect}"), remedy);
                 }
@@ -47,7 +47,7 @@ fn visit(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>
 
 /// Describes the effect of an empty list at `path`, if it deserves a warning. Such lists are not errors, because `/v1/config`
 /// and `weir check --json` print them, or because they lift no restriction.
-fn effect_of_empty(path: &str, section: &Node) -> Option<&'static str> {
+fn empty_list_effect(path: &str, section: &Node) -> Option<&'static str> {
     let (parent, key) = path.rsplit_once('.')?;
     let is_match = parent.starts_with("routes[") && parent.ends_with(']');
     match key {

@@ -9,12 +9,12 @@ use crate::Config;
 use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::RuleSelector;
-use crate::text::scalars::shown;
+use crate::text::scalars::sanitize_for_message;
 
 const REMEDY: &str = "send these requests through Weir, and restrict their routes to other `listeners`";
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
-    let listeners = config.downstream.forward_auth.iter();
+    let listeners = config.downstream.forward_auth_listeners.iter();
     let listeners: Vec<_> = listeners.filter_map(|index| config.listen.get(*index)).collect();
     let is_reached = |route: &RouteConfig| {
         let is_listed = |name: &String| route.listeners.contains(name);
@@ -34,7 +34,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         } else if rule.reads_model() {
             ("model", "request bodies")
         } else if rule.options.hits.is_known_later()
-            && !(counts_only_rejections(rule)
+            && !(counts_only_auth_failures(rule)
                 && in_scope
                     .clone()
                     .all(|(_, route)| route.has_header_access_control()))
@@ -44,7 +44,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             continue;
         };
         if in_scope.next().is_some() {
-            let name = shown(rule.overrides.as_ref().unwrap_or(&rule.name));
+            let name = sanitize_for_message(rule.overrides.as_ref().unwrap_or(&rule.name));
             let problem =
                 format!("forward auth cannot apply `{setting}` of rule `{name}`: it does not see {unseen}");
             warnings.add(&format!("rules[{index}]"), problem, REMEDY);
@@ -73,7 +73,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 
 /// Returns whether `rule` counts only 401 and 403 responses. Weir's own authentication sends those, so forward auth can count
 /// them.
-fn counts_only_rejections(rule: &RuleDefinition) -> bool {
+fn counts_only_auth_failures(rule: &RuleDefinition) -> bool {
     let others = (200..600).filter(|status| ![401, 403].contains(status));
     let mut others = others.filter_map(|status| StatusCode::from_u16(status).ok());
     others.all(|status| {

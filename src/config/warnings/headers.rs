@@ -53,7 +53,7 @@ pub(super) fn check_routing(config: &Config, warnings: &mut Warnings<'_>) {
     for (index, route) in config.routes.iter().enumerate() {
         for header in route.matches.iter().flat_map(|one| &one.headers) {
             let name = &header.name;
-            if sources.is_identity(route, name) || sources.forwarding_remedy(name).is_some() {
+            if sources.is_set_by_auth(route, name) || sources.forwarding_remedy(name).is_some() {
                 let problem = format!("the route matches the client's `{name}`, which any client can send");
                 let remedy = "restrict access with `auth`, `external_auth` or `ip_restriction`";
                 warnings.add(&format!("routes[{index}]"), problem, remedy);
@@ -63,7 +63,7 @@ pub(super) fn check_routing(config: &Config, warnings: &mut Warnings<'_>) {
     for (index, upstream) in config.upstreams.iter().enumerate() {
         let balance = upstream.balance.to_string();
         let hashes = |name: &HeaderName| balance.contains(&format!("header:{name}"));
-        if sources.authenticates && CONSUMER_HEADERS.iter().any(hashes) {
+        if sources.sets_consumer_headers && CONSUMER_HEADERS.iter().any(hashes) {
             let problem = "consumer headers are set after load balancing";
             warnings.add(
                 &format!("upstreams[{index}].balance"),
@@ -81,9 +81,9 @@ const SELECTOR_REMEDY: &str =
 struct HeaderSources<'c> {
     config: &'c Config,
     /// Whether Weir sets the consumer headers.
-    authenticates: bool,
+    sets_consumer_headers: bool,
     /// The routes whose `request_headers` set a header after rules have read it.
-    set_later: HashMap<&'c HeaderName, Vec<&'c RouteConfig>>,
+    set_after_rules: HashMap<&'c HeaderName, Vec<&'c RouteConfig>>,
 }
 
 impl<'c> HeaderSources<'c> {
@@ -104,8 +104,8 @@ impl<'c> HeaderSources<'c> {
         }
         Self {
             config,
-            authenticates: config.routes.iter().any(|route| route.auth.is_some()),
-            set_later,
+            sets_consumer_headers: config.routes.iter().any(|route| route.auth.is_some()),
+            set_after_rules: set_later,
         }
     }
 
@@ -113,7 +113,7 @@ impl<'c> HeaderSources<'c> {
         let is_copied = || self.config.routes.iter().any(|route| copies_header(route, name));
         let remedy = if ADDRESS_HEADERS.contains(&name.as_str()) {
             Some("use `by: ip` or CIDR ranges, with `proxy.trusted_proxies`")
-        } else if CONSUMER_HEADERS.contains(name) && !self.authenticates && !is_copied() {
+        } else if CONSUMER_HEADERS.contains(name) && !self.sets_consumer_headers && !is_copied() {
             Some("set `auth` on the routes")
         } else if self.is_request_id(name) {
             Some("this header identifies one request, and Weir generates it only afterward; use another key")
@@ -126,7 +126,7 @@ impl<'c> HeaderSources<'c> {
             );
             return warnings.add(key, problem, remedy);
         }
-        let mut routes = self.set_later.get(name).into_iter().flatten();
+        let mut routes = self.set_after_rules.get(name).into_iter().flatten();
         // Replacing the client's credential with the upstream's is common, and the rule is meant to see the former.
         let is_credential = ["authorization", "x-api-key", "apikey"].contains(&name.as_str());
         if let Some(route) = routes.find(|route| !is_credential && applies_to(scope, route)) {
@@ -157,9 +157,9 @@ impl<'c> HeaderSources<'c> {
     }
 
     /// Whether `route` sets `name` from the result of authentication.
-    fn is_identity(&self, route: &RouteConfig, name: &HeaderName) -> bool {
+    fn is_set_by_auth(&self, route: &RouteConfig, name: &HeaderName) -> bool {
         let mut claimed = route.action.forwards().flat_map(Forward::claim_headers);
-        (self.authenticates && CONSUMER_HEADERS.contains(name))
+        (self.sets_consumer_headers && CONSUMER_HEADERS.contains(name))
             || copies_header(route, name)
             || claimed.any(|claimed| claimed == name)
     }

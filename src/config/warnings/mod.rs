@@ -6,7 +6,7 @@
 //! - `paths`: pattern syntax in literal paths.
 //! - `connections`: TLS passthrough and session cookies.
 //! - `rules`: rules that count other requests than they appear to.
-//! - `forward_auth`: limits that forward auth cannot enforce.
+//! - `forward_auth_listeners`: limits that forward auth cannot enforce.
 //! - `authentication`: ineffective credential checks.
 //! - `headers`: headers that are read before Weir sets them.
 //! - `precedence`: shadowed access rules.
@@ -33,7 +33,7 @@ use super::Config;
 use crate::diagnostics::error::ConfigError;
 use crate::load::layer::Layer;
 use crate::sections::consumers::api_keys::key_expiry_times;
-use crate::text::scalars::shown;
+use crate::text::scalars::sanitize_for_message;
 use collector::{WARNINGS_MAX, Warnings};
 
 impl Config {
@@ -42,8 +42,8 @@ impl Config {
     #[must_use]
     pub fn warnings(&self, layer: &Layer) -> Vec<ConfigError> {
         let mut warnings = Warnings {
-            layer,
-            found: layer.warnings.iter().take(WARNINGS_MAX).cloned().collect(),
+            source: layer,
+            entries: layer.warnings.iter().take(WARNINGS_MAX).cloned().collect(),
         };
         routes::check(self, &mut warnings);
         connections::check(self, &mut warnings);
@@ -67,15 +67,15 @@ impl Config {
         deployment::check(self, &mut warnings);
         unused::check(self, &mut warnings);
         empty::check(&mut warnings);
-        warnings.found
+        warnings.entries
     }
 
     /// Returns up to 100 warnings about API keys that have expired at `now`.
     #[must_use]
     pub fn expired_keys(&self, layer: &Layer, now: UnixMillis) -> Vec<ConfigError> {
         let mut warnings = Warnings {
-            layer,
-            found: Vec::new(),
+            source: layer,
+            entries: Vec::new(),
         };
         for (index, consumer) in self.consumers.iter().enumerate() {
             let keys = key_expiry_times(consumer, &self.extensions.key_expiries).enumerate();
@@ -83,13 +83,13 @@ impl Config {
                 if let Some(expires) = expires.filter(|expires| *expires <= now) {
                     warnings.add(
                         &format!("consumers[{index}].keys[{position}].expires"),
-                        format!("this key of `{}` expired at {expires}", shown(&consumer.name)),
+                        format!("this key of `{}` expired at {expires}", sanitize_for_message(&consumer.name)),
                         "remove the key, or set a later time",
                     );
                 }
             }
         }
-        warnings.found
+        warnings.entries
     }
 
     /// Describes the first warning that lets clients evade a limit or an access rule.
@@ -126,11 +126,11 @@ impl Config {
 
     fn first_warning(&self, checks: &[fn(&Self, &mut Warnings<'_>)]) -> Option<String> {
         let mut warnings = Warnings {
-            layer: &Layer::default(),
-            found: Vec::new(),
+            source: &Layer::default(),
+            entries: Vec::new(),
         };
         checks.iter().for_each(|check| check(self, &mut warnings));
-        let first = warnings.found.first()?;
+        let first = warnings.entries.first()?;
         Some(format!("{}: {}", first.key, first.problem))
     }
 }

@@ -5,19 +5,19 @@ use crate::Config;
 use crate::model::routes::route::{PathMatch, RouteConfig, RouteMatch};
 
 /// Bounds the comparisons per protected route. Converted Kong files can have thousands of priorities.
-const CANDIDATES_MAX: usize = 1000;
+const COMPARISONS_MAX: usize = 1000;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
-    let matches = config.routes.iter().filter(|route| !is_protected(route));
+    let matches = config.routes.iter().filter(|route| !has_access_rules(route));
     let matches = matches.flat_map(|route| route.matches.iter().map(move |one| (route, one)));
     let open: Vec<_> = matches
         .filter(|(route, one)| {
             one.priority > 0 && route.upstreams().next().is_some() && is_unconditional(one)
         })
-        .take(CANDIDATES_MAX)
+        .take(COMPARISONS_MAX)
         .collect();
     let routes = config.routes.iter().enumerate();
-    for (index, route) in routes.filter(|(_, route)| is_protected(route)) {
+    for (index, route) in routes.filter(|(_, route)| has_access_rules(route)) {
         let bypass = route.matches.iter().find_map(|one| {
             open.iter().find(|(other, theirs)| {
                 theirs.priority > one.priority
@@ -40,7 +40,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
-fn is_protected(route: &RouteConfig) -> bool {
+fn has_access_rules(route: &RouteConfig) -> bool {
     route.has_header_access_control() || route.terms.ip_restriction.is_some()
 }
 

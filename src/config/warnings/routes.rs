@@ -7,7 +7,7 @@ use super::Warnings;
 use super::paths::{is_glob, pattern_syntax};
 use crate::Config;
 use crate::model::routes::route::{PathMatch, RouteAction, RouteConfig, RouteMatch, UrlScheme, ValueMatch};
-use crate::text::scalars::shown;
+use crate::text::scalars::sanitize_for_message;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let mut without_tls = Vec::new();
@@ -58,7 +58,7 @@ fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
     match &one.path {
         PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Start(path) => {
             if let Some(syntax) = pattern_syntax(path) {
-                let problem = format!("path `{}` is compared literally: {syntax}", shown(path));
+                let problem = format!("path `{}` is compared literally: {syntax}", sanitize_for_message(path));
                 warnings.add(
                     key,
                     problem,
@@ -69,7 +69,7 @@ fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
         PathMatch::Regex(pattern) if is_glob(pattern.as_str()) => {
             let problem = format!(
                 "`*` in the regular expression `{}` only repeats the slash",
-                shown(pattern.as_str())
+                sanitize_for_message(pattern.as_str())
             );
             warnings.add(key, problem, "end it with `/.*`, or use `path_prefix`");
         }
@@ -85,7 +85,7 @@ fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
         .map(|parameter| (&*parameter.name, &parameter.value));
     for (name, value) in headers.chain(parameters) {
         if matches!(value, ValueMatch::Exact(text) if text == "*" || text.ends_with(" *")) {
-            let problem = format!("`*` in the condition on `{}` is not a wildcard", shown(name));
+            let problem = format!("`*` in the condition on `{}` is not a wildcard", sanitize_for_message(name));
             warnings.add(key, problem, "use `present: true` or `regex`");
         }
     }

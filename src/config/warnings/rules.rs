@@ -3,16 +3,16 @@
 use std::collections::{HashMap, HashSet};
 
 use weir_rules::{
-    CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Selector, family_name,
+    CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Selector, parent_rule_name,
 };
 
 use super::Warnings;
-use super::authentication::accepts_tokens;
+use super::authentication::accepts_jwt;
 use super::paths::pattern_syntax;
 use crate::Config;
 use crate::model::routes::route::{PathMatch, RouteConfig};
 use crate::model::rules::definition::RuleDefinition;
-use crate::text::scalars::shown;
+use crate::text::scalars::sanitize_for_message;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let limits = &config.limits;
@@ -29,11 +29,11 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         );
     }
     check_leases(config, warnings);
-    check_quota(config, warnings);
+    check_quota_routes(config, warnings);
     check_llm(config, warnings);
     for (index, rule) in indexed_rules(config) {
         let rule = &rule.rule;
-        let routes = || routes_of(config, rule);
+        let routes = || routes_of_rule(config, rule);
         let only_key = if rule.overrides.is_some() {
             "overrides"
         } else {
@@ -58,7 +58,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             }
             // Without routes, only `/v1/check` uses the rule, and its key is the consumer.
             if rule.count_by != CountBy::Consumer || !config.routes.is_empty() {
-                check_key(rule, &format!("rules[{index}].by"), routes, warnings);
+                check_rate_limit_key(rule, &format!("rules[{index}].by"), routes, warnings);
             }
         }
     }
@@ -99,13 +99,13 @@ fn check_leases(config: &Config, warnings: &mut Warnings<'_>) {
     };
     let problem = format!(
         "{effect} the `rate` or `concurrent` of rule `{}`",
-        shown(&rule.name)
+        sanitize_for_message(&rule.name)
     );
     warnings.add(key, problem, "remove this key");
 }
 
 /// Warns about rules that count callers, but that no quota route can list.
-fn check_quota(config: &Config, warnings: &mut Warnings<'_>) {
+fn check_quota_routes(config: &Config, warnings: &mut Warnings<'_>) {
     let mut omissions = HashMap::new();
     for quota in config
         .routes
@@ -134,13 +134,13 @@ fn check_quota(config: &Config, warnings: &mut Warnings<'_>) {
 fn check_llm(config: &Config, warnings: &mut Warnings<'_>) {
     let rules = config.limits.rules.iter();
     let rules: Vec<_> = rules
-        .filter(|rule| rule.usage.is_some() || rule.reads_model())
+        .filter(|rule| rule.token_cost.is_some() || rule.reads_model())
         .collect();
     for (index, route) in config.routes.iter().enumerate() {
         let Some(rule) = rules.iter().find(|rule| applies_to(&rule.scope, route)) else {
             continue;
         };
-        let written = warnings.layer.root.get("routes");
+        let written = warnings.source.root.get("routes");
         let is_set = written.and_then(|routes| routes.node.elements().get(index)?.get("llm"));
         if is_set.is_some() || config.extensions.llm(route).is_some() || route.upstreams().next().is_none() {
             continue;
@@ -151,7 +151,7 @@ fn check_llm(config: &Config, warnings: &mut Warnings<'_>) {
         };
         let problem = format!(
             "rule `{}` {effect} on route `{}`",
-            shown(family_name(rule)),
+            sanitize_for_message(parent_rule_name(rule)),
             route.name
         );
         warnings.add(
@@ -177,7 +177,7 @@ fn check_rate(rule: &Rule, index: usize, warnings: &mut Warnings<'_>) {
         &format!("rules[{index}].{key}"),
         format!(
             "the bucket of `{}` refills continuously, and does not reset with each `{}`",
-            shown(&rule.name),
+            sanitize_for_message(&rule.name),
             rate.period
         ),
         &format!(
@@ -187,7 +187,7 @@ fn check_rate(rule: &Rule, index: usize, warnings: &mut Warnings<'_>) {
     );
 }
 
-fn routes_of<'c>(config: &'c Config, rule: &Rule) -> Vec<&'c RouteConfig> {
+fn routes_of_rule<'c>(config: &'c Config, rule: &Rule) -> Vec<&'c RouteConfig> {
     let routes = config.routes.iter();
     match &rule.scope {
         RuleScope::Everything => routes.collect(),
@@ -210,14 +210,14 @@ fn check_paths<'c>(
     for selector in selectors {
         let Selector::Path(path) = selector else { continue };
         if let Some(syntax) = pattern_syntax(path) {
-            let problem = format!("`path:{}` matches one exact path: {syntax}", shown(path));
+            let problem = format!("`path:{}` matches one exact path: {syntax}", sanitize_for_message(path));
             warnings.add(
                 key,
                 problem,
                 "define a route for these paths, and name it in the rule's `route`",
             );
-        } else if !routes().iter().any(|route| may_match(route, path)) {
-            let problem = format!("no route in scope matches `path:{}`", shown(path));
+        } else if !routes().iter().any(|route| may_match_path(route, path)) {
+            let problem = format!("no route in scope matches `path:{}`", sanitize_for_message(path));
             warnings.add(
                 key,
                 problem,
@@ -227,7 +227,7 @@ fn check_paths<'c>(
     }
 }
 
-fn may_match(route: &RouteConfig, path: &str) -> bool {
+fn may_match_path(route: &RouteConfig, path: &str) -> bool {
     route.matches.iter().any(|one| match &one.path {
         PathMatch::Exact(exact) => exact == path,
         PathMatch::Prefix(start) | PathMatch::Start(start) => path.starts_with(start),
@@ -235,7 +235,7 @@ fn may_match(route: &RouteConfig, path: &str) -> bool {
     })
 }
 
-fn check_key<'c>(
+fn check_rate_limit_key<'c>(
     rule: &Rule,
     key: &str,
     routes: impl Fn() -> Vec<&'c RouteConfig>,
@@ -250,7 +250,7 @@ fn check_key<'c>(
     }
     for part in rule.count_by.parts() {
         match part {
-            CountBy::Claim(_) if !routes().into_iter().any(accepts_tokens) => {
+            CountBy::Claim(_) if !routes().into_iter().any(accepts_jwt) => {
                 let problem = format!("`{part}` is always missing, because no route in scope accepts JWTs");
                 warnings.add(key, problem, "add `jwt` to `auth.from`");
             }

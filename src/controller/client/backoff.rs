@@ -23,7 +23,7 @@ impl Backoff {
     }
 
     /// Records a failure, and returns the delay before the next attempt.
-    pub(crate) fn next(&mut self, rng: &mut impl Rng) -> Duration {
+    pub(crate) fn next_delay(&mut self, rng: &mut impl Rng) -> Duration {
         let wait = self.min.saturating_mul(1 << self.failures.min(16)).min(self.max);
         self.failures += 1;
         jitter(wait, rng)
@@ -53,13 +53,13 @@ mod tests {
         let second = Duration::from_secs(1);
         let mut backoff = Backoff::new(second, second * 5);
         for expected in [1, 2, 4, 5, 5] {
-            let wait = backoff.next(rng);
+            let wait = backoff.next_delay(rng);
             assert!(
                 wait >= second * expected / 2 && wait <= second * expected,
                 "{wait:?}"
             );
         }
         backoff.reset();
-        assert!(backoff.next(rng) <= second);
+        assert!(backoff.next_delay(rng) <= second);
     }
 }

@@ -18,7 +18,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The idle time before a TCP keepalive probe; the connection is closed after three times as long. A watch is normally idle for
 /// a minute, and a server that loses power never closes its connections.
-const KEEPALIVE: Duration = Duration::from_secs(10);
+const TCP_KEEPALIVE: Duration = Duration::from_secs(10);
 
 /// The address of an API server and this node's credentials. Token and CA files are reloaded when they are rotated.
 #[derive(Clone, Debug)]
@@ -101,11 +101,11 @@ impl ClientConfig {
         connector.enforce_http(false);
         connector.set_nodelay(true);
         connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        connector.set_keepalive(Some(KEEPALIVE));
-        connector.set_keepalive_interval(Some(KEEPALIVE));
+        connector.set_keepalive(Some(TCP_KEEPALIVE));
+        connector.set_keepalive_interval(Some(TCP_KEEPALIVE));
         connector.set_keepalive_retries(Some(2));
         #[cfg(target_os = "linux")]
-        connector.set_tcp_user_timeout(Some(KEEPALIVE * 3));
+        connector.set_tcp_user_timeout(Some(TCP_KEEPALIVE * 3));
         let connector = config.rustls_https_connector_with_connector(connector)?;
         let client = HttpClient::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())

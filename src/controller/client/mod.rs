@@ -13,4 +13,4 @@ pub(crate) mod request;
 pub(crate) use backoff::{Backoff, jitter};
 pub use connection::{ClientConfig, ClientError};
 pub(crate) use error::{ApiStatus, ErrorKind, RequestError};
-pub(crate) use request::{Api, PAGE_SIZE, WatchLines, api_version, requests};
+pub(crate) use request::{ApiClient, PAGE_SIZE, WatchLines, api_version, requests};

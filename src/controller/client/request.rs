@@ -29,11 +29,11 @@ pub(crate) const PAGE_SIZE: u32 = 250;
 const LINE_BYTES_MAX: usize = 8 << 20;
 
 /// The maximum size of an error response body that is read.
-const ERROR_BYTES_MAX: usize = 64 << 10;
+const ERROR_BODY_BYTES_MAX: usize = 64 << 10;
 
 /// A client of the API server. Clones share its connections.
 #[derive(Clone)]
-pub(crate) struct Api(pub(crate) Client);
+pub(crate) struct ApiClient(pub(crate) Client);
 
 /// Returns the request builder for objects of `kind` in `namespace`, or in all namespaces if it is `None`.
 pub(crate) fn requests(kind: Kind, namespace: Option<&str>) -> Requests {
@@ -58,7 +58,7 @@ pub(crate) fn api_version(kind: Kind) -> String {
     format!("{}/{}", resource.group, resource.version)
 }
 
-impl Api {
+impl ApiClient {
     /// Sends `request` and parses the JSON response. The response is never logged, because it may be a Secret.
     pub(crate) async fn call<T: DeserializeOwned>(
         &self,
@@ -95,7 +95,7 @@ impl Api {
         }
         let code = response.status().as_u16();
         let retry_after = retry_after(response.headers());
-        let text = read_body(response.into_body(), ERROR_BYTES_MAX)
+        let text = read_body(response.into_body(), ERROR_BODY_BYTES_MAX)
             .await
             .unwrap_or_default();
         // Proxies and an overloaded API server respond with plain text.

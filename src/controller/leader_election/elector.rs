@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use weir_telemetry::log::{error, info, warn};
 
 use super::lease_record::Election;
-use crate::client::{Api, ErrorKind, RequestError, jitter};
+use crate::client::{ApiClient, ErrorKind, RequestError, jitter};
 use crate::clock::{now, timestamp};
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
@@ -20,18 +20,18 @@ use crate::options::Timing;
 const LEASE_API_PATH: &str = "/apis/coordination.k8s.io/v1/namespaces";
 
 /// The time until which this node may write as the leader, or `None` if it is not the leader.
-pub(crate) type LeaderUntil = Option<Instant>;
+pub(crate) type LeaderDeadline = Option<Instant>;
 
 /// The leader election client, which competes for one Lease.
 pub(crate) struct Elector {
-    api: Api,
-    requests: Requests,
+    api: ApiClient,
+    request_builder: Requests,
     namespace: String,
-    name: String,
+    lease_name: String,
     election: Election,
     timing: Timing,
     metrics: Arc<ApiserverMetrics>,
-    lease_until: watch::Sender<LeaderUntil>,
+    lease_until: watch::Sender<LeaderDeadline>,
     last_error: Option<ErrorKind>,
 }
 
@@ -39,19 +39,19 @@ impl Elector {
     /// Creates an elector that competes as `identity` for the Lease `name` in `namespace`, and publishes its leadership on
     /// `lease_until`.
     pub(crate) fn new(
-        api: Api,
+        api: ApiClient,
         (namespace, name): (&str, &str),
         identity: String,
         timing: Timing,
         metrics: Arc<ApiserverMetrics>,
-        lease_until: watch::Sender<LeaderUntil>,
+        lease_until: watch::Sender<LeaderDeadline>,
     ) -> Self {
         Self {
             api,
-            requests: Requests::new(format!("{LEASE_API_PATH}/{namespace}/leases")),
+            request_builder: Requests::new(format!("{LEASE_API_PATH}/{namespace}/leases")),
             namespace: namespace.to_owned(),
-            name: name.to_owned(),
-            election: Election::new(identity, timing.lease),
+            lease_name: name.to_owned(),
+            election: Election::new(identity, timing.lease_duration),
             timing,
             metrics,
             lease_until,
@@ -70,7 +70,7 @@ impl Elector {
                 Ok(is_leader) => {
                     self.last_error = None;
                     // Two thirds of the duration, so that writes started by then finish before another node can take over.
-                    self.set_leader(is_leader.then(|| began + self.timing.lease * 2 / 3));
+                    self.set_leader(is_leader.then(|| began + self.timing.lease_duration * 2 / 3));
                     if is_leader {
                         self.timing.renew_interval
                     } else {
@@ -91,7 +91,7 @@ impl Elector {
 
     /// Acquires or renews the Lease. Returns `false` if another node holds it.
     async fn try_acquire(&mut self, now: Instant) -> Result<bool, RequestError> {
-        let lease = match self.read().await {
+        let lease = match self.read_lease().await {
             Err(failure) if failure.kind() == ErrorKind::NotFound => None,
             lease => Some(lease?),
         };
@@ -105,14 +105,14 @@ impl Elector {
             json!({
                 "apiVersion": "coordination.k8s.io/v1",
                 "kind": "Lease",
-                "metadata": {"name": self.name, "namespace": self.namespace},
+                "metadata": {"name": self.lease_name, "namespace": self.namespace},
             })
         });
         let lease = self.election.acquire(lease, &timestamp());
         let request = if is_new {
-            self.requests.create(&PostParams::default(), json_bytes(&lease))?
+            self.request_builder.create(&PostParams::default(), json_bytes(&lease))?
         } else {
-            self.replace(&lease)?
+            self.update_request(&lease)?
         };
         match self.api.call::<Value>(request).await {
             // Another node was faster.
@@ -128,9 +128,9 @@ impl Elector {
         }
         self.set_leader(None);
         let outcome = async {
-            let lease = self.read().await?;
-            if self.election.is_mine(&lease) {
-                let request = self.replace(&Election::release(lease, &timestamp()))?;
+            let lease = self.read_lease().await?;
+            if self.election.is_holder(&lease) {
+                let request = self.update_request(&Election::release(lease, &timestamp()))?;
                 self.api.call::<Value>(request).await?;
             }
             Ok::<_, RequestError>(())
@@ -140,19 +140,19 @@ impl Elector {
         }
     }
 
-    async fn read(&self) -> Result<Value, RequestError> {
+    async fn read_lease(&self) -> Result<Value, RequestError> {
         self.api
-            .call(self.requests.get(&self.name, &GetParams::default())?)
+            .call(self.request_builder.get(&self.lease_name, &GetParams::default())?)
             .await
     }
 
     /// Builds an update request, which fails with a conflict if the Lease has changed since it was read.
-    fn replace(&self, lease: &Value) -> Result<Request<Vec<u8>>, RequestError> {
+    fn update_request(&self, lease: &Value) -> Result<Request<Vec<u8>>, RequestError> {
         let params = PostParams::default();
-        Ok(self.requests.replace(&self.name, &params, json_bytes(lease))?)
+        Ok(self.request_builder.replace(&self.lease_name, &params, json_bytes(lease))?)
     }
 
-    fn set_leader(&mut self, lease_until: LeaderUntil) {
+    fn set_leader(&mut self, lease_until: LeaderDeadline) {
         let previous = self.lease_until.send_replace(lease_until);
         if previous.is_some() != lease_until.is_some() {
             self.metrics.set_leader(lease_until.is_some());
@@ -169,7 +169,7 @@ impl Elector {
         if self.last_error.replace(kind) == Some(kind) {
             return;
         }
-        let (namespace, lease) = (&self.namespace, &self.name);
+        let (namespace, lease) = (&self.namespace, &self.lease_name);
         if kind == ErrorKind::Forbidden {
             error!(
                 namespace,

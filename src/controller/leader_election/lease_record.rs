@@ -9,15 +9,15 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 /// The maximum duration honored for another node's Lease, so that a mistyped value cannot stop all writes.
-const DURATION_MAX: Duration = Duration::from_secs(300);
+const LEASE_DURATION_MAX: Duration = Duration::from_secs(300);
 
 /// One node's view of the leader election Lease.
 #[derive(Debug)]
 pub(crate) struct Election {
     identity: String,
-    duration: Duration,
+    lease_duration: Duration,
     /// The last observed `spec` of the Lease, and when this node first saw it.
-    observed: Option<(Value, Instant)>,
+    observed_spec: Option<(Value, Instant)>,
 }
 
 impl Election {
@@ -25,26 +25,26 @@ impl Election {
     pub(crate) fn new(identity: String, duration: Duration) -> Self {
         Self {
             identity,
-            duration,
-            observed: None,
+            lease_duration: duration,
+            observed_spec: None,
         }
     }
 
     /// Returns whether this node may acquire or renew `lease` at `now`.
     pub(crate) fn can_acquire(&mut self, lease: &Value, now: Instant) -> bool {
         let spec = &lease["spec"];
-        let since = match &self.observed {
+        let since = match &self.observed_spec {
             Some((seen, since)) if seen == spec => *since,
             _ => now,
         };
-        self.observed = Some((spec.clone(), since));
+        self.observed_spec = Some((spec.clone(), since));
         let seconds = spec["leaseDurationSeconds"].as_u64().unwrap_or_default();
-        let duration = Duration::from_secs(seconds).min(DURATION_MAX);
-        self.is_mine(lease) || holder(lease).is_none() || now.duration_since(since) >= duration
+        let duration = Duration::from_secs(seconds).min(LEASE_DURATION_MAX);
+        self.is_holder(lease) || holder(lease).is_none() || now.duration_since(since) >= duration
     }
 
     /// Returns whether this node is the holder of `lease`.
-    pub(crate) fn is_mine(&self, lease: &Value) -> bool {
+    pub(crate) fn is_holder(&self, lease: &Value) -> bool {
         holder(lease) == Some(&self.identity)
     }
 
@@ -53,12 +53,12 @@ impl Election {
         let spec = &lease["spec"];
         let transitions = spec["leaseTransitions"].as_u64().unwrap_or_default();
         let (acquired, transitions) = match &spec["acquireTime"] {
-            Value::String(acquired) if self.is_mine(&lease) => (acquired.clone(), transitions),
+            Value::String(acquired) if self.is_holder(&lease) => (acquired.clone(), transitions),
             _ => (time.to_owned(), transitions + 1),
         };
         lease["spec"] = json!({
             "holderIdentity": self.identity,
-            "leaseDurationSeconds": self.duration.as_secs().max(1),
+            "leaseDurationSeconds": self.lease_duration.as_secs().max(1),
             "acquireTime": acquired,
             "renewTime": time,
             "leaseTransitions": transitions,
@@ -140,6 +140,6 @@ mod tests {
         let lease = json!({"spec": {"holderIdentity": "a", "leaseDurationSeconds": 1_000_000_000}});
         let start = now();
         assert!(!b.can_acquire(&lease, start));
-        assert!(b.can_acquire(&lease, start + DURATION_MAX));
+        assert!(b.can_acquire(&lease, start + LEASE_DURATION_MAX));
     }
 }

@@ -6,4 +6,4 @@
 mod elector;
 mod lease_record;
 
-pub(crate) use elector::{Elector, LeaderUntil};
+pub(crate) use elector::{Elector, LeaderDeadline};

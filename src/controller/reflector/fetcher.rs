@@ -15,19 +15,19 @@ use tokio::time::sleep;
 use weir_kubernetes::{Kind, Manifest, Name};
 use weir_telemetry::log::warn;
 
-use super::source::{Fetch, SourceEvent, WatchSource, field_selector, normalize};
-use crate::client::{Api, RequestError, requests};
+use super::source::{FetchRequest, SourceEvent, WatchSource, field_selector, normalize};
+use crate::client::{ApiClient, RequestError, requests};
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
 
 /// The maximum number of concurrent requests.
-const REQUESTS_MAX: usize = 16;
+const CONCURRENT_REQUESTS_MAX: usize = 16;
 
 /// The maximum number of fetches in progress, including those that wait to retry.
 const FETCHES_MAX: usize = 1024;
 
 pub(crate) struct Fetcher {
-    pub(crate) api: Api,
+    pub(crate) api: ApiClient,
     pub(crate) timing: Timing,
     pub(crate) metrics: Arc<ApiserverMetrics>,
     pub(crate) events: mpsc::Sender<(WatchSource, SourceEvent)>,
@@ -40,10 +40,10 @@ struct ObjectList {
 
 impl Fetcher {
     /// Performs `fetches`. The channel holds at most one entry per referenced object.
-    pub(crate) async fn run(self, mut fetches: mpsc::UnboundedReceiver<Fetch>) {
-        let (permits, is_failing) = (Semaphore::new(REQUESTS_MAX), AtomicBool::new(false));
+    pub(crate) async fn run(self, mut fetches: mpsc::UnboundedReceiver<FetchRequest>) {
+        let (permits, is_failing) = (Semaphore::new(CONCURRENT_REQUESTS_MAX), AtomicBool::new(false));
         let (this, permits, is_failing) = (&self, &permits, &is_failing);
-        let perform = |fetch: Fetch| async move {
+        let perform = |fetch: FetchRequest| async move {
             let (source, name, failures) = (fetch.source, fetch.name, fetch.failures);
             if failures > 0 {
                 let wait = this.timing.retry_min.saturating_mul(1 << (failures - 1).min(16));

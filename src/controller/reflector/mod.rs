@@ -18,7 +18,7 @@ mod watcher;
 
 pub(crate) use fetcher::Fetcher;
 pub(crate) use object_cache::{ObjectCache, checksum_of};
-pub(crate) use publisher::{EVENTS_MAX, ReferenceLoader, ReferencesFn};
+pub(crate) use publisher::{EVENT_QUEUE_CAPACITY, ReferenceLoader, ReferencesFn};
 pub(crate) use source::{WatchSource, name};
 pub use store::SyncState;
 pub(crate) use store::{Snapshot, Store};

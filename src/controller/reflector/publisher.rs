@@ -12,15 +12,15 @@ use weir_kubernetes::Objects;
 use weir_telemetry::log::{error, info, warn};
 
 use super::object_cache::ObjectCache;
-use super::reference_tracker::Key;
-use super::source::{Fetch, SourceEvent, WatchSource};
+use super::reference_tracker::ObjectKey;
+use super::source::{FetchRequest, SourceEvent, WatchSource};
 use super::store::{References, Snapshot, Store, SyncState};
 use crate::clock::now;
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
 
 /// The capacity of the event queue. Senders wait when it is full.
-pub(crate) const EVENTS_MAX: usize = 256;
+pub(crate) const EVENT_QUEUE_CAPACITY: usize = 256;
 
 /// The longest time that an update waits for the Secrets and `ConfigMap`s that it newly refers to. Applied without them, it would
 /// briefly close routes or listeners.
@@ -28,12 +28,12 @@ const FETCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Finds the Secrets and `ConfigMap`s that the objects refer to, and queues their fetches.
 pub(crate) struct ReferenceLoader {
-    pub(crate) references: ReferencesFn,
-    pub(crate) fetches: mpsc::UnboundedSender<Fetch>,
+    pub(crate) find_references: ReferencesFn,
+    pub(crate) fetches: mpsc::UnboundedSender<FetchRequest>,
 }
 
 /// The callback that returns the Secrets and `ConfigMap`s that the objects refer to.
-pub(crate) type ReferencesFn = Box<dyn Fn(&Objects) -> BTreeSet<Key> + Send>;
+pub(crate) type ReferencesFn = Box<dyn Fn(&Objects) -> BTreeSet<ObjectKey> + Send>;
 
 /// Applies batches of `events` to the store, and publishes the resulting snapshots on `snapshots`.
 pub(crate) async fn publish(
@@ -51,9 +51,9 @@ pub(crate) async fn publish(
     let (mut generation, mut status_deadline) = (None, None);
     loop {
         tokio::select! {
-            count = events.recv_many(&mut batch, EVENTS_MAX) => if count == 0 { return },
+            count = events.recv_many(&mut batch, EVENT_QUEUE_CAPACITY) => if count == 0 { return },
             () = sleep_until(status_deadline.unwrap_or_else(now)), if status_deadline.is_some() => (generation, status_deadline) = (None, None),
-            () = &mut sync_timeout, if !store.is_wait_over() => end_initial_sync(&mut store, cache.clone(), &*loader.references).await,
+            () = &mut sync_timeout, if !store.is_initial_sync_over() => end_initial_sync(&mut store, cache.clone(), &*loader.find_references).await,
             () = sleep_until(held_until.unwrap_or_else(now)), if held_until.is_some() => {}
         }
         let was_watching = store.is_watching();
@@ -73,22 +73,22 @@ pub(crate) async fn publish(
             (false, true, _) => info!("all watches have recovered"),
             _ => {}
         }
-        metrics.set_forbidden(store.forbidden());
-        for fetch in store.start_fetches(&*loader.references) {
+        metrics.set_forbidden_kinds(store.forbidden());
+        for fetch in store.start_fetches(&*loader.find_references) {
             let _ = loader.fetches.send(fetch);
         }
         let meta = store.meta();
         let is_held = store.is_loading() && held_until.is_none_or(|until| now() < until);
         held_until = is_held.then(|| held_until.unwrap_or_else(|| now() + FETCH_WAIT_MAX));
         if !is_held && meta.sync_state != SyncState::Waiting && snapshots.borrow().meta != meta {
-            let is_changed = generation != Some(store.generation())
+            let is_changed = generation != Some(store.spec_generation())
                 || snapshots.borrow().meta.sync_state != meta.sync_state;
             if is_changed {
-                generation = Some(store.generation());
+                generation = Some(store.spec_generation());
                 snapshots.send_replace(Arc::new(store.snapshot()));
             }
             status_deadline =
-                (!is_changed).then(|| status_deadline.unwrap_or_else(|| now() + timing.status_delay));
+                (!is_changed).then(|| status_deadline.unwrap_or_else(|| now() + timing.status_batch_delay));
         }
         // Lets related changes accumulate into one batch.
         sleep(timing.batch_delay).await;
@@ -97,7 +97,7 @@ pub(crate) async fn publish(
 
 /// Stops waiting for the initial lists: falls back to the object cache, and logs the resources that are missing.
 async fn end_initial_sync(store: &mut Store, cache: Option<ObjectCache>, references: References<'_>) {
-    let missing: Vec<_> = store.unlisted().map(|one| one.kind.resource().plural).collect();
+    let missing: Vec<_> = store.unlisted_sources().map(|one| one.kind.resource().plural).collect();
     let missing = if missing.is_empty() {
         "referenced secrets and configmaps".to_owned()
     } else {
@@ -163,6 +163,6 @@ pub(crate) async fn update_cache(
             error!(%path, %error, "failed to write the object cache; this node cannot restart during an API server outage");
         }
         is_failing = outcome.is_err();
-        sleep(timing.cache_interval).await;
+        sleep(timing.cache_write_interval).await;
     }
 }

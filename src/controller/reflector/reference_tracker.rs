@@ -10,12 +10,12 @@ use weir_kubernetes::{Kind, Name};
 /// keep all new pods unready. References to it fail closed.
 const STARTUP_FAILURES_MAX: u32 = 5;
 
-pub(crate) type Key = (Kind, Name);
+pub(crate) type ObjectKey = (Kind, Name);
 
 #[derive(Debug, Default)]
 pub(crate) struct ReferenceTracker {
-    states: BTreeMap<Key, FetchState>,
-    in_flight: BTreeSet<Key>,
+    states: BTreeMap<ObjectKey, FetchState>,
+    in_flight: BTreeSet<ObjectKey>,
 }
 
 #[derive(Debug, Default)]
@@ -30,7 +30,7 @@ struct FetchState {
 
 impl ReferenceTracker {
     /// Replaces the set of referenced objects. Returns those that are no longer in it.
-    pub(crate) fn replace(&mut self, keys: BTreeSet<Key>) -> Vec<Key> {
+    pub(crate) fn replace(&mut self, keys: BTreeSet<ObjectKey>) -> Vec<ObjectKey> {
         let mut previous = std::mem::take(&mut self.states);
         for key in keys {
             let state = previous.remove(&key).unwrap_or_default();
@@ -40,14 +40,14 @@ impl ReferenceTracker {
     }
 
     /// Records that an object has changed. Unreferenced objects are ignored.
-    pub(crate) fn invalidate(&mut self, key: &Key) {
+    pub(crate) fn invalidate(&mut self, key: &ObjectKey) {
         if let Some(state) = self.states.get_mut(key) {
             state.is_fresh = false;
         }
     }
 
     /// Records that changes to the `affected` objects may have been missed.
-    pub(crate) fn invalidate_all(&mut self, affected: impl Fn(&Key) -> bool) {
+    pub(crate) fn invalidate_all(&mut self, affected: impl Fn(&ObjectKey) -> bool) {
         for (key, state) in &mut self.states {
             state.is_fresh &= !affected(key);
         }
@@ -55,7 +55,7 @@ impl ReferenceTracker {
 
     /// Marks the objects that need a fetch as in flight, and returns them with their failure counts. Only `is_watched` objects are
     /// fetched, because a change after the fetch would otherwise be missed.
-    pub(crate) fn start_fetches(&mut self, is_watched: impl Fn(&Key) -> bool) -> Vec<(Key, u32)> {
+    pub(crate) fn start_fetches(&mut self, is_watched: impl Fn(&ObjectKey) -> bool) -> Vec<(ObjectKey, u32)> {
         let mut pending = Vec::new();
         for (key, state) in &mut self.states {
             if !state.is_fresh && is_watched(key) && self.in_flight.insert(key.clone()) {
@@ -67,7 +67,7 @@ impl ReferenceTracker {
     }
 
     /// Records a successful fetch. Returns whether the object is still referenced.
-    pub(crate) fn record_success(&mut self, key: &Key) -> bool {
+    pub(crate) fn record_success(&mut self, key: &ObjectKey) -> bool {
         self.in_flight.remove(key);
         let Some(state) = self.states.get_mut(key) else {
             return false;
@@ -77,7 +77,7 @@ impl ReferenceTracker {
     }
 
     /// Records a failed fetch, so that it is retried.
-    pub(crate) fn record_failure(&mut self, key: &Key) {
+    pub(crate) fn record_failure(&mut self, key: &ObjectKey) {
         self.in_flight.remove(key);
         if let Some(state) = self.states.get_mut(key) {
             (state.is_fresh, state.failures) = (false, state.failures.saturating_add(1));
@@ -85,14 +85,14 @@ impl ReferenceTracker {
     }
 
     /// The objects that have never been fetched.
-    pub(crate) fn unloaded(&self) -> impl Iterator<Item = &Key> {
+    pub(crate) fn never_fetched(&self) -> impl Iterator<Item = &ObjectKey> {
         let unloaded = self.states.iter().filter(|(_, state)| !state.is_loaded);
         unloaded.map(|(key, _)| key)
     }
 
     /// The objects that a starting node waits for.
-    pub(crate) fn awaited(&self) -> impl Iterator<Item = &Key> {
-        self.unloaded()
+    pub(crate) fn blocking_startup(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.never_fetched()
             .filter(|key| self.states[*key].failures < STARTUP_FAILURES_MAX)
     }
 
@@ -107,7 +107,7 @@ impl ReferenceTracker {
 mod tests {
     use super::*;
 
-    fn one_secret() -> (ReferenceTracker, Key) {
+    fn tracker_with_secret() -> (ReferenceTracker, ObjectKey) {
         let key = (Kind::Secret, Name::new("shop", "tls"));
         let mut tracker = ReferenceTracker::default();
         tracker.replace([key.clone()].into());
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn a_change_during_a_fetch_causes_another_one_afterwards() {
-        let (mut tracker, key) = one_secret();
+        let (mut tracker, key) = tracker_with_secret();
         assert_eq!(tracker.start_fetches(|_| false), []);
         assert_eq!(tracker.start_fetches(|_| true).len(), 1);
         tracker.invalidate(&key);
@@ -129,15 +129,15 @@ mod tests {
 
     #[test]
     fn an_object_that_cannot_be_fetched_blocks_neither_updates_nor_startup() {
-        let (mut tracker, key) = one_secret();
+        let (mut tracker, key) = tracker_with_secret();
         for failures in 0..STARTUP_FAILURES_MAX {
             assert_eq!(tracker.start_fetches(|_| true), [(key.clone(), failures)]);
             assert_eq!(
-                (tracker.is_loading(), tracker.awaited().count()),
+                (tracker.is_loading(), tracker.blocking_startup().count()),
                 (failures == 0, 1)
             );
             tracker.record_failure(&key);
         }
-        assert_eq!(tracker.awaited().count(), 0);
+        assert_eq!(tracker.blocking_startup().count(), 0);
     }
 }

@@ -108,7 +108,7 @@ pub(crate) fn field_selector(kind: Kind) -> Option<String> {
 
 /// One object to fetch.
 #[derive(Debug)]
-pub(crate) struct Fetch {
+pub(crate) struct FetchRequest {
     pub(crate) source: WatchSource,
     pub(crate) name: Name,
     /// Consecutive failures so far.

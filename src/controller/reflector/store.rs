@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_kubernetes::{Kind, Manifest, Name, Objects};
 
-use super::reference_tracker::{Key, ReferenceTracker};
-use super::source::{Fetch, SourceEvent, WatchSource};
+use super::reference_tracker::{ObjectKey, ReferenceTracker};
+use super::source::{FetchRequest, SourceEvent, WatchSource};
 
 /// A callback that returns the Secrets and `ConfigMap`s that the objects refer to.
-pub(crate) type References<'r> = &'r dyn Fn(&Objects) -> BTreeSet<Key>;
+pub(crate) type References<'r> = &'r dyn Fn(&Objects) -> BTreeSet<ObjectKey>;
 
 /// The list and watch state of one source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub(crate) struct SnapshotMeta {
     pub(crate) revision: u64,
     pub(crate) sync_state: SyncState,
     /// Whether Gateways, Ingresses and Services are up to date, so that a missing one is known to be deleted.
-    pub(crate) is_current: bool,
+    pub(crate) is_up_to_date: bool,
 }
 
 /// The in-memory store of all watched objects.
@@ -68,14 +68,14 @@ pub(crate) struct Store {
     objects: Objects,
     revision: u64,
     /// Increases whenever more than the status of an object changes.
-    generation: u64,
+    spec_generation: u64,
     sources: BTreeMap<WatchSource, SourceState>,
     /// Whether the wait for the initial lists has timed out.
-    is_wait_over: bool,
+    is_initial_sync_over: bool,
     has_cache: bool,
     /// Required sources whose last request was denied.
     forbidden: BTreeSet<WatchSource>,
-    tracker: ReferenceTracker,
+    reference_tracker: ReferenceTracker,
     references_are_stale: bool,
     /// Whether the store was ever synced. After that, a new reference no longer affects the sync state.
     was_synced: bool,
@@ -108,16 +108,16 @@ impl Store {
         }
         let state = match change {
             SourceEvent::Listed(_) if source.kind.is_loaded_by_reference() => {
-                self.tracker
+                self.reference_tracker
                     .invalidate_all(|(kind, name)| *kind == source.kind && source.covers(name));
                 SourceState::Watching
             }
             SourceEvent::Modified(name) => {
-                self.tracker.invalidate(&(source.kind, name));
+                self.reference_tracker.invalidate(&(source.kind, name));
                 state
             }
             SourceEvent::Fetched(name, object) => {
-                let is_referenced = self.tracker.record_success(&(source.kind, name.clone()));
+                let is_referenced = self.reference_tracker.record_success(&(source.kind, name.clone()));
                 match object.filter(|_| is_referenced) {
                     Some(object) => self.put(source.kind, name, object),
                     None => self.remove(source.kind, &name),
@@ -125,7 +125,7 @@ impl Store {
                 state
             }
             SourceEvent::FetchFailed(name) => {
-                self.tracker.record_failure(&(source.kind, name));
+                self.reference_tracker.record_failure(&(source.kind, name));
                 state
             }
             SourceEvent::Listed(objects) => {
@@ -143,7 +143,7 @@ impl Store {
             SourceEvent::Deleted(name) => {
                 self.remove(source.kind, &name);
                 // A fetch in flight may still return it.
-                self.tracker.invalidate(&(source.kind, name));
+                self.reference_tracker.invalidate(&(source.kind, name));
                 state
             }
             SourceEvent::Watching => SourceState::Watching,
@@ -158,10 +158,10 @@ impl Store {
     /// Stops waiting for the initial lists. Unlisted sources are filled from `cache`, and forbidden kinds that are not required
     /// are skipped.
     pub(crate) fn end_initial_sync(&mut self, cache: Option<&Objects>, references: References<'_>) {
-        self.is_wait_over = true;
+        self.is_initial_sync_over = true;
         let Some(cache) = cache else { return };
         self.has_cache = true;
-        for source in self.unlisted().cloned().collect::<Vec<_>>() {
+        for source in self.unlisted_sources().cloned().collect::<Vec<_>>() {
             if !source.kind.is_loaded_by_reference() {
                 for (name, object) in cache.iter(source.kind).filter(|(name, _)| source.covers(name)) {
                     self.put(source.kind, name.clone(), object.clone());
@@ -170,7 +170,7 @@ impl Store {
         }
         // A cache that an earlier version wrote has unreferenced objects too.
         self.update_references(references);
-        for (kind, name) in self.tracker.unloaded().cloned().collect::<Vec<_>>() {
+        for (kind, name) in self.reference_tracker.never_fetched().cloned().collect::<Vec<_>>() {
             if let Some(object) = cache.get(kind, &name) {
                 self.put(kind, name, object.clone());
             }
@@ -178,16 +178,16 @@ impl Store {
     }
 
     /// Returns the referenced objects that must be fetched now. Call it after each batch of changes, before [`Self::meta`].
-    pub(crate) fn start_fetches(&mut self, references: References<'_>) -> Vec<Fetch> {
+    pub(crate) fn start_fetches(&mut self, references: References<'_>) -> Vec<FetchRequest> {
         self.update_references(references);
         self.was_synced |= self.sync_state() == SyncState::Synced;
         let sources = &self.sources;
         let pending = self
-            .tracker
+            .reference_tracker
             .start_fetches(|key| matches!(source_of(sources, key), Some((_, SourceState::Watching))));
-        let fetch = |(key, failures): (Key, u32)| {
+        let fetch = |(key, failures): (ObjectKey, u32)| {
             let source = source_of(sources, &key)?.0.clone();
-            Some(Fetch {
+            Some(FetchRequest {
                 source,
                 name: key.1,
                 failures,
@@ -200,7 +200,7 @@ impl Store {
         if std::mem::take(&mut self.references_are_stale) {
             let mut keys = references(&self.objects);
             keys.retain(|key| source_of(&self.sources, key).is_some());
-            for (kind, name) in self.tracker.replace(keys) {
+            for (kind, name) in self.reference_tracker.replace(keys) {
                 self.remove(kind, &name);
             }
         }
@@ -208,21 +208,21 @@ impl Store {
 
     /// Returns whether a newly referenced object is still being fetched.
     pub(crate) fn is_loading(&self) -> bool {
-        self.tracker.is_loading()
+        self.reference_tracker.is_loading()
     }
 
     /// Returns whether the initial sync has completed or timed out.
-    pub(crate) fn is_wait_over(&self) -> bool {
-        self.is_wait_over || self.sync_state() == SyncState::Synced
+    pub(crate) fn is_initial_sync_over(&self) -> bool {
+        self.is_initial_sync_over || self.sync_state() == SyncState::Synced
     }
 
     /// Returns a counter that increases whenever more than the status of an object changes.
-    pub(crate) fn generation(&self) -> u64 {
-        self.generation
+    pub(crate) fn spec_generation(&self) -> u64 {
+        self.spec_generation
     }
 
     /// Returns the sources that have not been listed yet.
-    pub(crate) fn unlisted(&self) -> impl Iterator<Item = &WatchSource> {
+    pub(crate) fn unlisted_sources(&self) -> impl Iterator<Item = &WatchSource> {
         let unlisted = self.sources.iter().filter(|(_, state)| !state.is_listed());
         unlisted.map(|(source, _)| source)
     }
@@ -240,13 +240,13 @@ impl Store {
     fn sync_state(&self) -> SyncState {
         let is_listed = |state: &SourceState| state.is_listed();
         let is_ready =
-            |state: &SourceState| is_listed(state) || (self.is_wait_over && *state == SourceState::Forbidden);
+            |state: &SourceState| is_listed(state) || (self.is_initial_sync_over && *state == SourceState::Forbidden);
         let has_references = || {
             let is_unavailable =
                 |key| matches!(source_of(&self.sources, key), Some((_, SourceState::Forbidden)));
-            self.was_synced || self.tracker.awaited().all(is_unavailable)
+            self.was_synced || self.reference_tracker.blocking_startup().all(is_unavailable)
         };
-        if self.unlisted().any(|source| self.forbidden.contains(source)) {
+        if self.unlisted_sources().any(|source| self.forbidden.contains(source)) {
             SyncState::Waiting
         } else if self.sources.values().all(is_ready)
             && self.sources.values().any(is_listed)
@@ -281,7 +281,7 @@ impl Store {
         SnapshotMeta {
             revision: self.revision,
             sync_state,
-            is_current: sync_state == SyncState::Synced && self.sources.iter().all(is_known),
+            is_up_to_date: sync_state == SyncState::Synced && self.sources.iter().all(is_known),
         }
     }
 
@@ -305,7 +305,7 @@ impl Store {
             // The status of a Service matters too, because it has the addresses.
             let is_changed =
                 kind == Kind::Service || known.is_none_or(|known| !known.has_same_content(&object));
-            self.generation += u64::from(is_changed);
+            self.spec_generation += u64::from(is_changed);
             self.references_are_stale |= is_changed && kind.affects_references();
             self.objects.insert(kind, name, object);
             self.revision += 1;
@@ -315,7 +315,7 @@ impl Store {
     fn remove(&mut self, kind: Kind, name: &Name) {
         if self.objects.remove(kind, name).is_some() {
             self.references_are_stale |= kind.affects_references();
-            self.generation += 1;
+            self.spec_generation += 1;
             self.revision += 1;
         }
     }
@@ -324,7 +324,7 @@ impl Store {
 /// The source that watches the object at `key`, if any does.
 fn source_of<'s>(
     sources: &'s BTreeMap<WatchSource, SourceState>,
-    (kind, name): &Key,
+    (kind, name): &ObjectKey,
 ) -> Option<(&'s WatchSource, &'s SourceState)> {
     let kind = *kind;
     let get = |namespace| sources.get_key_value(&WatchSource { kind, namespace });
@@ -465,7 +465,7 @@ mod tests {
             (names(&store), store.meta().sync_state),
             (vec!["old".to_owned()], SyncState::Cached)
         );
-        assert!(!store.meta().is_current);
+        assert!(!store.meta().is_up_to_date);
         store.apply(
             &source(Kind::HttpRoute),
             SourceEvent::Listed(vec![object("new", 2)]),
@@ -474,7 +474,7 @@ mod tests {
             (names(&store), store.meta().sync_state),
             (vec!["new".to_owned()], SyncState::Synced)
         );
-        assert!(store.meta().is_current);
+        assert!(store.meta().is_up_to_date);
     }
 
     #[test]
@@ -513,9 +513,9 @@ mod tests {
                 );
             }
         }
-        assert!(!store.meta().is_current);
+        assert!(!store.meta().is_up_to_date);
         store.apply(&source(Kind::Gateway), SourceEvent::Watching);
-        assert!(store.meta().is_current);
+        assert!(store.meta().is_up_to_date);
         store.apply(&source(Kind::HttpRoute), SourceEvent::NotInstalled);
         assert!(names(&store).is_empty());
     }

@@ -18,14 +18,14 @@ use weir_telemetry::log::{error, info, warn};
 
 use super::source::{SourceEvent, WatchSource, field_selector, normalize};
 use crate::client::{
-    Api, ApiStatus, Backoff, ErrorKind, PAGE_SIZE, RequestError, WatchLines, api_version, jitter, requests,
+    ApiClient, ApiStatus, Backoff, ErrorKind, PAGE_SIZE, RequestError, WatchLines, api_version, jitter, requests,
 };
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
 
 /// The range of watch timeouts, in seconds: similar to those of other clients, and random so that watches do not all end at
 /// once.
-const WATCH_SECONDS: std::ops::Range<u32> = 240..300;
+const WATCH_TIMEOUT_SECONDS: std::ops::Range<u32> = 240..300;
 
 /// The maximum `Retry-After` delay that is honored.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
@@ -33,15 +33,15 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 /// Lists and watches one source, and sends its events to the store.
 pub(crate) struct Watcher {
     source: WatchSource,
-    api: Api,
-    requests: Requests,
+    api: ApiClient,
+    request_builder: Requests,
     timing: Timing,
     metrics: Arc<ApiserverMetrics>,
     events: mpsc::Sender<(WatchSource, SourceEvent)>,
     rng: StdRng,
     backoff: Backoff,
     /// The resource version up to which all changes have been sent; `None` if a new list is needed.
-    version: Option<String>,
+    resource_version: Option<String>,
     /// The kind of the last logged error, to avoid repeating it.
     last_error: Option<ErrorKind>,
 }
@@ -62,7 +62,7 @@ struct PageMetadata {
 
 /// One event in the response of a watch.
 #[derive(Deserialize)]
-struct WatchLine {
+struct WatchEvent {
     r#type: String,
     object: Value,
 }
@@ -70,13 +70,13 @@ struct WatchLine {
 impl Watcher {
     pub(crate) fn new(
         source: WatchSource,
-        api: Api,
+        api: ApiClient,
         timing: Timing,
         metrics: Arc<ApiserverMetrics>,
         events: mpsc::Sender<(WatchSource, SourceEvent)>,
     ) -> Self {
         Self {
-            requests: requests(source.kind, source.namespace.as_deref()),
+            request_builder: requests(source.kind, source.namespace.as_deref()),
             source,
             api,
             timing,
@@ -84,7 +84,7 @@ impl Watcher {
             events,
             rng: StdRng::from_os_rng(),
             backoff: Backoff::new(timing.retry_min, timing.retry_max),
-            version: None,
+            resource_version: None,
             last_error: None,
         }
     }
@@ -92,7 +92,7 @@ impl Watcher {
     /// Lists and watches until the event receiver is dropped.
     pub(crate) async fn run(mut self) {
         while !self.events.is_closed() {
-            let outcome = match self.version.clone() {
+            let outcome = match self.resource_version.clone() {
                 None if self.source.kind.is_loaded_by_reference() => self.fetch_version().await,
                 None => self.list().await,
                 Some(version) => self.watch(&version).await,
@@ -114,7 +114,7 @@ impl Watcher {
         };
         let mut objects = Vec::new();
         let version = loop {
-            let page = self.api.call::<ListPage>(self.requests.list(&params)?).await;
+            let page = self.api.call::<ListPage>(self.request_builder.list(&params)?).await;
             let page = match page {
                 // The continue token has expired. List again without pagination, which might otherwise never finish.
                 Err(failure) if failure.kind() == ErrorKind::Gone && params.limit.is_some() => {
@@ -131,7 +131,7 @@ impl Watcher {
                             "resource type is not installed; checking for it periodically"
                         );
                     }
-                    return Ok(jitter(self.timing.crd_poll, &mut self.rng));
+                    return Ok(jitter(self.timing.crd_poll_interval, &mut self.rng));
                 }
                 page => page?,
             };
@@ -142,7 +142,7 @@ impl Watcher {
             }
             params.continue_token = Some(page.metadata.r#continue);
         };
-        self.version = Some(version);
+        self.resource_version = Some(version);
         self.send(SourceEvent::Listed(objects)).await;
         if self.last_error == Some(ErrorKind::NotFound) {
             self.last_error = None;
@@ -157,8 +157,8 @@ impl Watcher {
     /// Gets the version to start a metadata watch from, without listing the objects. Referenced ones are fetched separately.
     async fn fetch_version(&mut self) -> Result<Duration, RequestError> {
         let params = ListParams::default().limit(1);
-        let page: ListPage = self.api.call(self.requests.list_metadata(&params)?).await?;
-        self.version = Some(page.metadata.resource_version);
+        let page: ListPage = self.api.call(self.request_builder.list_metadata(&params)?).await?;
+        self.resource_version = Some(page.metadata.resource_version);
         self.send(SourceEvent::Listed(Vec::new())).await;
         Ok(Duration::ZERO)
     }
@@ -167,13 +167,13 @@ impl Watcher {
     async fn watch(&mut self, version: &str) -> Result<Duration, RequestError> {
         let params = WatchParams {
             field_selector: field_selector(self.source.kind),
-            timeout: Some(self.rng.random_range(WATCH_SECONDS)),
+            timeout: Some(self.rng.random_range(WATCH_TIMEOUT_SECONDS)),
             ..WatchParams::default()
         };
         let request = if self.source.kind.is_loaded_by_reference() {
-            self.requests.watch_metadata(&params, version)?
+            self.request_builder.watch_metadata(&params, version)?
         } else {
-            self.requests.watch(&params, version)?
+            self.request_builder.watch(&params, version)?
         };
         let mut has_events = false;
         let outcome = match self.api.watch(request, self.timing.watch_timeout).await {
@@ -181,7 +181,7 @@ impl Watcher {
             Err(failure) if failure.kind() == ErrorKind::Gone => Err(failure),
             Err(failure) => return Err(failure),
         };
-        self.metrics.record_restart(self.source.kind);
+        self.metrics.record_watch_restart(self.source.kind);
         match outcome {
             // Resume from the last version. A watch without events may end like this every time, so it is retried after a
             // delay.
@@ -190,12 +190,12 @@ impl Watcher {
             // The API server sends an event every minute. A silent one may have been restored from a backup, and be waiting to
             // reach this version again.
             Err(RequestError::Timeout(_)) => {
-                self.version = None;
+                self.resource_version = None;
                 Ok(Duration::ZERO)
             }
             Err(failure) if failure.kind() == ErrorKind::Gone => {
-                self.version = None;
-                Ok(self.backoff.next(&mut self.rng))
+                self.resource_version = None;
+                Ok(self.backoff.next_delay(&mut self.rng))
             }
             Err(failure) => Err(failure),
         }
@@ -217,7 +217,7 @@ impl Watcher {
         Ok(())
     }
 
-    async fn handle_event(&mut self, event: WatchLine) -> Result<(), RequestError> {
+    async fn handle_event(&mut self, event: WatchEvent) -> Result<(), RequestError> {
         if event.r#type == "ERROR" {
             let status = serde_json::from_value::<ApiStatus>(event.object);
             let status = status.map_err(|error| RequestError::malformed(&error))?;
@@ -237,7 +237,7 @@ impl Watcher {
             })
             .await;
         }
-        self.version = Some(version);
+        self.resource_version = Some(version);
         Ok(())
     }
 
@@ -245,14 +245,14 @@ impl Watcher {
     /// 403 for a missing type that the role does not mention.
     async fn is_not_installed(&self, failure: &RequestError) -> Result<bool, RequestError> {
         match failure.kind() {
-            ErrorKind::NotFound => self.is_undiscoverable().await,
-            ErrorKind::Forbidden => Ok(self.is_undiscoverable().await.unwrap_or(false)),
+            ErrorKind::NotFound => self.is_absent_from_discovery().await,
+            ErrorKind::Forbidden => Ok(self.is_absent_from_discovery().await.unwrap_or(false)),
             _ => Ok(false),
         }
     }
 
     /// Returns whether API discovery confirms that the resource type does not exist. A 404 alone may come from a proxy.
-    async fn is_undiscoverable(&self) -> Result<bool, RequestError> {
+    async fn is_absent_from_discovery(&self) -> Result<bool, RequestError> {
         let resource = self.source.kind.resource();
         if resource.group.is_empty() {
             return Ok(false);
@@ -282,10 +282,10 @@ impl Watcher {
         .await;
         // An error that is not transient requires a new list.
         if !kind.is_transient() {
-            self.version = None;
+            self.resource_version = None;
         }
         let requested = failure.retry_after().min(RETRY_AFTER_MAX);
-        requested + self.backoff.next(&mut self.rng)
+        requested + self.backoff.next_delay(&mut self.rng)
     }
 
     /// Logs errors that are specific to this source. The publisher logs API server outages.

@@ -9,7 +9,7 @@ use crate::reflector::{checksum_of, name};
 
 /// The annotation with the checksum of a Service's desired state. It reveals that a field is no longer desired, although the
 /// API server still has it.
-const CHECKSUM_KEY: &str = "weir-gateway.github.io/made-of";
+const CHECKSUM_ANNOTATION: &str = "weir-gateway.github.io/made-of";
 
 /// A pending write to the API server.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,14 +54,14 @@ impl Write {
 
 /// The namespace, labels and owner that identify the Services that Weir manages.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Ownership {
+pub(crate) struct ServiceOwnership {
     pub(crate) namespace: String,
     pub(crate) labels: BTreeMap<String, String>,
     /// The name of the Service that owns them.
     pub(crate) owner: String,
 }
 
-impl Ownership {
+impl ServiceOwnership {
     /// The `ownerReferences` of Weir's Services; `None` if the owner does not exist or is being deleted.
     pub(crate) fn owner_references(&self, objects: &Objects) -> Option<Value> {
         let owner = objects
@@ -82,7 +82,7 @@ impl Ownership {
 
 /// Returns the writes for statuses that differ from `desired`. A status computed from another resource version is skipped,
 /// because it is being recomputed.
-pub(crate) fn statuses<'a>(
+pub(crate) fn status_writes<'a>(
     desired: &'a Translation,
     objects: &'a Objects,
 ) -> impl Iterator<Item = Write> + 'a {
@@ -104,7 +104,7 @@ pub(crate) fn statuses<'a>(
 pub(crate) fn services(
     desired: &Translation,
     objects: &Objects,
-    ownership: &Ownership,
+    ownership: &ServiceOwnership,
     mut on_conflict: impl FnMut(&Name),
 ) -> Vec<Write> {
     let mut writes = Vec::new();
@@ -122,14 +122,14 @@ pub(crate) fn services(
                 on_conflict(&name);
                 continue;
             }
-            if current["metadata"]["annotations"][CHECKSUM_KEY] == checksum.as_str()
+            if current["metadata"]["annotations"][CHECKSUM_ANNOTATION] == checksum.as_str()
                 && includes(current, &service)
             {
                 continue;
             }
         }
         (service["apiVersion"], service["kind"]) = (json!("v1"), json!("Service"));
-        service["metadata"]["annotations"][CHECKSUM_KEY] = json!(checksum);
+        service["metadata"]["annotations"][CHECKSUM_ANNOTATION] = json!(checksum);
         let base_version = current.and_then(Manifest::version).map(str::to_owned);
         writes.push(Write::Service {
             name,
@@ -141,7 +141,7 @@ pub(crate) fn services(
 }
 
 /// Returns the deletions of Weir's Services that are not in `desired`.
-pub(crate) fn unused(desired: &Translation, objects: &Objects, ownership: &Ownership) -> Vec<Write> {
+pub(crate) fn unused(desired: &Translation, objects: &Objects, ownership: &ServiceOwnership) -> Vec<Write> {
     let wanted: BTreeSet<Name> = desired.services.iter().filter_map(name).collect();
     let services = objects.iter(Kind::Service);
     let unused = services.filter(|(name, _)| name.namespace == ownership.namespace && !wanted.contains(name));
@@ -178,8 +178,8 @@ mod tests {
 
     use super::*;
 
-    fn ownership() -> Ownership {
-        Ownership {
+    fn ownership() -> ServiceOwnership {
+        ServiceOwnership {
             namespace: "weir".to_owned(),
             labels: [("of".to_owned(), "weir".to_owned())].into(),
             owner: "weir-peers".to_owned(),
@@ -272,7 +272,7 @@ mod tests {
         assert_eq!((writes, on_conflict), (vec![], vec![Name::new("weir", "a")]));
         assert_eq!(unused(&Translation::default(), &current, &ownership()), []);
         // Without labels, all would be Weir's.
-        let all = Ownership {
+        let all = ServiceOwnership {
             labels: BTreeMap::new(),
             ..ownership()
         };
@@ -309,7 +309,7 @@ mod tests {
                 statuses: vec![status],
                 ..Translation::default()
             };
-            statuses(&desired, &objects).count()
+            status_writes(&desired, &objects).count()
         };
         assert_eq!(due("a", "7", json!({"parents": [1]})), 1);
         assert_eq!(due("a", "7", json!({"parents": []})), 0);

@@ -6,5 +6,5 @@
 mod diff;
 mod writer;
 
-pub(crate) use diff::Ownership;
+pub(crate) use diff::ServiceOwnership;
 pub(crate) use writer::{StatusWriter, WriteHistory};

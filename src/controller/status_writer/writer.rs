@@ -18,24 +18,24 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use weir_kubernetes::{Event, Kind, Manifest, Name};
 use weir_telemetry::log::{error, info, warn};
 
-use super::diff::{self, Ownership, Write};
-use crate::client::{Api, Backoff, ErrorKind, RequestError, api_version, requests};
+use super::diff::{self, ServiceOwnership, Write};
+use crate::client::{ApiClient, Backoff, ErrorKind, RequestError, api_version, requests};
 use crate::clock::{now, timestamp};
-use crate::leader_election::LeaderUntil;
+use crate::leader_election::LeaderDeadline;
 use crate::metrics::ApiserverMetrics;
 use crate::options::Timing;
-use crate::reconciler::Reconciled;
+use crate::reconciler::ReconcileResult;
 use crate::reflector::{Snapshot, SyncState, checksum_of};
 
 /// The number of concurrent writes. Thousands of statuses then take seconds, with little load on the API server.
-const CONCURRENCY: usize = 4;
+const CONCURRENT_WRITES: usize = 4;
 
 /// The maximum lengths of an Event's message and reporting instance (`events.k8s.io/v1`).
-const NOTE_CHARS_MAX: usize = 1_000;
+const EVENT_NOTE_CHARS_MAX: usize = 1_000;
 const REPORTER_CHARS_MAX: usize = 128;
 
 /// The maximum number of writes to one object between two resyncs. Only a conflict with another controller causes this many.
-const WRITES_MAX: u32 = 30;
+const WRITES_PER_OBJECT_MAX: u32 = 30;
 
 /// The time for which an Event is not repeated. The API server deletes Events after an hour.
 const EVENT_TTL: Duration = Duration::from_secs(55 * 60);
@@ -45,16 +45,16 @@ const FIELD_MANAGER: &str = "weir";
 
 /// Writes the desired statuses, Events and Services to the API server.
 pub(crate) struct StatusWriter {
-    pub(crate) api: Api,
-    pub(crate) ownership: Ownership,
+    pub(crate) api: ApiClient,
+    pub(crate) ownership: ServiceOwnership,
     pub(crate) timing: Timing,
     pub(crate) metrics: Arc<ApiserverMetrics>,
     pub(crate) snapshots: watch::Receiver<Arc<Snapshot>>,
-    pub(crate) results: watch::Receiver<Reconciled>,
-    pub(crate) lease_until: watch::Receiver<LeaderUntil>,
+    pub(crate) results: watch::Receiver<ReconcileResult>,
+    pub(crate) lease_until: watch::Receiver<LeaderDeadline>,
     pub(crate) history: WriteHistory,
     /// The name of this node in the `reportingInstance` of Events.
-    pub(crate) reporter: String,
+    pub(crate) reporting_instance: String,
 }
 
 /// This node's recent writes and errors, kept to avoid repeating them.
@@ -62,11 +62,11 @@ pub(crate) struct StatusWriter {
 pub(crate) struct WriteHistory {
     /// The number of writes to each object since the last resync, and the resource version that the last one was based on.
     /// While the store has that version, the watch has not delivered the result yet.
-    written: BTreeMap<(Kind, Name), (u32, Option<String>)>,
+    writes_by_object: BTreeMap<(Kind, Name), (u32, Option<String>)>,
     /// The time since which each Service has been unused.
     unused_since: BTreeMap<Name, Instant>,
     /// Whether the owner of the Services has existed.
-    had_owner: bool,
+    has_seen_owner: bool,
     /// The time at which each Event was sent, by Event name.
     sent_events: BTreeMap<String, Instant>,
     /// The errors that were logged and have not cleared since.
@@ -78,14 +78,14 @@ impl StatusWriter {
     pub(crate) async fn run(mut self) {
         let mut rng = StdRng::from_os_rng();
         let mut backoff = Backoff::new(self.timing.retry_min, self.timing.retry_max);
-        let mut resync = interval(self.timing.resync);
+        let mut resync = interval(self.timing.resync_interval);
         resync.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let owner = self.ownership.owner_references(&self.snapshots.borrow().objects);
-            self.history.had_owner |= owner.is_some();
+            self.history.has_seen_owner |= owner.is_some();
             let has_lease = self.has_lease();
             let retry = if has_lease && !self.write_all().await {
-                Some(backoff.next(&mut rng))
+                Some(backoff.next_delay(&mut rng))
             } else {
                 backoff.reset();
                 None
@@ -93,7 +93,7 @@ impl StatusWriter {
             tokio::select! {
                 changed = self.results.changed() => if changed.is_err() { return },
                 () = wait_for_lease(&mut self.lease_until), if !has_lease => {}
-                _ = resync.tick() => self.history.written.clear(),
+                _ = resync.tick() => self.history.writes_by_object.clear(),
                 () = sleep(retry.unwrap_or_default()), if retry.is_some() => {}
             }
         }
@@ -114,7 +114,7 @@ impl StatusWriter {
                 let outcome = this.write(&write).await;
                 (write, outcome)
             })
-            .buffer_unordered(CONCURRENCY)
+            .buffer_unordered(CONCURRENT_WRITES)
             .collect()
             .await;
         let mut is_done = true;
@@ -124,17 +124,17 @@ impl StatusWriter {
         is_done
     }
 
-    fn pending_writes(&mut self, snapshot: &Snapshot, result: &Reconciled, now: Instant) -> Vec<Write> {
+    fn pending_writes(&mut self, snapshot: &Snapshot, result: &ReconcileResult, now: Instant) -> Vec<Write> {
         let (desired, objects) = (&*result.desired, &snapshot.objects);
         let mut writes = Vec::new();
         // Objects from the cache may be long outdated.
         if snapshot.meta.sync_state == SyncState::Synced {
-            writes.extend(diff::statuses(desired, objects));
+            writes.extend(diff::status_writes(desired, objects));
         }
         let since = std::mem::take(&mut self.history.unused_since);
         // During an uninstall the pods outlive the owner. A Service that they wrote then would have none, and be left behind.
-        let is_uninstalling = self.history.had_owner && self.ownership.owner_references(objects).is_none();
-        if snapshot.meta.is_current && result.is_current && !is_uninstalling {
+        let is_uninstalling = self.history.has_seen_owner && self.ownership.owner_references(objects).is_none();
+        if snapshot.meta.is_up_to_date && result.is_up_to_date && !is_uninstalling {
             writes.extend(diff::services(desired, objects, &self.ownership, |service| {
                 if self.history.logged_errors.insert((Kind::Service, ErrorKind::Conflict)) {
                     warn!(
@@ -147,7 +147,7 @@ impl StatusWriter {
                 let (_, name) = removal.target();
                 let since = since.get(name).copied().unwrap_or(now);
                 self.history.unused_since.insert(name.clone(), since);
-                if now.duration_since(since) >= self.timing.delete_delay {
+                if now.duration_since(since) >= self.timing.service_delete_delay {
                     writes.push(removal);
                 }
             }
@@ -174,9 +174,9 @@ impl StatusWriter {
         if is_outdated || !self.has_lease() {
             return None;
         }
-        let response = async { self.api.call::<Value>(request(write, &self.reporter)?).await };
+        let response = async { self.api.call::<Value>(request(write, &self.reporting_instance)?).await };
         // The write must finish before another node can become leader.
-        let limit = self.timing.lease / 4;
+        let limit = self.timing.lease_duration / 4;
         let response = timeout(limit, response).await;
         Some(response.unwrap_or(Err(RequestError::Timeout(limit))).map(drop))
     }
@@ -210,13 +210,13 @@ impl StatusWriter {
         }
         let Err(failure) = outcome else {
             match write {
-                Write::Status(_) => self.metrics.record_status(),
+                Write::Status(_) => self.metrics.record_status_write(),
                 Write::Service { .. } => info!(service = %name, "applied Gateway Service"),
                 Write::Event(_) => {}
                 Write::Delete { .. } => info!(service = %name, "deleted unused Gateway Service"),
             }
             if kind == Kind::Service {
-                self.metrics.record_service();
+                self.metrics.record_service_write();
             }
             self.history.logged_errors.retain(|(other, _)| *other != kind);
             self.history.record(write);
@@ -271,7 +271,7 @@ fn event_name(event: &Event) -> String {
 impl WriteHistory {
     fn record(&mut self, write: &Write) {
         let (kind, name) = write.target();
-        let (count, version) = self.written.entry((kind, name.clone())).or_default();
+        let (count, version) = self.writes_by_object.entry((kind, name.clone())).or_default();
         *count += 1;
         *version = write.base_version().map(str::to_owned);
     }
@@ -280,18 +280,18 @@ impl WriteHistory {
     /// controller keeps overwriting the object.
     fn allows(&mut self, write: &Write, snapshot: &Snapshot) -> bool {
         let (kind, name) = write.target();
-        let Some((count, version)) = self.written.get_mut(&(kind, name.clone())) else {
+        let Some((count, version)) = self.writes_by_object.get_mut(&(kind, name.clone())) else {
             return true;
         };
         if version.as_deref() == snapshot.objects.get(kind, name).and_then(Manifest::version) {
             return false;
         }
-        if *count == WRITES_MAX {
+        if *count == WRITES_PER_OBJECT_MAX {
             *count += 1;
             let objects = kind.resource().plural;
             warn!(objects, %name, "another controller keeps overwriting this resource; limiting updates to one per minute");
         }
-        *count < WRITES_MAX
+        *count < WRITES_PER_OBJECT_MAX
     }
 }
 
@@ -318,7 +318,7 @@ fn event_request(event: &Event, reporter: &str) -> Request<Vec<u8>> {
             "name": event.name.name,
             "uid": event.uid,
         },
-        "note": event.message.chars().take(NOTE_CHARS_MAX).collect::<String>(),
+        "note": event.message.chars().take(EVENT_NOTE_CHARS_MAX).collect::<String>(),
     });
     Request::post(format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events"))
         .header(CONTENT_TYPE, "application/json")
@@ -359,7 +359,7 @@ fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, RequestErr
 }
 
 /// Waits until this node holds the Lease.
-async fn wait_for_lease(lease_until: &mut watch::Receiver<LeaderUntil>) {
+async fn wait_for_lease(lease_until: &mut watch::Receiver<LeaderDeadline>) {
     if lease_until.wait_for(Option::is_some).await.is_err() {
         std::future::pending::<()>().await;
     }

@@ -20,22 +20,22 @@ use crate::options::{LeaderOptions, Options, Timing};
 use crate::reflector::SyncState;
 
 /// The timeout for every wait in these tests.
-const DEADLINE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timings that are short enough for fast tests, and long enough for a busy machine.
 const TIMING: Timing = Timing {
     batch_delay: Duration::from_millis(1),
-    status_delay: Duration::from_millis(20),
-    sync_timeout: DEADLINE,
+    status_batch_delay: Duration::from_millis(20),
+    sync_timeout: WAIT_TIMEOUT,
     watch_timeout: Duration::from_secs(2),
     retry_min: Duration::from_millis(5),
     retry_max: Duration::from_millis(50),
-    crd_poll: Duration::from_millis(50),
-    lease: Duration::from_secs(3),
+    crd_poll_interval: Duration::from_millis(50),
+    lease_duration: Duration::from_secs(3),
     renew_interval: Duration::from_millis(300),
-    resync: Duration::from_millis(200),
-    delete_delay: Duration::from_millis(500),
-    cache_interval: Duration::from_millis(1),
+    resync_interval: Duration::from_millis(200),
+    service_delete_delay: Duration::from_millis(500),
+    cache_write_interval: Duration::from_millis(1),
 };
 
 /// A running controller, and the objects that it last translated.
@@ -80,7 +80,7 @@ impl Node {
 
     /// Waits until this node's objects equal those of `server`.
     async fn wait_for_sync(&self, server: &Server) {
-        until("the node knows what a fresh list would tell", || {
+        wait_until("the node knows what a fresh list would tell", || {
             let seen = self.objects.borrow();
             self.sync_state() == SyncState::Synced
                 && Kind::ALL.into_iter().all(|kind| {
@@ -107,11 +107,11 @@ fn references(objects: &Objects) -> BTreeSet<(Kind, Name)> {
     names.map(|name| (Kind::Secret, name)).collect()
 }
 
-/// Polls until `holds` returns true. Panics after [`DEADLINE`].
-async fn until(description: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = now() + DEADLINE;
+/// Polls until `holds` returns true. Panics after [`WAIT_TIMEOUT`].
+async fn wait_until(description: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = now() + WAIT_TIMEOUT;
     while !holds() {
-        assert!(now() < deadline, "not within {DEADLINE:?}: {description}");
+        assert!(now() < deadline, "not within {WAIT_TIMEOUT:?}: {description}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -120,10 +120,10 @@ async fn until(description: &str, mut holds: impl FnMut() -> bool) {
 async fn options(server: &Server) -> Options {
     let cluster = json!({"server": format!("http://{}", server.address)});
     let folder = tempfile::tempdir().unwrap();
-    let access = access(folder.path(), &cluster, &json!({})).await;
+    let client_config = client_config(folder.path(), &cluster, &json!({})).await;
     Options {
-        namespace: access.namespace().to_owned(),
-        access,
+        namespace: client_config.namespace().to_owned(),
+        access: client_config,
         namespaces: Vec::new(),
         leader: None,
         cache_file: None,
@@ -132,7 +132,7 @@ async fn options(server: &Server) -> Options {
 }
 
 /// Writes a kubeconfig to `folder`, and loads it.
-async fn access(folder: &Path, cluster: &Value, user: &Value) -> ClientConfig {
+async fn client_config(folder: &Path, cluster: &Value, user: &Value) -> ClientConfig {
     let kubeconfig = json!({
         "apiVersion": "v1",
         "kind": "Config",

@@ -15,7 +15,7 @@ use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
 use super::*;
 use crate::client::ClientError;
-use crate::client::request::{Api, requests};
+use crate::client::request::{ApiClient, requests};
 
 #[tokio::test]
 async fn lists_come_in_pages_and_changes_after_them() {
@@ -61,7 +61,7 @@ async fn an_expired_paginated_list_is_repeated_without_pages() {
 
 #[tokio::test]
 async fn no_change_is_missed_by_a_watch_that_ends_breaks_or_falls_silent() {
-    for fault in [Fault::TruncatedWatch, Fault::ShortWatch, Fault::SilentWatch] {
+    for fault in [Fault::TruncatedWatch, Fault::SingleEventWatch, Fault::SilentWatch] {
         let server = Server::start().await;
         populate(&server);
         let node = Node::start(options(&server).await);
@@ -71,7 +71,7 @@ async fn no_change_is_missed_by_a_watch_that_ends_breaks_or_falls_silent() {
             server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": change}}));
             server.put("HTTPRoute", "shop", &format!("new-{change}"), json!({}));
             let fired = server.fault_count("HTTPRoute");
-            until("the fault does something", || {
+            wait_until("the fault does something", || {
                 server.fault_count("HTTPRoute") > fired
             })
             .await;
@@ -108,8 +108,8 @@ async fn a_node_waits_for_required_kinds_and_does_without_the_others() {
     let mut options = options(&server).await;
     options.timing.sync_timeout = Duration::from_millis(100);
     let node = Node::start(options);
-    until("Secrets are refused for longer than the node's patience", || {
-        server.fault_count("Secret") > 10 && node.handle.metrics().forbidden() == ["secrets"]
+    wait_until("Secrets are refused for longer than the node's patience", || {
+        server.fault_count("Secret") > 10 && node.handle.metrics().forbidden_kinds() == ["secrets"]
     })
     .await;
     assert_eq!(node.sync_state(), SyncState::Waiting);
@@ -120,7 +120,7 @@ async fn a_node_waits_for_required_kinds_and_does_without_the_others() {
     server.set_down(true);
     server.set_down(false);
     let fired = server.fault_count("Secret");
-    until("Secrets are refused again", || {
+    wait_until("Secrets are refused again", || {
         server.fault_count("Secret") > fired + 2
     })
     .await;
@@ -148,7 +148,7 @@ async fn a_404_from_a_proxy_removes_nothing() {
     server.set_fault("HTTPRoute", Fault::Status(404));
     server.set_down(true);
     server.set_down(false);
-    until("routes are asked for", || server.fault_count("HTTPRoute") > 3).await;
+    wait_until("routes are asked for", || server.fault_count("HTTPRoute") > 3).await;
     assert_eq!(node.names(Kind::HttpRoute), ["shop/a", "shop/b"]);
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
     server.set_fault("HTTPRoute", None);
@@ -164,10 +164,10 @@ async fn throttled_requests_are_retried() {
     let request = requests(Kind::HttpRoute, None)
         .list(&ListParams::default())
         .unwrap();
-    let answer = Api(options.access.client().unwrap()).call::<Value>(request).await;
+    let answer = ApiClient(options.access.client().unwrap()).call::<Value>(request).await;
     assert_eq!(answer.unwrap_err().retry_after(), Duration::from_secs(1));
     let node = Node::start(options);
-    until("it is asked", || server.fault_count("HTTPRoute") > 0).await;
+    wait_until("it is asked", || server.fault_count("HTTPRoute") > 0).await;
     server.set_fault("HTTPRoute", None);
     node.wait_for_sync(&server).await;
 }
@@ -190,7 +190,7 @@ async fn an_api_server_that_is_away_empties_nothing() {
         }
         errors
     };
-    until("every kind is missed", || errors() >= Kind::ALL.len()).await;
+    wait_until("every kind is missed", || errors() >= Kind::ALL.len()).await;
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
     assert_eq!(*node.objects.borrow(), before);
     assert_eq!(node.sync_state(), SyncState::Synced);
@@ -209,7 +209,7 @@ async fn a_start_without_the_api_server_uses_the_cache() {
     node.wait_for_sync(&server).await;
     let before = node.objects.borrow().clone();
     let copy = crate::reflector::object_cache::ObjectCache(folder.path().join("objects"));
-    until("all of it is copied", || {
+    wait_until("all of it is copied", || {
         copy.read().ok().flatten().as_ref() == Some(&before)
     })
     .await;
@@ -218,7 +218,7 @@ async fn a_start_without_the_api_server_uses_the_cache() {
     server.set_down(true);
     options.timing.sync_timeout = Duration::from_millis(100);
     let node = Node::start(options.clone());
-    until("the copy is in use", || node.sync_state() == SyncState::Cached).await;
+    wait_until("the copy is in use", || node.sync_state() == SyncState::Cached).await;
     assert_eq!(*node.objects.borrow(), before);
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
     server.set_down(false);
@@ -229,7 +229,7 @@ async fn a_start_without_the_api_server_uses_the_cache() {
     fs::write(folder.path().join("objects"), "weir").unwrap();
     server.set_fault("Ingress", Fault::Status(403));
     let node = Node::start(options);
-    until("the API server is believed", || {
+    wait_until("the API server is believed", || {
         node.sync_state() == SyncState::Synced
     })
     .await;
@@ -247,7 +247,7 @@ async fn only_what_may_be_needed_is_asked_for() {
     let mut options = options(&server).await;
     options.namespaces = vec!["shop".to_owned()];
     let node = Node::start(options);
-    until("the node knows all", || node.sync_state() == SyncState::Synced).await;
+    wait_until("the node knows all", || node.sync_state() == SyncState::Synced).await;
     assert_eq!(node.names(Kind::Secret), ["shop/tls"]);
     assert_eq!(node.names(Kind::HttpRoute), ["shop/a", "shop/b"]);
     assert_eq!(node.names(Kind::Service), ["shop/cart", "weir/own"]);
@@ -259,7 +259,7 @@ async fn only_what_may_be_needed_is_asked_for() {
         json!({"type": "helm.sh/release.v1", "data": {}}),
     );
     server.put("Secret", "shop", "last", json!({}));
-    until("the last Secret is known", || {
+    wait_until("the last Secret is known", || {
         node.names(Kind::Secret).contains(&"shop/last".to_owned())
     })
     .await;
@@ -282,22 +282,22 @@ async fn secrets_are_loaded_together_with_the_first_reference_and_dropped_with_t
         }
         Translation::default()
     });
-    until("the node is synced", || node.sync_state() == SyncState::Synced).await;
+    wait_until("the node is synced", || node.sync_state() == SyncState::Synced).await;
     server.put("Gateway", "team", "web", json!({}));
-    until("the Secret is loaded", || {
+    wait_until("the Secret is loaded", || {
         node.names(Kind::Secret) == ["team/web"]
     })
     .await;
     server.put("Secret", "team", "unrelated", json!({"data": {"a": "2"}}));
     server.put("Secret", "team", "web", json!({"data": {"a": "2"}}));
-    until("the Secret is updated", || {
+    wait_until("the Secret is updated", || {
         let seen = node.objects.borrow();
         seen.get(Kind::Secret, &name)
             .is_some_and(|secret| secret.to_value()["data"]["a"] == "2")
     })
     .await;
     server.delete("Gateway", &api_name(&name));
-    until("the Secret is dropped", || node.names(Kind::Secret).is_empty()).await;
+    wait_until("the Secret is dropped", || node.names(Kind::Secret).is_empty()).await;
     assert!(!*was_torn.borrow() && node.names(Kind::ConfigMap).is_empty());
     for call in server
         .calls()
@@ -338,7 +338,7 @@ async fn a_node_shows_its_token_to_a_server_whose_certificate_it_trusts() {
         "certificate-authority-data": BASE64_STANDARD.encode(cert.pem()),
     });
     let mut options = options(&server).await;
-    options.access = access(folder.path(), &cluster, &json!({"tokenFile": token})).await;
+    options.access = client_config(folder.path(), &cluster, &json!({"tokenFile": token})).await;
     let node = Node::start(options);
     node.wait_for_sync(&server).await;
     assert!(
@@ -377,7 +377,7 @@ async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
         Some(Fault::Status(404)),
         Some(Fault::Status(410)),
         Some(Fault::TruncatedWatch),
-        Some(Fault::ShortWatch),
+        Some(Fault::SingleEventWatch),
         Some(Fault::ExpiredPages),
     ];
     for _ in 0..400 {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cluster_tests::api_server::Call;
+use cluster_tests::api_server::ApiCall;
 use http::Method;
 use weir_kubernetes::{Event, Status};
 
@@ -14,7 +14,7 @@ const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "weir");
 async fn leader_options(server: &Server, node: &str) -> Options {
     Options {
         leader: Some(LeaderOptions {
-            owner: "weir-peers".to_owned(),
+            owner_service: "weir-peers".to_owned(),
             lease: "weir".to_owned(),
             identity: node.to_owned(),
             service_labels: [(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned())].into(),
@@ -87,12 +87,12 @@ async fn the_leader_creates_each_event_once() {
             .map(|text| (*text).to_owned())
             .collect::<BTreeSet<_>>()
     };
-    until("both are told", || {
+    wait_until("both are told", || {
         notes() == expected(&["a change 0", "b change 0"])
     })
     .await;
     server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
-    until("the new one is told", || {
+    wait_until("the new one is told", || {
         notes() == expected(&["a change 0", "a change 1", "b change 0"])
     })
     .await;
@@ -120,7 +120,7 @@ fn populate(server: &Server) {
 }
 
 /// Returns the node that wrote each up-to-date route status.
-fn writers(server: &Server) -> Vec<String> {
+fn status_authors(server: &Server) -> Vec<String> {
     let routes = server.objects("httproutes");
     let written = routes
         .values()
@@ -130,8 +130,8 @@ fn writers(server: &Server) -> Vec<String> {
         .collect()
 }
 
-fn writes(server: &Server, plural: &str) -> Vec<Call> {
-    let is_write = |call: &Call| call.method != Method::GET && call.plural == plural;
+fn writes(server: &Server, plural: &str) -> Vec<ApiCall> {
+    let is_write = |call: &ApiCall| call.method != Method::GET && call.plural == plural;
     server.calls().into_iter().filter(is_write).collect()
 }
 
@@ -155,23 +155,23 @@ async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_
     }
     let mut options = leader_options(&server, "a").await;
     // Nothing is written that only another look finds.
-    options.timing.resync = DEADLINE;
+    options.timing.resync_interval = WAIT_TIMEOUT;
     let a = Node::with_translation(options, |objects| translate("a", objects));
-    until("one writes", || writers(&server).len() == 52).await;
+    wait_until("one writes", || status_authors(&server).len() == 52).await;
     let b = start(&server, "b").await;
     b.wait_for_sync(&server).await;
     a.wait_for_sync(&server).await;
     server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
-    until("the change is written", || writers(&server).len() == 52).await;
-    assert!(writers(&server).iter().all(|writer| writer == "a"));
+    wait_until("the change is written", || status_authors(&server).len() == 52).await;
+    assert!(status_authors(&server).iter().all(|writer| writer == "a"));
     assert_eq!(writes(&server, "httproutes").len(), 53, "one for each change");
 
     // It serves on until load balancers know, by what it hears.
-    a.handle.resign();
+    a.handle.release_lease();
     let holder = || server.objects("leases")[&ApiName::new("weir", "weir")]["spec"]["holderIdentity"].clone();
-    until("another has the lease", || holder() == "b").await;
+    wait_until("another has the lease", || holder() == "b").await;
     server.put("HTTPRoute", "shop", "b", json!({"spec": {"change": 2}}));
-    until("the other writes", || writers(&server).contains(&"b".to_owned())).await;
+    wait_until("the other writes", || status_authors(&server).contains(&"b".to_owned())).await;
     b.wait_for_sync(&server).await;
     a.wait_for_sync(&server).await;
     a.handle.stop().await;
@@ -182,14 +182,14 @@ async fn who_loses_the_lease_gets_it_again() {
     let server = Server::start().await;
     populate(&server);
     let node = start(&server, "a").await;
-    until("it writes", || writers(&server).len() == 2).await;
+    wait_until("it writes", || status_authors(&server).len() == 2).await;
     // As if another had taken it and then died.
     let holder = || server.objects("leases")[&ApiName::new("weir", "weir")]["spec"]["holderIdentity"].clone();
     server.steal_lease("another", 1);
     assert_eq!(holder(), "another");
-    until("it has the lease again", || holder() == "a").await;
+    wait_until("it has the lease again", || holder() == "a").await;
     server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
-    until("it writes again", || writers(&server).len() == 2).await;
+    wait_until("it writes again", || status_authors(&server).len() == 2).await;
     node.wait_for_sync(&server).await;
 }
 
@@ -199,7 +199,7 @@ async fn an_outdated_status_is_recomputed() {
     populate(&server);
     server.set_fault("HTTPRoute", Fault::StatusConflict);
     let node = start(&server, "a").await;
-    until("all statuses fit their objects", || writers(&server).len() == 2).await;
+    wait_until("all statuses fit their objects", || status_authors(&server).len() == 2).await;
     assert_eq!(server.fault_count("HTTPRoute"), 1);
     let overtaken = server.objects("httproutes");
     assert!(
@@ -215,15 +215,15 @@ async fn what_could_not_be_written_is_written_later() {
     let server = Server::start().await;
     populate(&server);
     let node = start(&server, "a").await;
-    until("it writes", || writers(&server).len() == 2).await;
+    wait_until("it writes", || status_authors(&server).len() == 2).await;
     // Also what the API server refuses for good, as for want of a right: somebody may grant it.
     for failure in [500, 403] {
         server.set_write_fault(failure);
         server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": failure}}));
         let before = writes(&server, "httproutes").len();
-        until("it is refused", || writes(&server, "httproutes").len() > before).await;
+        wait_until("it is refused", || writes(&server, "httproutes").len() > before).await;
         server.set_write_fault(None);
-        until("it is written", || writers(&server).len() == 2).await;
+        wait_until("it is written", || status_authors(&server).len() == 2).await;
     }
     node.wait_for_sync(&server).await;
 }
@@ -234,7 +234,7 @@ async fn each_gateway_has_its_service_as_long_as_there_is_one() {
     populate(&server);
     server.put("Service", "weir", "admin", json!({"spec": {}}));
     let _node = start(&server, "a").await;
-    until("the Service is made", || services(&server) == ["admin", "web"]).await;
+    wait_until("the Service is made", || services(&server) == ["admin", "web"]).await;
     server.put(
         "Gateway",
         "shop",
@@ -242,7 +242,7 @@ async fn each_gateway_has_its_service_as_long_as_there_is_one() {
         json!({"spec": {"ports": [{"port": 80}, {"port": 443}]}}),
     );
     let ports = || server.objects("services")[&ApiName::new("weir", "web")]["spec"]["ports"].clone();
-    until("it follows the Gateway", || {
+    wait_until("it follows the Gateway", || {
         ports().as_array().unwrap().len() == 2
     })
     .await;
@@ -252,12 +252,12 @@ async fn each_gateway_has_its_service_as_long_as_there_is_one() {
         "web",
         json!({"metadata": {"labels": {MANAGED_BY.0: MANAGED_BY.1}}, "spec": {"ports": []}}),
     );
-    until("another's change is undone", || {
+    wait_until("another's change is undone", || {
         ports().as_array().unwrap().len() == 2
     })
     .await;
     server.delete("Gateway", &ApiName::new("shop", "web"));
-    until("it goes with the Gateway", || services(&server) == ["admin"]).await;
+    wait_until("it goes with the Gateway", || services(&server) == ["admin"]).await;
 }
 
 #[tokio::test]
@@ -265,17 +265,17 @@ async fn no_service_is_removed_by_a_node_that_does_not_know_the_gateways() {
     let server = Server::start().await;
     populate(&server);
     let a = start(&server, "a").await;
-    until("the Service is made", || services(&server) == ["web"]).await;
+    wait_until("the Service is made", || services(&server) == ["web"]).await;
     a.handle.stop().await;
 
     server.set_fault("Gateway", Fault::Status(403));
     let mut options = leader_options(&server, "b").await;
     options.timing.sync_timeout = Duration::from_millis(100);
-    options.timing.delete_delay = Duration::ZERO;
+    options.timing.service_delete_delay = Duration::ZERO;
     let b = Node::with_translation(options, |objects| translate("b", objects));
     server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
-    until("it writes, without Gateways", || {
-        writers(&server).contains(&"b".to_owned())
+    wait_until("it writes, without Gateways", || {
+        status_authors(&server).contains(&"b".to_owned())
     })
     .await;
     // What is to go goes with the next comparison.
@@ -287,7 +287,7 @@ async fn no_service_is_removed_by_a_node_that_does_not_know_the_gateways() {
             .count()
     };
     let now = comparisons();
-    until("some time passes", || comparisons() > now + 4).await;
+    wait_until("some time passes", || comparisons() > now + 4).await;
     server.set_fault("Gateway", None);
     b.wait_for_sync(&server).await;
     assert!(

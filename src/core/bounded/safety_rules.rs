@@ -4,9 +4,9 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SafetyRules {
     /// Every member must have listed this replica before the window started.
-    pub(super) listed_before: bool,
+    pub(super) listed_before_window: bool,
     /// A replica that departed at or after the start of a window is a member of that window.
-    pub(super) count_departed: bool,
+    pub(super) count_departed_members: bool,
     /// A replica takes no share of windows before its start time plus the maximum clock skew. Its previous incarnation may have
     /// spent tokens until then.
     pub(super) wait_for_skew: bool,
@@ -15,38 +15,38 @@ pub(super) struct SafetyRules {
     /// A replica that has announced its departure takes no more shares.
     pub(super) stop_on_leave: bool,
     /// A grantor deducts tokens before their grant becomes visible.
-    pub(super) deduct_first: bool,
+    pub(super) deduct_before_grant: bool,
     /// A successor inherits nothing until it has the departing replica's log up to its final version.
     pub(super) wait_for_log: bool,
     /// A departing replica keeps running until its successor acknowledges the handoff.
     pub(super) wait_for_ack: bool,
     /// A handoff is redirected only if its successor can no longer accept it.
-    pub(super) safe_redirect: bool,
+    pub(super) safe_handoff_redirect: bool,
 }
 
 impl SafetyRules {
     /// All rules enabled, as in production.
     pub(super) const ALL: Self = Self {
-        listed_before: true,
-        count_departed: true,
+        listed_before_window: true,
+        count_departed_members: true,
         wait_for_skew: true,
         min_roster: true,
         stop_on_leave: true,
-        deduct_first: true,
+        deduct_before_grant: true,
         wait_for_log: true,
         wait_for_ack: true,
-        safe_redirect: true,
+        safe_handoff_redirect: true,
     };
 }
 
 /// The safety rules that one state machine follows. Outside tests it is zero-sized, and all rules are enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ActiveRules {
+pub(super) struct ActiveSafetyRules {
     #[cfg(test)]
     rules: SafetyRules,
 }
 
-impl ActiveRules {
+impl ActiveSafetyRules {
     /// All rules enabled.
     pub(super) const ALL: Self = Self {
         #[cfg(test)]
@@ -66,7 +66,7 @@ impl ActiveRules {
 }
 
 #[cfg(test)]
-impl From<SafetyRules> for ActiveRules {
+impl From<SafetyRules> for ActiveSafetyRules {
     fn from(rules: SafetyRules) -> Self {
         Self { rules }
     }

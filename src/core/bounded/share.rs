@@ -23,7 +23,7 @@ pub struct Membership {
     holder: usize,
     members: Arc<[Member]>,
     /// Whether the holder alone took over windows in progress, in which earlier replicas may have spent tokens.
-    is_resumed: bool,
+    joined_mid_window: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -54,7 +54,7 @@ impl Membership {
             start,
             holder,
             members,
-            is_resumed: false,
+            joined_mid_window: false,
         })
     }
 
@@ -62,7 +62,7 @@ impl Membership {
     /// gone, and their consumption must be deducted.
     pub(super) fn resumed(self) -> Self {
         Self {
-            is_resumed: true,
+            joined_mid_window: true,
             ..self
         }
     }
@@ -118,8 +118,8 @@ impl Membership {
     /// Returns the number of members that rank before the one at `index`. Hash ties are broken by ID, so that all views order
     /// any two members alike.
     fn rank(&self, index: usize, salt: u64) -> usize {
-        let mine = mix(self.members[index].hash ^ salt);
-        let before = |(other, member): (usize, &Member)| (mix(member.hash ^ salt), other) < (mine, index);
+        let mine = fmix64(self.members[index].hash ^ salt);
+        let before = |(other, member): (usize, &Member)| (fmix64(member.hash ^ salt), other) < (mine, index);
         self.members
             .iter()
             .enumerate()
@@ -132,7 +132,7 @@ impl Membership {
 /// the same value.
 #[must_use]
 pub fn priority(replica: &ReplicaId, key: KeyHash, window: Window) -> u64 {
-    mix(replica_hash(replica) ^ row_salt(key, window))
+    fmix64(replica_hash(replica) ^ row_salt(key, window))
 }
 
 /// The memberships of one replica's own and inherited shares, by window start. Each new row reads the table without a lock;
@@ -172,7 +172,7 @@ impl ShareTable {
         window: Window,
     ) -> u64 {
         let memberships = self.memberships.load();
-        starting_at(&memberships, window.start)
+        memberships_starting_at(&memberships, window.start)
             .filter(|membership| is_included(membership.holder()))
             .fold(0, |sum, membership| {
                 sum.saturating_add(membership.share(limit, key, window))
@@ -191,8 +191,8 @@ impl ShareTable {
     #[must_use]
     pub fn resumes(&self, start: UnixMillis) -> bool {
         let memberships = self.memberships.load();
-        starting_at(&memberships, start)
-            .any(|membership| membership.is_resumed && *membership.holder() == self.owner)
+        memberships_starting_at(&memberships, start)
+            .any(|membership| membership.joined_mid_window && *membership.holder() == self.owner)
     }
 
     /// Estimates the initial share of `member` for `key` in `window`. Returns `None` while the table has no membership for that
@@ -200,12 +200,12 @@ impl ShareTable {
     #[must_use]
     pub fn estimate(&self, member: &ReplicaId, limit: u64, key: KeyHash, window: Window) -> Option<u64> {
         let memberships = self.memberships.load();
-        let membership = starting_at(&memberships, window.start).next()?;
+        let membership = memberships_starting_at(&memberships, window.start).next()?;
         Some(membership.estimate(member, limit, key, window))
     }
 }
 
-fn starting_at(memberships: &[Arc<Membership>], start: UnixMillis) -> impl Iterator<Item = &Arc<Membership>> {
+fn memberships_starting_at(memberships: &[Arc<Membership>], start: UnixMillis) -> impl Iterator<Item = &Arc<Membership>> {
     let first = memberships.partition_point(|membership| membership.start > start);
     let rest = memberships.get(first..).unwrap_or_default();
     rest.iter()
@@ -220,13 +220,13 @@ impl Shares for ShareTable {
     }
 
     fn is_decided(&self, start: UnixMillis) -> bool {
-        starting_at(&self.memberships.load(), start).next().is_some()
+        memberships_starting_at(&self.memberships.load(), start).next().is_some()
     }
 }
 
 /// Returns the rendezvous hash of `candidate` as the successor of `leaver`. All nodes compute the same value.
 pub(super) fn rendezvous_hash(leaver: &ReplicaId, candidate: &ReplicaId) -> u64 {
-    mix(replica_hash(leaver) ^ mix(replica_hash(candidate)))
+    fmix64(replica_hash(leaver) ^ fmix64(replica_hash(candidate)))
 }
 
 /// Returns the hash that ranks replicas and identifies the recipient of a grant. It is not secret. It must be the same in every
@@ -242,11 +242,11 @@ pub fn replica_hash(id: &ReplicaId) -> u64 {
 
 fn row_salt(key: KeyHash, window: Window) -> u64 {
     let (low, high) = (key.0 as u64, (key.0 >> 64) as u64);
-    mix(low ^ mix(high ^ mix(window.start.0 ^ mix(window.end.0))))
+    fmix64(low ^ fmix64(high ^ fmix64(window.start.0 ^ fmix64(window.end.0))))
 }
 
 /// The finaliser of MurmurHash3 (fmix64): a bijection, so that distinct hashes never tie under a salt.
-const fn mix(mut x: u64) -> u64 {
+const fn fmix64(mut x: u64) -> u64 {
     x = (x ^ (x >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     x = (x ^ (x >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
     x ^ (x >> 33)

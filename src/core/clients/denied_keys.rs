@@ -7,8 +7,8 @@ use weir_rules::{KeyHash, Period, UnixMillis, Window};
 
 use crate::decide::WindowState;
 
-const SETS: usize = 512;
-const SET_SIZE: usize = 4;
+const CACHE_SETS: usize = 512;
+const KEYS_PER_SET: usize = 4;
 
 /// The most denied keys, in a table of fixed size. Counts are lower bounds: denials are lost when a key is evicted, or when two
 /// threads deny it at the same instant.
@@ -32,14 +32,14 @@ pub struct DeniedKey {
 
 impl Default for DeniedKeys {
     fn default() -> Self {
-        Self((0..SETS).map(|_| Mutex::default()).collect())
+        Self((0..CACHE_SETS).map(|_| Mutex::default()).collect())
     }
 }
 
 impl DeniedKeys {
     /// Counts a denial of `key` by the limit `denier`. Returns whether it is the first known one in that window. Never blocks.
     pub fn count(&self, key: KeyHash, denier: &WindowState, now: UnixMillis) -> bool {
-        let Ok(mut set) = self.0[key.0 as usize % SETS].try_lock() else {
+        let Ok(mut set) = self.0[key.0 as usize % CACHE_SETS].try_lock() else {
             return false;
         };
         set.retain(|known| known.window.end > now);
@@ -61,7 +61,7 @@ impl DeniedKeys {
             window,
             count: 1,
         };
-        if set.len() < SET_SIZE {
+        if set.len() < KEYS_PER_SET {
             set.push(first);
         } else if let Some(rarest) = set.iter_mut().min_by_key(|known| known.count) {
             *rarest = first;
@@ -126,7 +126,7 @@ mod tests {
             }
         }
         let counts = counts(&denied, 0);
-        assert_eq!(counts.len(), SETS * SET_SIZE);
+        assert_eq!(counts.len(), CACHE_SETS * KEYS_PER_SET);
         let (key, _, count) = counts.into_iter().max_by_key(|(.., count)| *count).unwrap();
         assert!(key == 0 && (499..=500).contains(&count), "{key}: {count}");
     }

@@ -18,7 +18,7 @@ pub struct KeyNames {
 #[derive(Debug, Default)]
 struct NameTable {
     names: HashMap<KeyHash, Box<str>>,
-    oldest_first: VecDeque<KeyHash>,
+    eviction_order: VecDeque<KeyHash>,
 }
 
 impl KeyNames {
@@ -53,12 +53,12 @@ impl KeyNames {
         if self.keys_max == 0 || bytes_max == 0 || table.names.contains_key(&key) {
             return;
         }
-        if table.oldest_first.len() >= self.keys_max
-            && let Some(oldest) = table.oldest_first.pop_front()
+        if table.eviction_order.len() >= self.keys_max
+            && let Some(oldest) = table.eviction_order.pop_front()
         {
             table.names.remove(&oldest);
         }
-        table.oldest_first.push_back(key);
+        table.eviction_order.push_back(key);
         table
             .names
             .insert(key, identity.printable(bytes_max).into_boxed_str());

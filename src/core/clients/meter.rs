@@ -10,8 +10,8 @@ use crate::decide::rules::window::WindowEntry;
 use crate::table::schedule::Schedule;
 
 /// The periods over which one rule or tier records usage for reports.
-pub(crate) struct Meter {
-    pub(super) family: RuleId,
+pub(crate) struct UsageMeter {
+    pub(super) parent_rule: RuleId,
     pub(super) tier: RuleId,
     pub(super) name: String,
     pub(super) periods: Vec<MeteredPeriod>,
@@ -21,29 +21,29 @@ pub(super) struct MeteredPeriod {
     pub(super) id: RuleId,
     pub(super) period: Period,
     /// The limits of the rule's window for this period, if it has one.
-    pub(super) schedule: Option<Schedule>,
+    pub(super) limit_schedule: Option<Schedule>,
     /// Whether this tier counts in the rows of its parent rule.
-    pub(super) shares_rows: bool,
+    pub(super) uses_parent_rows: bool,
     /// The end of the last window whose labels and limit were recorded, in Unix milliseconds.
-    pub(super) recorded_until: AtomicU64,
+    pub(super) metadata_valid_until: AtomicU64,
 }
 
-impl Meter {
+impl UsageMeter {
     /// Creates the meters of `rule`, which has these `windows`, for `periods`.
     pub(crate) fn new(rule: &Rule, windows: &[WindowEntry], periods: impl Iterator<Item = Period>) -> Self {
         let metered = |period| {
             let window = windows.iter().find(|it| it.period == period);
             let id = window.map_or_else(|| rule.id(period), |it| it.id);
             MeteredPeriod {
-                id: id.companion(CompanionKind::Metered),
+                id: id.companion(CompanionKind::ServedHits),
                 period,
-                schedule: window.map(|it| it.schedule.clone()),
-                shares_rows: id != rule.id(period),
-                recorded_until: AtomicU64::new(0),
+                limit_schedule: window.map(|it| it.schedule.clone()),
+                uses_parent_rows: id != rule.id(period),
+                metadata_valid_until: AtomicU64::new(0),
             }
         };
         Self {
-            family: family_id(rule),
+            parent_rule: family_id(rule),
             tier: tier_id(rule),
             name: rule.name.clone(),
             periods: periods.map(metered).collect(),
@@ -53,7 +53,7 @@ impl Meter {
     /// Returns the time until which a usage report can include a request made at `now`.
     pub(super) fn reported_until(&self, now: UnixMillis) -> UnixMillis {
         let until = |it: &MeteredPeriod| {
-            let known = UnixMillis(it.recorded_until.load(Relaxed));
+            let known = UnixMillis(it.metadata_valid_until.load(Relaxed));
             let end = if known > now {
                 known
             } else {

@@ -28,7 +28,7 @@ mod usage_recording;
 
 pub use self::denied_keys::{DeniedKey, DeniedKeys};
 pub use self::key_names::KeyNames;
-pub(crate) use self::meter::Meter;
+pub(crate) use self::meter::UsageMeter;
 pub use self::operations::{Clients, TooManyOverrides};
 pub use self::peer_query::{KeyDenials, KeyRequests, PeerReply, SurveyQuery, search_term};
 pub use self::record::{ClientId, LimitList, Override, OverrideKind};
@@ -38,4 +38,4 @@ pub(crate) use self::store::ClientStore;
 pub use self::store::OVERRIDES_MAX;
 pub use self::sync::{ClientSync, SurveyMessage, SyncContext, SyncPeer};
 pub use self::usage_recording::MeterInfo;
-pub use weir_rules::{PropertiesByRule, RuleProperties, family_name, has_service_key};
+pub use weir_rules::{PropertiesByRule, RuleProperties, parent_rule_name, has_service_key};

@@ -7,21 +7,21 @@ use std::time::Duration;
 
 use weir_rules::{Hits, Identity, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit};
 
-use super::record::{ClientId, ClientProfile, LimitList, Override, OverrideKind, RETENTION, TierHistory};
+use super::record::{ClientId, ClientProfile, LimitList, Override, OverrideKind, OVERRIDE_RETENTION, TierHistory};
 use super::rule_settings::{ClientRules, family_id};
-use super::store::{ClientStore, LIMITED_NAMES_MAX, OVERRIDES_MAX};
+use super::store::{ClientStore, DENIED_CLIENT_NAMES_MAX, OVERRIDES_MAX};
 use super::table::{LOCAL_SOURCE, ReadOptions};
 use super::{PropertiesByRule, RuleProperties};
 use crate::decide::rules::compiled::{ClientSettings, RuleTable};
 use crate::decide::{Charge, Decision, Limiter, WindowState};
 
 /// The shortest time for which a client must be limited before its name is replicated. Peers can query for other names.
-const SHARE_NAME_AFTER: Duration = Duration::from_secs(60);
+const REPLICATE_NAME_AFTER: Duration = Duration::from_secs(60);
 /// Profile expiry times are rounded up to a multiple of this, so that short windows do not renew profiles constantly.
 const EXPIRY_STEP_MILLIS: u64 = 600_000;
 /// How long a rule keeps consulting its overrides after they stop applying. This outlasts the longest grace period before the
 /// audit of a window, and limits the rebuilds of the rule table, each of which scans all counters.
-const RELEASE_DELAY: Duration = Duration::from_secs(65 * 60);
+const OVERRIDE_RELEASE_DELAY: Duration = Duration::from_secs(65 * 60);
 /// The size of the batches in a snapshot.
 const SNAPSHOT_BATCH_BYTES: usize = 16 << 10;
 
@@ -69,8 +69,8 @@ impl<'l> Clients<'l> {
     pub fn sync_rule_table(self) {
         let is_outdated = || {
             let (store, table) = (self.store(), self.limiter.table());
-            store.limits.families.in_use() != table.client_rules.families_with_limits
-                || store.bans.families.in_use() != table.client_rules.families_with_bans
+            store.limits.overridden_rules.in_use() != table.client_rules.families_with_limits
+                || store.bans.overridden_rules.in_use() != table.client_rules.families_with_bans
         };
         // A record that arrives during an update still sees the previous table as current, so check again.
         while is_outdated() {
@@ -84,20 +84,20 @@ impl<'l> Clients<'l> {
     pub(crate) fn sweep(self, round: usize, now: UnixMillis) {
         let store = self.store();
         store.streams().iter().for_each(|stream| stream.sweep(round, now));
-        let is_over = |time: UnixMillis| time.plus(RELEASE_DELAY) <= now;
-        store.bans.families.release(|_, last_used| is_over(last_used));
-        let limits = &store.limits.families;
-        limits.release(|family, last_used| is_over(self.windows_end(family, last_used)));
+        let is_over = |time: UnixMillis| time.plus(OVERRIDE_RELEASE_DELAY) <= now;
+        store.bans.overridden_rules.release(|_, last_used| is_over(last_used));
+        let limits = &store.limits.overridden_rules;
+        limits.release(|family, last_used| is_over(self.counters_expire_at(family, last_used)));
         self.sync_rule_table();
     }
 
     /// Returns when the counters of `family` that were current at `time` are removed. Until then, their limits can vary.
-    fn windows_end(self, family: RuleId, time: UnixMillis) -> UnixMillis {
+    fn counters_expire_at(self, family: RuleId, time: UnixMillis) -> UnixMillis {
         let (table, counters) = (self.limiter.table(), self.limiter.counters());
         let is_member = |index: &usize| {
             table
                 .client_settings(*index)
-                .is_some_and(|it| it.family == family)
+                .is_some_and(|it| it.family_id == family)
         };
         let end_of = |index: usize| {
             let windows = table.windows(index).iter();
@@ -107,12 +107,12 @@ impl<'l> Clients<'l> {
         let indices = table.rules.iter().map(|(index, _)| index);
         // A node that has just started can get the rule later.
         let end = indices.filter(is_member).map(end_of).max();
-        end.unwrap_or(time.plus(RETENTION))
+        end.unwrap_or(time.plus(OVERRIDE_RETENTION))
     }
 
     fn client_rules(self, rules: ClientRules) -> Arc<ClientRules> {
-        let with_limits = self.store().limits.families.in_use();
-        let with_bans = self.store().bans.families.in_use();
+        let with_limits = self.store().limits.overridden_rules.in_use();
+        let with_bans = self.store().bans.overridden_rules.in_use();
         Arc::new(ClientRules {
             families_with_limits: with_limits,
             families_with_bans: with_bans,
@@ -122,14 +122,14 @@ impl<'l> Clients<'l> {
 
     /// Returns the traits of `rule`.
     #[must_use]
-    pub fn traits(self, rule: &Rule) -> RuleProperties {
-        self.limiter.table().client_rules.traits_of(rule)
+    pub fn rule_properties(self, rule: &Rule) -> RuleProperties {
+        self.limiter.table().client_rules.properties_of(rule)
     }
 
     /// Returns whether the names of the clients of `rule` may be credentials, which must stay on this node.
     #[must_use]
     pub fn counts_credentials(self, rule: &Rule) -> bool {
-        self.traits(rule).counts_credentials || super::looks_like_credential(&rule.count_by)
+        self.rule_properties(rule).counts_by_credential || super::looks_like_credential(&rule.count_by)
     }
 
     /// Returns the counter ID of the rule at `index` for `period`. A tier can share the ID of its parent rule.
@@ -147,7 +147,7 @@ impl<'l> Clients<'l> {
         let entry = table.windows(index).iter().find(|entry| entry.period == period)?;
         let policy = entry.schedule.at(period.window_at(time).start);
         // An ended limit still applies to its past windows.
-        let own = Some(table.client_settings(index)?.family)
+        let own = Some(table.client_settings(index)?.family_id)
             .filter(|_| self.store().limits.len() > 0 && policy.mode != SyncMode::Bounded)
             .and_then(|family| {
                 let client = ClientId::new(family, key);
@@ -217,18 +217,18 @@ impl<'l> Clients<'l> {
     ) -> Result<Override, TooManyOverrides> {
         let table = self.store().overrides(kind);
         if until > now
-            && table.families.active_upper_bound() >= OVERRIDES_MAX
+            && table.overridden_rules.active_upper_bound() >= OVERRIDES_MAX
             && self.get(kind, client, now).is_none()
             && self.count_active(kind, now) >= OVERRIDES_MAX
         {
             return Err(TooManyOverrides);
         }
-        let next = table.get(client, |known| known.written_millis.saturating_add(1));
+        let next = table.get(client, |known| known.written_at_millis.saturating_add(1));
         let record = Override {
             client,
             limits: LimitList(limits),
             name,
-            written_millis: now.0.max(next.unwrap_or(0)),
+            written_at_millis: now.0.max(next.unwrap_or(0)),
             until_millis: until.0,
         };
         if !self.merge(kind, record.clone(), now) {
@@ -239,7 +239,7 @@ impl<'l> Clients<'l> {
 
     /// Returns the number of active overrides. Those of removed rules do not count.
     fn count_active(self, kind: OverrideKind, now: UnixMillis) -> usize {
-        let (configured, mut count) = (self.store().overrides(kind).families.configured(), 0);
+        let (configured, mut count) = (self.store().overrides(kind).overridden_rules.configured(), 0);
         self.for_each(kind, now, |it| {
             count += usize::from(configured.contains(&it.client.family()));
         });
@@ -263,7 +263,7 @@ impl<'l> Clients<'l> {
     /// Returns the names of the rules that have a runtime limit of a client which none of their tiers enforces.
     #[must_use]
     pub fn rules_with_unenforced_limits(self, now: UnixMillis) -> Vec<String> {
-        if self.store().limits.families.is_unused() {
+        if self.store().limits.overridden_rules.is_unused() {
             return Vec::new();
         }
         let rules = self.limiter.rules();
@@ -276,7 +276,7 @@ impl<'l> Clients<'l> {
             let tiers = families.get(&it.client.family()).map_or(&[][..], Vec::as_slice);
             let is_enforced = |limit: &WindowLimit| tiers.iter().any(|tier| self.is_enforced(tier, *limit));
             if !it.limits.0.iter().all(is_enforced) {
-                names.extend(tiers.first().map(|tier| super::family_name(tier)));
+                names.extend(tiers.first().map(|tier| super::parent_rule_name(tier)));
             }
         });
         names.into_iter().map(str::to_owned).collect()
@@ -291,7 +291,7 @@ impl<'l> Clients<'l> {
 
     // Names and tiers.
 
-    /// Returns whether any rule needs [`Clients::track`] for each request.
+    /// Returns whether any rule needs [`Clients::track_client`] for each request.
     #[inline]
     #[must_use]
     pub fn needs_tracking(self) -> bool {
@@ -300,14 +300,14 @@ impl<'l> Clients<'l> {
 
     /// Returns whether a recorded `name` may have been truncated or escaped.
     #[must_use]
-    pub fn may_be_inexact(self, name: &str) -> bool {
+    pub fn may_be_inexact_name(self, name: &str) -> bool {
         const LONGEST_ESCAPE: usize = "\\u{10ffff}".len();
         name.len() + LONGEST_ESCAPE > self.limiter.names().bytes_max()
             || name.contains(['\\', char::REPLACEMENT_CHARACTER])
     }
 
     /// Replicates the name and the tier of a client of the rule at `place`, if that rule reports usage or tracks tiers.
-    pub fn track(self, index: usize, key: KeyHash, identity: &Identity<'_>, now: UnixMillis) {
+    pub fn track_client(self, index: usize, key: KeyHash, identity: &Identity<'_>, now: UnixMillis) {
         let table = self.limiter.table();
         let Some(entry) = table.client_settings(index).filter(|entry| entry.is_tracked()) else {
             return;
@@ -319,7 +319,7 @@ impl<'l> Clients<'l> {
             window.end
         });
         let ends = ends.chain(table.meter(index).map(|meter| meter.reported_until(now)));
-        let expires = ends.fold(now.plus(SHARE_NAME_AFTER), UnixMillis::max);
+        let expires = ends.fold(now.plus(REPLICATE_NAME_AFTER), UnixMillis::max);
         let bytes_max = self.limiter.names().bytes_max();
         let name = (!entry.counts_credentials && bytes_max > 0).then_some(|| identity.printable(bytes_max));
         self.write_profile(entry, key, name, expires, now);
@@ -327,16 +327,16 @@ impl<'l> Clients<'l> {
 
     /// Replicates the name of the client that `decision` denied, if it will stay limited for at least a minute.
     #[cold]
-    pub fn share_denied_name(self, decision: &Decision, charges: &[Charge], now: UnixMillis) {
+    pub fn replicate_denied_name(self, decision: &Decision, charges: &[Charge], now: UnixMillis) {
         let denied = decision
             .denier()
             .and_then(|state| charges.iter().find(|it| it.rule == state.rule));
-        let Some(&charge) = denied.filter(|_| self.store().profiles.len() < LIMITED_NAMES_MAX) else {
+        let Some(&charge) = denied.filter(|_| self.store().profiles.len() < DENIED_CLIENT_NAMES_MAX) else {
             return;
         };
         let (index, key) = (charge.rule, charge.key);
         let table = self.limiter.table();
-        let is_long = |period: Period| period.nominal() > SHARE_NAME_AFTER;
+        let is_long = |period: Period| period.nominal() > REPLICATE_NAME_AFTER;
         if table.extra_limits(index).is_none() && !table.windows(index).iter().any(|it| is_long(it.period)) {
             return;
         }
@@ -347,9 +347,9 @@ impl<'l> Clients<'l> {
             .map(|state| state.reset_seconds);
         if let Some(wait) = wait
             .map(Duration::from_secs)
-            .filter(|wait| *wait >= SHARE_NAME_AFTER)
+            .filter(|wait| *wait >= REPLICATE_NAME_AFTER)
         {
-            self.share_name(&table, index, key, now.plus(wait), now);
+            self.replicate_name(&table, index, key, now.plus(wait), now);
         }
     }
 
@@ -360,7 +360,7 @@ impl<'l> Clients<'l> {
             let long = table
                 .windows(index)
                 .iter()
-                .filter(|it| it.period.nominal() > SHARE_NAME_AFTER);
+                .filter(|it| it.period.nominal() > REPLICATE_NAME_AFTER);
             indices.extend(long.map(|it| (it.id, index)));
         }
         if indices.is_empty() {
@@ -368,16 +368,16 @@ impl<'l> Clients<'l> {
         }
         self.limiter.counters().for_each_live(|_, row| {
             if row.limit.is_some_and(|limit| row.total() >= limit.div_ceil(2))
-                && row.key.window.end > now.plus(SHARE_NAME_AFTER)
-                && self.store().profiles.len() < LIMITED_NAMES_MAX
+                && row.key.window.end > now.plus(REPLICATE_NAME_AFTER)
+                && self.store().profiles.len() < DENIED_CLIENT_NAMES_MAX
                 && let Some(index) = indices.get(&row.key.rule)
             {
-                self.share_name(&table, *index, row.key.key, row.key.window.end, now);
+                self.replicate_name(&table, *index, row.key.key, row.key.window.end, now);
             }
         });
     }
 
-    fn share_name(self, table: &RuleTable, index: usize, key: KeyHash, expires: UnixMillis, now: UnixMillis) {
+    fn replicate_name(self, table: &RuleTable, index: usize, key: KeyHash, expires: UnixMillis, now: UnixMillis) {
         let entry = table.client_settings(index);
         if let Some(entry) = entry.filter(|entry| !entry.counts_credentials && !entry.is_tracked())
             && let Some(name) = self.limiter.names().name(key)
@@ -394,16 +394,16 @@ impl<'l> Clients<'l> {
         expires: UnixMillis,
         now: UnixMillis,
     ) {
-        let (profiles, client) = (&self.store().profiles, ClientId::new(entry.family, key));
+        let (profiles, client) = (&self.store().profiles, ClientId::new(entry.family_id, key));
         let known = profiles.get(client, |it| (it.tier, it.expires_millis, !it.name.is_empty()));
         let is_current = known.is_some_and(|(tier, expires_millis, has_name)| {
-            tier.current == entry.tier.0 && expires_millis >= expires.0 && (has_name || name.is_none())
+            tier.current == entry.tier_id.0 && expires_millis >= expires.0 && (has_name || name.is_none())
         });
         if !is_current {
             let profile = ClientProfile {
                 client,
                 name: name.map(|name| name()).unwrap_or_default(),
-                tier: TierHistory::after_request(known.map(|(tier, ..)| tier), entry.tier, now),
+                tier: TierHistory::after_request(known.map(|(tier, ..)| tier), entry.tier_id, now),
                 expires_millis: expires.0.next_multiple_of(EXPIRY_STEP_MILLIS),
             };
             profiles.merge(profile, LOCAL_SOURCE, now);
@@ -415,7 +415,7 @@ impl<'l> Clients<'l> {
     pub fn tier_at(self, index: usize, key: KeyHash, time: UnixMillis) -> Option<RuleId> {
         let table = self.limiter.table();
         let entry = table.client_settings(index).filter(|entry| entry.is_tracked())?;
-        let client = ClientId::new(entry.family, key);
+        let client = ClientId::new(entry.family_id, key);
         self.store()
             .profiles
             .get(client, |profile| profile.tier.tier_at(time))
@@ -423,7 +423,7 @@ impl<'l> Clients<'l> {
 
     /// Returns the replicated name of `key`, which is never a credential.
     #[must_use]
-    pub fn shared_name(self, key: KeyHash) -> Option<String> {
+    pub fn replicated_name(self, key: KeyHash) -> Option<String> {
         let (store, named) = (self.store(), |name: &String| {
             (!name.is_empty()).then(|| name.clone())
         });
@@ -435,12 +435,12 @@ impl<'l> Clients<'l> {
     /// Returns the name of `key`, as this node has seen it or a peer has replicated it.
     #[must_use]
     pub fn name(self, key: KeyHash) -> Option<String> {
-        self.limiter.names().name(key).or_else(|| self.shared_name(key))
+        self.limiter.names().name(key).or_else(|| self.replicated_name(key))
     }
 
     /// Returns up to `count_active` keys whose replicated names `matches` accepts. Scans all names.
     #[must_use]
-    pub fn find_shared_keys(self, matches: impl Fn(&str) -> bool, count: usize) -> Vec<KeyHash> {
+    pub fn find_replicated_keys(self, matches: impl Fn(&str) -> bool, count: usize) -> Vec<KeyHash> {
         let mut keys = Vec::new();
         let mut visit = |client: ClientId, name: &str| {
             if keys.len() < count && matches(name) {
@@ -462,7 +462,7 @@ impl<'l> Clients<'l> {
     /// # Errors
     /// The first error of `write`.
     pub fn export<E>(self, write: impl FnMut(u8, &[u8]) -> Result<(), E>) -> Result<(), E> {
-        self.export_after(&[0; ClientStore::STREAMS], write)
+        self.export_after(&[0; ClientStore::STREAM_COUNT], write)
     }
 
     /// Returns the versions of the newest runtime limit and the newest ban.
@@ -483,8 +483,8 @@ impl<'l> Clients<'l> {
     ) -> Result<(), E> {
         let options = ReadOptions {
             bytes_max: SNAPSHOT_BATCH_BYTES,
-            except_from: None,
-            has_names: true,
+            excluded_source: None,
+            includes_names: true,
         };
         for ((index, stream), mut after) in (0..).zip(self.store().streams()).zip(versions.iter().copied()) {
             // A record that changes meanwhile moves to the end of the log, so a second pass reads that end.

@@ -7,16 +7,16 @@ use weir_rules::{RuleId, UnixMillis};
 
 /// The rule families ([`family_id`](super::family_id)) that have records in one override table. Decisions do not read it.
 #[derive(Default)]
-pub(super) struct OverriddenRules(Mutex<FamilySets>);
+pub(super) struct OverriddenRules(Mutex<RuleFamilySets>);
 
 #[derive(Default)]
-struct FamilySets {
+struct RuleFamilySets {
     configured: BTreeSet<RuleId>,
-    in_use: BTreeMap<RuleId, FamilyUsage>,
+    in_use: BTreeMap<RuleId, OverrideUsage>,
 }
 
 #[derive(Default)]
-struct FamilyUsage {
+struct OverrideUsage {
     /// The number of active records, including those that have expired since their last sweep.
     active_records: usize,
     /// The last time at which one of the ended records applied.
@@ -34,12 +34,12 @@ impl OverriddenRules {
     }
 
     /// Counts a record that has become active.
-    pub(super) fn add_active(&self, family: RuleId) {
+    pub(super) fn record_activated(&self, family: RuleId) {
         self.state().in_use.entry(family).or_default().active_records += 1;
     }
 
-    /// Accounts for a record that has ended. `was_active` is true if [`OverriddenRules::add_active`] counted it.
-    pub(super) fn add_ended(&self, family: RuleId, was_active: bool, last_used: UnixMillis) {
+    /// Accounts for a record that has ended. `was_active` is true if [`OverriddenRules::record_activated`] counted it.
+    pub(super) fn record_ended(&self, family: RuleId, was_active: bool, last_used: UnixMillis) {
         let mut state = self.state();
         let usage = state.in_use.entry(family).or_default();
         usage.active_records -= usize::from(was_active);
@@ -71,7 +71,7 @@ impl OverriddenRules {
         in_use.retain(|family, usage| usage.active_records > 0 || !can_release(*family, usage.last_used));
     }
 
-    fn state(&self) -> MutexGuard<'_, FamilySets> {
+    fn state(&self) -> MutexGuard<'_, RuleFamilySets> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -19,7 +19,7 @@ const DECODED_BYTES_MAX: usize = 1 << 20;
 /// membership message of 65,507 bytes.
 const NAMES_BYTES_MAX: usize = 24 << 10;
 /// The separator between the parts of a combined key in its name.
-const SEPARATOR: &str = " + ";
+const KEY_PART_SEPARATOR: &str = " + ";
 
 /// A query to all nodes. It identifies rules by [`tier_id`], and keys by their hash.
 #[derive(Clone, Debug, Default, Encode, Decode)]
@@ -31,7 +31,7 @@ pub struct SurveyQuery {
     /// The number of most denied keys, and of busiest keys, to return.
     pub top_count: u16,
     /// An override to apply before answering.
-    pub change: Option<(OverrideKind, Override)>,
+    pub new_override: Option<(OverrideKind, Override)>,
 }
 
 /// One node's reply to a query.
@@ -42,11 +42,11 @@ pub struct PeerReply {
     /// The requests denied since the node started.
     pub denied: u64,
     /// Whether the query's override was rejected because the table is full or it could not be saved.
-    pub is_change_rejected: bool,
+    pub is_override_rejected: bool,
     /// The names of the queried keys.
     pub names: Vec<(u128, String)>,
     /// The keys that match the search.
-    pub matches: Vec<u128>,
+    pub matching_keys: Vec<u128>,
     /// The most denied keys.
     pub denials: Vec<KeyDenials>,
     /// The load of the queried keys, followed by that of the busiest keys.
@@ -74,7 +74,7 @@ pub struct KeyRequests {
     /// The key hash.
     pub key: u128,
     /// Requests in flight.
-    pub slots: u64,
+    pub in_flight: u64,
     /// Requests in the queue.
     pub queued: u64,
     /// The tokens that are missing from the bucket.
@@ -99,18 +99,18 @@ impl SurveyQuery {
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
         let is_wanted = |text: &str| self.search_terms.contains(&search_term(text));
-        let mut parts = name.split(SEPARATOR).flat_map(|part| part.split(", credential "));
+        let mut parts = name.split(KEY_PART_SEPARATOR).flat_map(|part| part.split(", credential "));
         is_wanted(name) || parts.any(|part| part.len() < name.len() && is_wanted(part))
     }
 
-    /// Encodes the query. Unless `has_names` is set, names and their hashes are omitted.
+    /// Encodes the query. Unless `includes_names` is set, names and their hashes are omitted.
     #[must_use]
     pub fn encode(&self, has_names: bool) -> Vec<u8> {
         let mut query = self.clone();
         query.keys.truncate(Self::KEYS_MAX);
         if !has_names {
             query.search_terms.clear();
-            query.change.iter_mut().for_each(|(_, it)| it.remove_name());
+            query.new_override.iter_mut().for_each(|(_, it)| it.remove_name());
         }
         encode(&query)
     }
@@ -119,7 +119,7 @@ impl SurveyQuery {
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         decode(bytes).filter(|it: &Self| {
-            let change = it.change.as_ref();
+            let change = it.new_override.as_ref();
             it.keys.len().max(it.search_terms.len()) <= Self::KEYS_MAX
                 && change.is_none_or(|(_, it)| it.is_valid())
         })
@@ -127,7 +127,7 @@ impl SurveyQuery {
 }
 
 impl PeerReply {
-    /// Encodes the reply. Unless `has_names` is set, names are omitted.
+    /// Encodes the reply. Unless `includes_names` is set, names are omitted.
     #[must_use]
     pub fn encode(mut self, has_names: bool) -> Vec<u8> {
         let mut bytes = 0;
@@ -161,12 +161,12 @@ impl Clients<'_> {
     #[must_use]
     pub fn answer_query(self, query: &SurveyQuery, now: UnixMillis) -> PeerReply {
         let mut reply = PeerReply::default();
-        if let Some((kind, record)) = &query.change {
-            reply.is_change_rejected = !self.merge(*kind, record.clone(), now);
+        if let Some((kind, record)) = &query.new_override {
+            reply.is_override_rejected = !self.merge(*kind, record.clone(), now);
         }
         if !query.search_terms.is_empty() {
             let keys = self.limiter.names().find(|name| query.matches(name));
-            reply.matches = keys
+            reply.matching_keys = keys
                 .iter()
                 .take(SurveyQuery::ENTRIES_MAX.into())
                 .map(|key| key.0)
@@ -185,12 +185,12 @@ impl Clients<'_> {
         let named = query.keys.iter().filter(|(rule, _)| public.contains(rule));
         let name = |&(_, key): &(u64, u128)| Some((key, self.limiter.names().name(KeyHash(key))?));
         reply.names = named.filter_map(name).collect();
-        reply.denials = self.most_denied(&ids, query.top_count.min(SurveyQuery::ENTRIES_MAX), now);
-        reply.requests = self.busiest(&ids, query, now);
+        reply.denials = self.most_denied_keys(&ids, query.top_count.min(SurveyQuery::ENTRIES_MAX), now);
+        reply.requests = self.busiest_keys(&ids, query, now);
         reply
     }
 
-    fn most_denied(self, ids: &HashMap<usize, u64>, count: u16, now: UnixMillis) -> Vec<KeyDenials> {
+    fn most_denied_keys(self, ids: &HashMap<usize, u64>, count: u16, now: UnixMillis) -> Vec<KeyDenials> {
         let mut denied = self.limiter.denied_keys().read(now);
         denied.sort_unstable_by_key(|it| Reverse(it.count));
         let entries = denied.iter().filter_map(|it| {
@@ -204,7 +204,7 @@ impl Clients<'_> {
         entries.take(count.into()).collect()
     }
 
-    fn busiest(self, ids: &HashMap<usize, u64>, query: &SurveyQuery, now: UnixMillis) -> Vec<KeyRequests> {
+    fn busiest_keys(self, ids: &HashMap<usize, u64>, query: &SurveyQuery, now: UnixMillis) -> Vec<KeyRequests> {
         let wanted: HashSet<_> = query.keys.iter().copied().collect();
         let loads = self.limiter.key_loads().into_iter().filter_map(|load| {
             let rule = *ids.get(&load.rule)?;
@@ -222,11 +222,11 @@ impl Clients<'_> {
             let requests = KeyRequests {
                 rule,
                 key: load.key.0,
-                slots: load.slots,
+                in_flight: load.slots,
                 queued: load.queued,
                 tokens_used: bucket.map_or(0, |state| state.limit.saturating_sub(state.remaining)),
             };
-            let used = requests.slots + requests.queued + requests.tokens_used;
+            let used = requests.in_flight + requests.queued + requests.tokens_used;
             (used > 0).then_some((Reverse((is_wanted, used)), requests))
         });
         let mut loads: Vec<_> = loads.collect();

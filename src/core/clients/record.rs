@@ -12,7 +12,7 @@ use super::table::Record;
 
 /// How long an override is retained after it ends, so that an older one from a snapshot or a partitioned node cannot return. A
 /// removal is retained until its table is full.
-pub(super) const RETENTION: Duration = Duration::from_secs(35 * 86_400);
+pub(super) const OVERRIDE_RETENTION: Duration = Duration::from_secs(35 * 86_400);
 /// The longest valid name in a record. The largest `limits.name_bytes` is below this.
 const NAME_BYTES_MAX: usize = 8192;
 /// The most limits in an override: twelve windows, a bucket and a concurrency limit.
@@ -66,7 +66,7 @@ pub struct Override {
     pub limits: LimitList,
     /// The client's name. Empty if it is unknown or a credential.
     pub name: String,
-    pub(super) written_millis: u64,
+    pub(super) written_at_millis: u64,
     /// The end of the override in Unix milliseconds. Zero for a removal.
     pub(super) until_millis: u64,
 }
@@ -78,7 +78,7 @@ impl Override {
     /// Returns the time of the change.
     #[must_use]
     pub fn since(&self) -> UnixMillis {
-        UnixMillis(self.written_millis)
+        UnixMillis(self.written_at_millis)
     }
 
     /// Returns the time at which the override ends.
@@ -104,7 +104,7 @@ impl Record for Override {
     fn merge(&mut self, other: Self) -> bool {
         let rank = |it: &Self| {
             (
-                it.written_millis,
+                it.written_at_millis,
                 it.until_millis,
                 it.limits.to_strings(),
                 it.name.clone(),
@@ -118,7 +118,7 @@ impl Record for Override {
     }
 
     fn is_expired(&self, now: UnixMillis) -> bool {
-        self.until_millis != 0 && self.since().max(self.until()).plus(RETENTION) <= now
+        self.until_millis != 0 && self.since().max(self.until()).plus(OVERRIDE_RETENTION) <= now
     }
 
     fn end(&self) -> UnixMillis {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use weir_rules::{CountBy, Period, PropertiesByRule, Rule, RuleId, RuleIds, RuleProperties, family_name};
+use weir_rules::{CountBy, Period, PropertiesByRule, Rule, RuleId, RuleIds, RuleProperties, parent_rule_name};
 
 /// Parts of header and parameter names that suggest a credential.
 const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secret", "session", "token"];
@@ -10,7 +10,7 @@ const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secre
 /// The per-client settings from which a rule table is built.
 #[derive(Clone, Default)]
 pub(crate) struct ClientRules {
-    pub(crate) traits: PropertiesByRule,
+    pub(crate) properties: PropertiesByRule,
     /// The sorted report periods in the configuration, by rule name. A rule's tiers have the same periods.
     pub(super) reported_periods: HashMap<String, Vec<Period>>,
     /// The [`family_id`]s with a runtime limit that is active, or was in a window that is still needed.
@@ -22,37 +22,37 @@ pub(crate) struct ClientRules {
 impl ClientRules {
     pub(super) fn new(configured: &[Rule], traits: PropertiesByRule) -> Self {
         let mut new = Self {
-            traits,
+            properties: traits,
             ..Self::default()
         };
         for rule in configured {
-            let periods = new.periods_of(rule);
+            let periods = new.report_periods_of(rule);
             if !periods.is_empty() {
-                new.reported_periods.insert(family_name(rule).to_owned(), periods);
+                new.reported_periods.insert(parent_rule_name(rule).to_owned(), periods);
             }
         }
         new
     }
 
     /// Returns the sorted report periods of `rule`, given its current windows.
-    pub(crate) fn periods_of(&self, rule: &Rule) -> Vec<Period> {
-        let traits = self.traits_of(rule);
+    pub(crate) fn report_periods_of(&self, rule: &Rule) -> Vec<Period> {
+        let traits = self.properties_of(rule);
         let own = rule.counted_windows().map(|it| it.period);
         let own = own.filter(|_| traits.reports_usage && traits.report_period.is_none());
-        let shared = self.reported_periods.get(family_name(rule)).into_iter().flatten();
+        let shared = self.reported_periods.get(parent_rule_name(rule)).into_iter().flatten();
         let all: BTreeSet<_> = own.chain(traits.report_period).chain(shared.copied()).collect();
         all.into_iter().collect()
     }
 
-    pub(crate) fn traits_of(&self, rule: &Rule) -> RuleProperties {
-        self.traits.get(&rule.name).copied().unwrap_or_default()
+    pub(crate) fn properties_of(&self, rule: &Rule) -> RuleProperties {
+        self.properties.get(&rule.name).copied().unwrap_or_default()
     }
 }
 
 /// Returns the ID that a rule and all its tiers have in common.
 #[must_use]
 pub fn family_id(rule: &Rule) -> RuleId {
-    RuleIds::for_family(rule).id("clients")
+    RuleIds::for_parent_rule(rule).id("clients")
 }
 
 /// Returns the ID by which nodes refer to one rule or tier.

@@ -11,7 +11,7 @@ use super::table::{RecordStream, RecordTable};
 /// The most runtime limits, and the most operator bans, that are active at once.
 pub const OVERRIDES_MAX: usize = 50_000;
 /// The most names of rate-limited clients that are replicated for rules without `report`: about 13 MB.
-pub(super) const LIMITED_NAMES_MAX: usize = 65_536;
+pub(super) const DENIED_CLIENT_NAMES_MAX: usize = 65_536;
 
 /// All client records on a node.
 pub(crate) struct ClientStore {
@@ -24,9 +24,9 @@ pub(crate) struct ClientStore {
 
 impl ClientStore {
     /// The number of [`ClientStore::streams`].
-    pub(crate) const STREAMS: usize = 3;
+    pub(crate) const STREAM_COUNT: usize = 3;
     /// The index of the stream with names and tiers, which is not urgent.
-    pub(crate) const PROFILES: usize = 2;
+    pub(crate) const PROFILE_STREAM: usize = 2;
 
     /// Creates the store for a counter table of `rows` rows.
     pub(crate) fn new(rows: u32) -> Self {
@@ -34,7 +34,7 @@ impl ClientStore {
         Self {
             limits: RecordTable::new(32, 2 * OVERRIDES_MAX),
             bans: RecordTable::new(32, 2 * OVERRIDES_MAX),
-            profiles: RecordTable::new(256, rows as usize + LIMITED_NAMES_MAX),
+            profiles: RecordTable::new(256, rows as usize + DENIED_CLIENT_NAMES_MAX),
             has_tracked_rules: AtomicBool::new(false),
         }
     }
@@ -46,8 +46,8 @@ impl ClientStore {
 
     /// Sets the rules whose overrides count toward [`OVERRIDES_MAX`].
     pub(crate) fn configure(&self, families: BTreeSet<RuleId>) {
-        self.limits.families.configure(families.clone());
-        self.bans.families.configure(families);
+        self.limits.overridden_rules.configure(families.clone());
+        self.bans.overridden_rules.configure(families);
     }
 
     pub(super) fn overrides(&self, kind: OverrideKind) -> &RecordTable<Override> {
@@ -76,7 +76,7 @@ impl ClientStore {
     /// Calls `visit` for every active override.
     pub(crate) fn for_each(&self, kind: OverrideKind, now: UnixMillis, mut visit: impl FnMut(&Override)) {
         let table = self.overrides(kind);
-        if table.families.is_unused() {
+        if table.overridden_rules.is_unused() {
             return;
         }
         table.for_each(|it| {

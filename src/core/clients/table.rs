@@ -56,8 +56,8 @@ pub(crate) struct ReadOptions {
     /// The size limit of a batch. A single record can exceed it.
     pub(crate) bytes_max: usize,
     /// Omit the records that came from this peer.
-    pub(crate) except_from: Option<u64>,
-    pub(crate) has_names: bool,
+    pub(crate) excluded_source: Option<u64>,
+    pub(crate) includes_names: bool,
 }
 
 type Shard<R> = BTreeMap<ClientId, StoredRecord<R>>;
@@ -97,7 +97,7 @@ pub(super) struct RecordTable<R> {
     head: AtomicU64,
     len: AtomicUsize,
     len_max: usize,
-    pub(super) families: OverriddenRules,
+    pub(super) overridden_rules: OverriddenRules,
 }
 
 impl<R: Record> RecordTable<R> {
@@ -108,7 +108,7 @@ impl<R: Record> RecordTable<R> {
             head: AtomicU64::new(0),
             len: AtomicUsize::new(0),
             len_max,
-            families: OverriddenRules::default(),
+            overridden_rules: OverriddenRules::default(),
         }
     }
 
@@ -178,7 +178,7 @@ impl<R: Record> RecordTable<R> {
                 // The new record would be the next to be evicted.
                 Some(lowest) if new.eviction_rank(now).is_some_and(|rank| rank < lowest) => return true,
                 Some((_, _, client)) => Some(client),
-                None => self.oldest_orphan(&shard),
+                None => self.oldest_of_unknown_rule(&shard),
             };
             let Some(evicted) = victim.and_then(|client| shard.remove(&client)) else {
                 return false;
@@ -195,8 +195,8 @@ impl<R: Record> RecordTable<R> {
 
     /// Returns the oldest override of a rule that this node does not have. It is evicted last, because the rule may still
     /// arrive.
-    fn oldest_orphan(&self, shard: &Shard<R>) -> Option<ClientId> {
-        let configured = R::IS_OVERRIDE.then(|| self.families.configured())?;
+    fn oldest_of_unknown_rule(&self, shard: &Shard<R>) -> Option<ClientId> {
+        let configured = R::IS_OVERRIDE.then(|| self.overridden_rules.configured())?;
         let orphans = shard
             .iter()
             .filter(|(client, _)| !configured.contains(&client.family()));
@@ -211,8 +211,8 @@ impl<R: Record> RecordTable<R> {
         match (std::mem::replace(&mut entry.is_active, is_active), is_active) {
             _ if !R::IS_OVERRIDE => {}
             (true, true) => {}
-            (false, true) => self.families.add_active(family),
-            (was_active, false) => self.families.add_ended(family, was_active, last_used),
+            (false, true) => self.overridden_rules.record_activated(family),
+            (was_active, false) => self.overridden_rules.record_ended(family, was_active, last_used),
         }
     }
 
@@ -232,7 +232,7 @@ impl<R: Record> RecordTable<R> {
         self.len.fetch_sub(1, Relaxed);
         if R::IS_OVERRIDE && entry.is_active {
             let (family, last_used) = (entry.record.client().family(), entry.record.last_used());
-            self.families.add_ended(family, true, last_used.min(now));
+            self.overridden_rules.record_ended(family, true, last_used.min(now));
         }
     }
 
@@ -259,10 +259,10 @@ impl<R: Record> RecordStream for RecordTable<R> {
         };
         let (mut bytes, mut covered) = (Vec::new(), versions.start);
         for &(version, (client, source)) in &entries {
-            if options.except_from != Some(source)
+            if options.excluded_source != Some(source)
                 && let Some(mut record) = self.get(client, R::clone)
             {
-                if !options.has_names {
+                if !options.includes_names {
                     record.remove_name();
                 }
                 let length = bytes.len();

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use weir_rules::{KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, Window};
 
-use super::meter::{Meter, MeteredPeriod};
+use super::meter::{UsageMeter, MeteredPeriod};
 use super::record::{ClientId, ClientProfile, TierHistory};
 use super::table::LOCAL_SOURCE;
-use super::{Clients, family_name};
+use super::{Clients, parent_rule_name};
 use crate::decide::{Charge, Decision, Reservation};
 
 /// The tier and the limit of the last request in a meter row.
@@ -70,8 +70,8 @@ impl Clients<'_> {
     }
 
     /// Writes the labels, tier and limit of `row` if they are missing or outdated.
-    fn write_metadata(self, meter: &Meter, it: &MeteredPeriod, row: &RowKey, now: UnixMillis) {
-        let (profiles, window, family) = (&self.store().profiles, row.window, meter.family);
+    fn write_metadata(self, meter: &UsageMeter, it: &MeteredPeriod, row: &RowKey, now: UnixMillis) {
+        let (profiles, window, family) = (&self.store().profiles, row.window, meter.parent_rule);
         let write = |client, name: String, info: MeterInfo| {
             let next = profiles.get(client, |known| known.tier.since_millis.saturating_add(1));
             let profile = ClientProfile {
@@ -86,16 +86,16 @@ impl Clients<'_> {
             };
             profiles.merge(profile, LOCAL_SOURCE, now);
         };
-        let policy = || it.schedule.as_ref().map(|schedule| schedule.at(window.start));
+        let policy = || it.limit_schedule.as_ref().map(|schedule| schedule.at(window.start));
         let info = |own: Option<u64>| MeterInfo {
             tier: meter.tier,
             limit: own.or_else(|| Some(policy()?.limit)).unwrap_or(0),
         };
-        if it.recorded_until.load(Relaxed) != window.end.0 {
-            it.recorded_until.store(window.end.0, Relaxed);
+        if it.metadata_valid_until.load(Relaxed) != window.end.0 {
+            it.metadata_valid_until.store(window.end.0, Relaxed);
             write(label_key(family, meter.tier), meter.name.clone(), info(None));
             write(label_key(family, it.id), it.period.to_string(), info(None));
-            if !it.shares_rows {
+            if !it.uses_parent_rows {
                 write(
                     info_key(family, row.rule, window, KeyHash(0)),
                     String::new(),
@@ -104,7 +104,7 @@ impl Clients<'_> {
             }
         }
         if it
-            .schedule
+            .limit_schedule
             .as_ref()
             .is_some_and(|schedule| schedule.has_key_limits)
         {
@@ -116,7 +116,7 @@ impl Clients<'_> {
             let own = own.filter(|_| policy().is_some_and(|policy| policy.mode != SyncMode::Bounded));
             let record = info_key(family, row.rule, window, row.key);
             let known = self.read_info(record);
-            if known.map_or(it.shares_rows || own.is_some(), |known| known != info(own)) {
+            if known.map_or(it.uses_parent_rows || own.is_some(), |known| known != info(own)) {
                 write(record, String::new(), info(own));
             }
         }
@@ -126,7 +126,7 @@ impl Clients<'_> {
     #[must_use]
     pub fn reported_periods(self, rule: &Rule) -> Vec<Period> {
         let table = self.limiter.table();
-        let periods = table.client_rules.reported_periods.get(family_name(rule));
+        let periods = table.client_rules.reported_periods.get(parent_rule_name(rule));
         periods.cloned().unwrap_or_default()
     }
 

@@ -40,13 +40,13 @@ impl<'a> Registers<'a> {
         now: UnixMillis,
     ) {
         let full_at = balance.without_holds().full_at(shape);
-        if std::mem::take(&mut balance.needs_epoch) {
+        if std::mem::take(&mut balance.needs_new_epoch) {
             self.begin_epoch(full_at, now);
-            balance.saved = self.level(now);
+            balance.saved_level = self.level(now);
         }
-        if full_at > balance.saved.full_at && full_at > now.plus(horizon) {
+        if full_at > balance.saved_level.full_at && full_at > now.plus(horizon) {
             self.lower_level(full_at, shape.fill_time(), now);
-            balance.saved.full_at = full_at;
+            balance.saved_level.full_at = full_at;
         }
     }
 }
@@ -64,7 +64,7 @@ mod tests {
     /// Five seconds before a window of the shortest class begins.
     const START: UnixMillis = UnixMillis(1_800_000_000_000 - 5_000);
     const END: UnixMillis = UnixMillis(START.0 + 10_000);
-    const SHAPE: PoolShape = PoolShape {
+    const BUCKET_SHAPE: PoolShape = PoolShape {
         capacity: 30,
         rate: 1,
         period_millis: 1_000,
@@ -89,10 +89,10 @@ mod tests {
         }
 
         fn charge(&self, tokens: i64, now: UnixMillis) {
-            let mut balance = self.registers().load_balance(SHAPE, now);
-            balance.charge(SHAPE, tokens);
+            let mut balance = self.registers().load_balance(BUCKET_SHAPE, now);
+            balance.charge(BUCKET_SHAPE, tokens);
             self.registers()
-                .save_balance(&mut balance, SHAPE, Duration::ZERO, now);
+                .save_balance(&mut balance, BUCKET_SHAPE, Duration::ZERO, now);
         }
 
         /// Returns a node that has received the rows of both, which replication merges by their maximum.
@@ -115,13 +115,13 @@ mod tests {
     }
 
     /// Generates sequences of costs, debts that need a longer window class, and resets.
-    fn history() -> impl Strategy<Value = Vec<i64>> {
+    fn any_charge_history() -> impl Strategy<Value = Vec<i64>> {
         vec(prop_oneof![0..40_i64, 0..2_000_i64, Just(-100_000)], 0..10)
     }
 
     proptest! {
         #[test]
-        fn the_merge_is_commutative_associative_and_idempotent(steps in [history(), history(), history()]) {
+        fn the_merge_is_commutative_associative_and_idempotent(steps in [any_charge_history(), any_charge_history(), any_charge_history()]) {
             let [a, b, c] = steps.map(|steps| Replica::with_charges(&steps));
             prop_assert_eq!(a.join(&b).level(), b.join(&a).level());
             prop_assert_eq!(a.join(&b).join(&c).level(), a.join(&b.join(&c)).level());
@@ -136,7 +136,7 @@ mod tests {
         }
 
         #[test]
-        fn no_earlier_copy_undoes_a_reset(steps in history(), copied in 0..10_usize, spent in 0..30_i64) {
+        fn no_earlier_copy_undoes_a_reset(steps in any_charge_history(), copied in 0..10_usize, spent in 0..30_i64) {
             let (replica, copy) = (Replica::with_charges(&steps), Replica::with_charges(&steps[..copied.min(steps.len())]));
             replica.charge(-100_000, END);
             replica.charge(spent, END);

@@ -14,7 +14,7 @@ use crate::table::{RowRef, RowView};
 pub(crate) struct LeasedRow {
     pub(crate) view: RowView,
     /// The limit, plus refunds, less the weight of the previous window.
-    pub(crate) room: u64,
+    pub(crate) effective_limit: u64,
     /// The explicit or implicit lease.
     pub(crate) lease: Lease,
 }
@@ -23,16 +23,16 @@ impl LeasedRow {
     pub(crate) fn total(&self) -> u64 {
         self.view
             .own
-            .saturating_add(self.view.peers.max(self.lease.others))
+            .saturating_add(self.view.peers.max(self.lease.peer_hits))
     }
 
     /// Returns the hits that remain of the limit.
     pub(crate) fn remaining(&self) -> u64 {
-        self.room.saturating_sub(self.total())
+        self.effective_limit.saturating_sub(self.total())
     }
 
     /// Returns the hits that remain of the lease.
-    pub(crate) fn unused(&self) -> u64 {
+    pub(crate) fn unused_lease_hits(&self) -> u64 {
         self.lease.ceiling.saturating_sub(self.view.own)
     }
 }
@@ -46,13 +46,13 @@ impl Counters {
         let carried = view
             .slides()
             .then(|| self.carryover_for(&view.key, self.waiting().largest(row).max(1), now));
-        let room = self.room(&view.key, view.limit?.saturating_sub(carried.unwrap_or(0)));
+        let room = self.count_max(&view.key, view.limit?.saturating_sub(carried.unwrap_or(0)));
         let explicit = self.lease(row);
         let lease = Lease {
             ceiling: size::ceiling(explicit, view.peers, room, self.lead().nodes()),
-            others: explicit.map_or(0, |lease| lease.others),
+            peer_hits: explicit.map_or(0, |lease| lease.peer_hits),
         };
-        Some(LeasedRow { view, room, lease })
+        Some(LeasedRow { view, effective_limit: room, lease })
     }
 
     /// Sets the scope of leases. Decisions are not bound by leases until this is called.
@@ -90,13 +90,13 @@ impl Counters {
 
     /// Sets whether leased hits in the first half of a limit are replicated only with the next tick.
     pub(crate) fn set_batching(&self, batches: bool) {
-        self.lease_params.batches_first_half.store(batches, Relaxed);
+        self.lease_params.batches_below_half_limit.store(batches, Relaxed);
     }
 
     /// Returns the value last passed to [`Counters::set_batching`].
     #[inline]
     pub(crate) fn is_batching(&self) -> bool {
-        self.lease_params.batches_first_half.load(Relaxed)
+        self.lease_params.batches_below_half_limit.load(Relaxed)
     }
 
     /// Raises the lease of `row` to `own` hits and this node's part of the remaining ones.

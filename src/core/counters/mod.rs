@@ -38,7 +38,7 @@ struct LeaseParams {
     /// The round-trip time to the slowest peer.
     round_trip_micros: AtomicU64,
     /// Leased hits in the first half of a limit are replicated with the next tick.
-    batches_first_half: AtomicBool,
+    batches_below_half_limit: AtomicBool,
     /// When a wait for a lease last timed out, in Unix milliseconds.
     timed_out_at: AtomicU64,
 }

@@ -98,14 +98,14 @@ pub struct WindowState {
 /// is encoded in the start of its window. Only the two functions of this type know the encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u64)]
-pub(crate) enum StateKind {
+pub(crate) enum NonWindowKind {
     Bucket = u64::MAX - 2,
     Concurrency,
     Ban,
 }
 
-impl StateKind {
-    /// Decodes the result of [`StateKind::encode`]; `None` for a real window.
+impl NonWindowKind {
+    /// Decodes the result of [`NonWindowKind::encode`]; `None` for a real window.
     #[inline]
     fn decode(window: Window) -> Option<Self> {
         let mut kinds = [Self::Bucket, Self::Concurrency, Self::Ban].into_iter();
@@ -126,19 +126,19 @@ impl WindowState {
     #[inline]
     #[must_use]
     pub fn is_window(&self) -> bool {
-        StateKind::decode(self.window).is_none()
+        NonWindowKind::decode(self.window).is_none()
     }
 
     /// Returns whether it describes a token bucket: `limit` is the burst, and `remaining` the tokens.
     #[must_use]
     pub fn is_bucket(&self) -> bool {
-        StateKind::decode(self.window) == Some(StateKind::Bucket)
+        NonWindowKind::decode(self.window) == Some(NonWindowKind::Bucket)
     }
 
     /// Returns whether it describes a concurrency limit.
     #[must_use]
     pub fn is_concurrency(&self) -> bool {
-        StateKind::decode(self.window) == Some(StateKind::Concurrency)
+        NonWindowKind::decode(self.window) == Some(NonWindowKind::Concurrency)
     }
 
     /// Returns whether the admitted `charge` found this bucket full, or all of these slots free. Such a request records the
@@ -155,16 +155,16 @@ impl WindowState {
     /// Returns whether it describes an active ban.
     #[must_use]
     pub fn is_ban(&self) -> bool {
-        StateKind::decode(self.window) == Some(StateKind::Ban)
+        NonWindowKind::decode(self.window) == Some(NonWindowKind::Ban)
     }
 
     /// Returns its name in headers and logs: the period of a window, `rate`, `concurrent` or `ban`.
     #[must_use]
     pub fn label(&self) -> String {
-        match StateKind::decode(self.window) {
-            Some(StateKind::Bucket) => "rate".to_owned(),
-            Some(StateKind::Concurrency) => "concurrent".to_owned(),
-            Some(StateKind::Ban) => "ban".to_owned(),
+        match NonWindowKind::decode(self.window) {
+            Some(NonWindowKind::Bucket) => "rate".to_owned(),
+            Some(NonWindowKind::Concurrency) => "concurrent".to_owned(),
+            Some(NonWindowKind::Ban) => "ban".to_owned(),
             None => self.period.to_string(),
         }
     }
@@ -211,7 +211,7 @@ pub struct Decision {
 }
 
 /// The marker in [`Decision::short`] of a decision that has not begun, because a rule has limits other than windows.
-const UNDECIDED: Shortfall = Shortfall {
+const UNDECIDED_MARKER: Shortfall = Shortfall {
     row: RowRef {
         slot: u32::MAX,
         epoch: 0,
@@ -232,13 +232,13 @@ impl Decision {
     pub(crate) fn undecided() -> Self {
         Self {
             outcome: Outcome::Denied { window: 0 },
-            short: [UNDECIDED].into(),
+            short: [UNDECIDED_MARKER].into(),
             ..Self::default()
         }
     }
 
     pub(crate) fn is_undecided(&self) -> bool {
-        self.short.first() == Some(&UNDECIDED)
+        self.short.first() == Some(&UNDECIDED_MARKER)
     }
 
     pub(crate) fn denied_by(state: WindowState, reason: DenialReason) -> Self {
@@ -251,7 +251,7 @@ impl Decision {
     }
 
     /// Sorts the window states into the order of `charges`.
-    pub(crate) fn order_by(&mut self, charges: &[Charge]) {
+    pub(crate) fn sort_windows_by(&mut self, charges: &[Charge]) {
         let position = |state: &WindowState| charges.iter().position(|charge| charge.rule == state.rule);
         let denier = self.denier().copied();
         self.windows.sort_by_key(position);

@@ -16,19 +16,19 @@ use crate::table::tokens::Shortfall;
 
 /// The `Retry-After` of a request that was denied while hits remain: they are reserved for requests in flight, or other
 /// nodes hold the tokens.
-const TRANSIENT_RETRY: Duration = Duration::from_secs(1);
+const TRANSIENT_RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Whether a request fits one window.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FitResult {
     Fits,
     /// The request lacks only tokens or a lease.
-    Lacks(Shortfall),
-    Denies(DenialReason),
+    NeedsGrant(Shortfall),
+    Denied(DenialReason),
 }
 
 /// The window that denies a request for the longest time.
-struct Denier {
+struct DenyingWindow {
     index: usize,
     until: UnixMillis,
     reason: DenialReason,
@@ -45,7 +45,7 @@ pub(crate) fn build_denial(
     now: UnixMillis,
 ) -> Decision {
     let (ReserveFailure::Full(stopped) | ReserveFailure::Contended(stopped)) = stop;
-    let mut denier = Denier {
+    let mut denier = DenyingWindow {
         index: stopped,
         until: UnixMillis(0),
         reason: DenialReason::Limit,
@@ -59,17 +59,17 @@ pub(crate) fn build_denial(
         let mut state = view.state(now);
         let reason = match view.evaluate(counters, (index == stopped).then_some(stop)) {
             FitResult::Fits => None,
-            FitResult::Lacks(row) if view.is_leased => {
+            FitResult::NeedsGrant(row) if view.is_leased => {
                 shortfall.push(row);
                 let reason = view.reason_when_full(counters);
                 unleased = Some((view.fits_at(counters, reason, now), reason));
                 None
             }
-            FitResult::Lacks(row) => {
+            FitResult::NeedsGrant(row) => {
                 shortfall.push(row);
-                Some(view.reason_when_short(counters))
+                Some(view.reason_without_tokens(counters))
             }
-            FitResult::Denies(reason) => {
+            FitResult::Denied(reason) => {
                 tokens_help = false;
                 // Without a share, the usage of the window is unknown and all of it counts as used.
                 let is_unknown = reason == DenialReason::Limit
@@ -82,7 +82,7 @@ pub(crate) fn build_denial(
             let until = view.fits_at(counters, reason, now);
             (state.remaining, state.reset_seconds) = (0, seconds_until(until, now));
             if denier.until < until {
-                denier = Denier { index, until, reason };
+                denier = DenyingWindow { index, until, reason };
             }
         }
         windows.push(state);
@@ -208,7 +208,7 @@ impl<'a> WindowView<'a> {
     fn unused_lease(&self, row: RowRef) -> Option<(Shortfall, u64)> {
         let ceiling = self
             .counts
-            .ceiling(self.quota.count_max, self.check.scope.nodes());
+            .lease_ceiling(self.quota.count_max, self.check.scope.nodes());
         let hits = self.check.charge.hits.get().into();
         self.is_leased
             .then(|| (Shortfall { row, hits }, ceiling.saturating_sub(self.counts.own)))
@@ -224,7 +224,7 @@ impl<'a> WindowView<'a> {
     /// that have arrived since do not undo that denial, but the next decision will find them.
     fn evaluate(&self, counters: &Counters, stop: Option<ReserveFailure>) -> FitResult {
         if self.check.exceeds_limit(self.counts, self.quota) {
-            return FitResult::Denies(self.reason_when_full(counters));
+            return FitResult::Denied(self.reason_when_full(counters));
         }
         let hits = u64::from(self.check.charge.hits.get());
         let was_rejected = matches!(stop, Some(ReserveFailure::Full(_)));
@@ -232,14 +232,14 @@ impl<'a> WindowView<'a> {
             (Some(row), _)
                 if self.quota.mode == SyncMode::Bounded && (hits > self.counts.tokens() || was_rejected) =>
             {
-                FitResult::Lacks(Shortfall { row, hits })
+                FitResult::NeedsGrant(Shortfall { row, hits })
             }
             // The limit has room, but the lease has none.
-            (Some(row), _) if was_rejected && self.is_leased => FitResult::Lacks(Shortfall { row, hits }),
-            (None, Some(ReserveFailure::Full(_))) => FitResult::Denies(DenialReason::Overflow),
-            (_, Some(ReserveFailure::Contended(_))) => FitResult::Denies(DenialReason::InFlight),
+            (Some(row), _) if was_rejected && self.is_leased => FitResult::NeedsGrant(Shortfall { row, hits }),
+            (None, Some(ReserveFailure::Full(_))) => FitResult::Denied(DenialReason::Overflow),
+            (_, Some(ReserveFailure::Contended(_))) => FitResult::Denied(DenialReason::InFlight),
             // The window was full during the decision, and its counts have changed since.
-            (Some(_), Some(ReserveFailure::Full(_))) => FitResult::Denies(self.reason_when_full(counters)),
+            (Some(_), Some(ReserveFailure::Full(_))) => FitResult::Denied(self.reason_when_full(counters)),
             (_, None) => FitResult::Fits,
         }
     }
@@ -271,7 +271,7 @@ impl<'a> WindowView<'a> {
             .has_holds
             .then(|| self.check.row_key(counters, self.window));
         row.is_some_and(|row| {
-            let earlier = counters.earlier_holds(&row);
+            let earlier = counters.previous_generation_holds(&row);
             let carried = self
                 .check
                 .carried_hits(self.quota, counters, self.window, self.now);
@@ -280,9 +280,9 @@ impl<'a> WindowView<'a> {
         })
     }
 
-    fn reason_when_short(&self, counters: &Counters) -> DenialReason {
+    fn reason_without_tokens(&self, counters: &Counters) -> DenialReason {
         let has_share = counters.has_share(self.window.start);
-        if has_share || self.check.entry.on_failure.without_share.fallback().is_some() {
+        if has_share || self.check.entry.on_failure.no_share_policy.fallback().is_some() {
             DenialReason::NoRights
         } else {
             DenialReason::NoShare
@@ -295,7 +295,7 @@ impl<'a> WindowView<'a> {
             check, window, quota, ..
         } = *self;
         match reason {
-            DenialReason::InFlight | DenialReason::NoRights => now.plus(TRANSIENT_RETRY).min(window.end),
+            DenialReason::InFlight | DenialReason::NoRights => now.plus(TRANSIENT_RETRY_AFTER).min(window.end),
             DenialReason::Limit if check.entry.is_sliding => {
                 let counted = UsagePair {
                     previous: check.previous_usage(counters, window, quota.mode),

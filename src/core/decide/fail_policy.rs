@@ -6,7 +6,7 @@ use weir_rules::{FailPolicy, NoSharePolicy, OverflowPolicy};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FailureModes {
     pub(crate) overflow: OverflowPolicy,
-    pub(crate) without_share: NoSharePolicy,
+    pub(crate) no_share_policy: NoSharePolicy,
 }
 
 impl FailureModes {
@@ -14,7 +14,7 @@ impl FailureModes {
     pub(crate) fn with_overrides(self, rule: FailPolicy) -> Self {
         Self {
             overflow: rule.overflow.unwrap_or(self.overflow),
-            without_share: rule.without_share.unwrap_or(self.without_share),
+            no_share_policy: rule.without_share.unwrap_or(self.no_share_policy),
         }
     }
 }

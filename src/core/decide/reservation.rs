@@ -28,7 +28,7 @@ pub struct Reservation {
 struct Hold {
     /// The index of the limit's state in [`Decision::windows`](super::Decision::windows).
     state_index: usize,
-    rule: usize,
+    rule_index: usize,
     hits: Hits,
     limit: u64,
     mode: SyncMode,
@@ -51,12 +51,12 @@ enum HoldTarget {
 pub(crate) struct Settlement {
     /// The index of the limit's state in [`Decision::windows`](super::Decision::windows).
     pub(crate) state_index: usize,
-    pub(crate) held: u64,
+    pub(crate) held_hits: u64,
     pub(crate) cost: u64,
     pub(crate) limit: u64,
     pub(crate) mode: SyncMode,
     /// The usage of a window afterwards; zero for a bucket.
-    pub(crate) used: u64,
+    pub(crate) window_usage: u64,
     pub(crate) changed_rows: SmallVec<[RowKey; 2]>,
     wakes_replication: bool,
 }
@@ -76,7 +76,7 @@ impl Reservation {
         let quota = check.quota(&self.counters, state.window, None, self.admitted_at);
         self.holds.push(Hold {
             state_index,
-            rule: check.charge.rule,
+            rule_index: check.charge.rule,
             hits: check.charge.hits,
             limit: state.limit,
             mode: quota.mode,
@@ -95,7 +95,7 @@ impl Reservation {
     pub(crate) fn add_bucket(&mut self, state_index: usize, charge: &Charge, bucket: PoolRef) {
         self.holds.push(Hold {
             state_index,
-            rule: charge.rule,
+            rule_index: charge.rule,
             hits: charge.hits,
             // A cost beyond the burst becomes debt.
             limit: Hits::MAX.into(),
@@ -109,7 +109,7 @@ impl Reservation {
         self.holds.push(Hold {
             // It has no state in the decision.
             state_index: usize::MAX,
-            rule: charge.rule,
+            rule_index: charge.rule,
             hits: charge.hits,
             limit: u64::MAX,
             mode: SyncMode::Gossip,
@@ -130,7 +130,7 @@ impl Reservation {
     ) -> bool {
         let mut wakes = false;
         for hold in self.holds.drain(..) {
-            let settled = hold.settle(&self.counters, cost(hold.rule, hold.hits), self.admitted_at);
+            let settled = hold.settle(&self.counters, cost(hold.rule_index, hold.hits), self.admitted_at);
             wakes |= settled.wakes_replication;
             report(&settled);
         }
@@ -152,11 +152,11 @@ impl Hold {
         let (held, cost) = (u64::from(self.hits.get()), cost.min(self.limit));
         let mut settled = Settlement {
             state_index: self.state_index,
-            held,
+            held_hits: held,
             cost,
             limit: self.limit,
             mode: self.mode,
-            used: 0,
+            window_usage: 0,
             changed_rows: SmallVec::new(),
             wakes_replication: false,
         };
@@ -190,13 +190,13 @@ impl Hold {
                 let row = if costs == row {
                     row
                 } else {
-                    let key = counters.toggle_generation(&RowKey {
+                    let key = counters.toggle_generation_key(&RowKey {
                         key: costs.key,
                         ..row
                     });
                     RowKey { key, ..row }
                 };
-                settled.used =
+                settled.window_usage =
                     carried + counters.net_hits(&row, counters.counts_of(&row).total_in(self.mode));
             }
         }

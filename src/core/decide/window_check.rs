@@ -10,7 +10,7 @@ use crate::counters::Counters;
 use crate::lease::window::participants::LeaseScope;
 use crate::table::capacity_loss::CapacityLoss;
 use crate::table::sliding::{self, WindowUsage};
-use crate::table::storage::slot::{AdmitResult, CountMode, Counts, OWN_MAX, RowRequest};
+use crate::table::storage::slot::{AdmitResult, CountMode, Counts, LOCAL_COUNT_MAX, RowRequest};
 use crate::table::{InsertError, RowRef};
 
 /// The most retries of a check whose row group is closed because its clock is behind. After that, the decision starts over.
@@ -36,7 +36,7 @@ pub(crate) struct Quota {
 
 /// Whether a quota is computed only to read a window, or to count in it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Access {
+enum QuotaAccess {
     Read,
     Count,
 }
@@ -87,7 +87,7 @@ pub(crate) enum ReserveFailure {
 
 impl CheckResult {
     /// Marks the result as having created its row if an earlier attempt did.
-    fn or_created(mut self, before: bool) -> Self {
+    fn merge_created(mut self, before: bool) -> Self {
         if let Self::Taken { created, .. } | Self::Rejected { created, .. } = &mut self {
             *created |= before;
         }
@@ -122,7 +122,7 @@ impl WindowCheck<'_> {
                     let scope = LeaseScope::FREE;
                     Self { scope, ..*self }
                         .try_take_in_mode(counters, taking, now, Some(mode))
-                        .or_created(created)
+                        .merge_created(created)
                 }
                 None => result,
             },
@@ -140,8 +140,8 @@ impl WindowCheck<'_> {
         mode: Option<SyncMode>,
     ) -> CheckResult {
         if let Some((window, salt)) = self.entry.cached_window_at(now) {
-            let quota = self.quota_for(Access::Count, counters, window, mode, now);
-            let request = self.slot_request(counters, (window, salt), quota);
+            let quota = self.quota_for(QuotaAccess::Count, counters, window, mode, now);
+            let request = self.row_request(counters, (window, salt), quota);
             if let Some((slot, offer)) = counters.admit_existing(&request, taking) {
                 return self.to_result(slot, offer, (window, quota), false);
             }
@@ -163,8 +163,8 @@ impl WindowCheck<'_> {
             let Some(group) = group.as_ref() else {
                 return self.on_overflow(counters, self.entry.period.window_at(now), mode, now);
             };
-            let quota = self.quota_for(Access::Count, counters, group.window, mode, now);
-            let request = self.slot_request(counters, (group.window, group.salt()), quota);
+            let quota = self.quota_for(QuotaAccess::Count, counters, group.window, mode, now);
+            let request = self.row_request(counters, (group.window, group.salt()), quota);
             return match counters.admit(group, &request, taking, now) {
                 Ok((row, offer)) => self.to_result(row.slot, offer, (group.window, quota), row.created),
                 // Only groups of ended windows are closed, so this clock is behind. `group_at` looks the group up again.
@@ -202,7 +202,7 @@ impl WindowCheck<'_> {
     /// Returns the mode that replaces bounded mode in `window`; `None` once this replica has a share of it.
     #[cold]
     pub(crate) fn fallback_mode(&self, counters: &Counters, window: Window) -> Option<SyncMode> {
-        let mode = self.entry.on_failure.without_share.fallback();
+        let mode = self.entry.on_failure.no_share_policy.fallback();
         mode.filter(|_| !counters.has_share(window.start))
     }
 
@@ -214,13 +214,13 @@ impl WindowCheck<'_> {
         mode: Option<SyncMode>,
         now: UnixMillis,
     ) -> Quota {
-        self.quota_for(Access::Read, counters, window, mode, now)
+        self.quota_for(QuotaAccess::Read, counters, window, mode, now)
     }
 
     #[inline]
     fn quota_for(
         &self,
-        access: Access,
+        access: QuotaAccess,
         counters: &Counters,
         window: Window,
         mode: Option<SyncMode>,
@@ -233,7 +233,7 @@ impl WindowCheck<'_> {
             mode,
             count_max: policy.limit,
         };
-        if self.entry.is_adjusted {
+        if self.entry.has_adjusted_quota {
             self.adjust_quota(quota, access, counters, window, now)
         } else {
             quota
@@ -245,27 +245,27 @@ impl WindowCheck<'_> {
     fn adjust_quota(
         &self,
         mut quota: Quota,
-        access: Access,
+        access: QuotaAccess,
         counters: &Counters,
         window: Window,
         now: UnixMillis,
     ) -> Quota {
         let row = self.entry.has_refunds.then(|| self.row_key(counters, window));
-        if self.entry.varies_by_key {
+        if self.entry.has_key_limits {
             quota.limit = self.client_limit(quota, counters, now).unwrap_or(quota.limit);
-            if access == Access::Count {
+            if access == QuotaAccess::Count {
                 counters.record_limit(&self.row_key(counters, window), quota.limit, now);
             }
         } else if !self.entry.has_holds {
             quota.limit = row
-                .and_then(|row| counters.stated_limit(&row))
+                .and_then(|row| counters.per_request_limit(&row))
                 .unwrap_or(quota.limit);
         }
         let available = quota
             .limit
             .saturating_sub(self.carried_hits(quota, counters, window, now));
-        quota.count_max = row.map_or(available, |row| counters.room(&row, available));
-        if let Some(row) = row.filter(|_| quota.count_max == OWN_MAX) {
+        quota.count_max = row.map_or(available, |row| counters.count_max(&row, available));
+        if let Some(row) = row.filter(|_| quota.count_max == LOCAL_COUNT_MAX) {
             quota.count_max = self.saturated_count_max(counters, &row, available, now);
         }
         quota
@@ -291,12 +291,12 @@ impl WindowCheck<'_> {
             && available <= Limit::MAX
             && counters.end_generation(row, self.client_key(counters, row.window), now)
         {
-            return counters.room(&self.row_key(counters, row.window), available);
+            return counters.count_max(&self.row_key(counters, row.window), available);
         }
-        if counters.counts_of(row).total() + u64::from(self.charge.hits.get()) > OWN_MAX {
+        if counters.counts_of(row).total() + u64::from(self.charge.hits.get()) > LOCAL_COUNT_MAX {
             counters.losses().add(CapacityLoss::CountSaturated, 1);
         }
-        OWN_MAX
+        LOCAL_COUNT_MAX
     }
 
     /// Returns the hits of the previous window that still count at `now`.
@@ -325,14 +325,14 @@ impl WindowCheck<'_> {
     /// Returns the row that the charge counts in during `window`.
     pub(crate) fn row_key(&self, counters: &Counters, window: Window) -> RowKey {
         RowKey {
-            rule: self.entry.counted_id(),
+            rule: self.entry.admission_row_id(),
             window,
             key: self.key(counters, window),
         }
     }
 
     #[inline]
-    fn slot_request(&self, counters: &Counters, (window, salt): (Window, u128), quota: Quota) -> RowRequest {
+    fn row_request(&self, counters: &Counters, (window, salt): (Window, u128), quota: Quota) -> RowRequest {
         RowRequest {
             fingerprint: self.key(counters, window).0 ^ salt,
             hits: self.charge.hits,
@@ -356,7 +356,7 @@ impl WindowCheck<'_> {
     /// Records the time of a hit that was counted in `slot`, if the window slides or has holds.
     #[inline]
     pub(crate) fn record_hit(&self, counters: &Counters, slot: u32, window: Window, now: UnixMillis) {
-        if self.entry.is_adjusted {
+        if self.entry.has_adjusted_quota {
             counters.record_hit(slot, window, now);
         }
     }
@@ -365,9 +365,9 @@ impl WindowCheck<'_> {
     pub(crate) fn find_or_insert_row(&self, counters: &Counters, now: UnixMillis) -> Option<RowRef> {
         let group = self.entry.group_at(counters, now);
         let group = group.as_ref()?;
-        if self.entry.varies_by_key {
+        if self.entry.has_key_limits {
             // The gossip thread reads the client's limit from the row.
-            self.quota_for(Access::Count, counters, group.window, None, now);
+            self.quota_for(QuotaAccess::Count, counters, group.window, None, now);
         }
         counters.row_for(group, group.fingerprint(self.key(counters, group.window)), now)
     }
@@ -379,8 +379,8 @@ impl WindowCheck<'_> {
         if !self.entry.has_holds {
             return key;
         }
-        let rule = self.entry.counted_id();
-        counters.toggle_generation(&RowKey { rule, window, key })
+        let rule = self.entry.admission_row_id();
+        counters.toggle_generation_key(&RowKey { rule, window, key })
     }
 
     /// Returns the key of the limit's own row in `window`.
@@ -460,7 +460,7 @@ impl Quota {
     pub(crate) fn effective_counts(self, counts: Counts) -> Counts {
         match self.mode {
             SyncMode::Local => Counts { peers: 0, ..counts },
-            SyncMode::Gossip => counts.with_reported(),
+            SyncMode::Gossip => counts.with_arbiter_total(),
             SyncMode::Bounded => counts,
         }
     }

@@ -15,8 +15,8 @@ use crate::table::RowView;
 use crate::table::schedule::Policy;
 
 /// The most keys that are listed for exceeding their limit, and how long after their window they stay listed.
-const WORST_MAX: usize = 32;
-const WORST_AGE_MAX: Duration = Duration::from_secs(3_600);
+const WORST_KEYS_MAX: usize = 32;
+const WORST_KEY_AGE_MAX: Duration = Duration::from_secs(3_600);
 
 /// The audit results for finished windows.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -85,13 +85,13 @@ pub struct KeyExcess {
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
     /// The newest audit of each rule and period, with the time at which the following window is over.
-    latest: BTreeMap<RuleId, (UnixMillis, WindowAudit)>,
+    latest_windows: BTreeMap<RuleId, (UnixMillis, WindowAudit)>,
     /// The excess since the node started, for the current rules.
-    totals: BTreeMap<(RuleId, SyncMode), u64>,
-    worst: Vec<KeyExcess>,
+    excess_totals: BTreeMap<(RuleId, SyncMode), u64>,
+    worst_keys: Vec<KeyExcess>,
     is_changed: bool,
     /// The time at which the first entry of the report expires.
-    stale_at: Option<UnixMillis>,
+    report_stale_at: Option<UnixMillis>,
     report: Arc<AuditReport>,
 }
 
@@ -111,12 +111,12 @@ impl Audit {
             most: 0,
         };
         let next_end = row.until.plus(window.end.since(window.start));
-        let latest = self.latest.entry(row.key.rule).or_insert((next_end, empty));
+        let latest = self.latest_windows.entry(row.key.rule).or_insert((next_end, empty));
         if latest.1.window.start < window.start {
             *latest = (next_end, empty);
         }
         let excess = admitted.saturating_sub(limit);
-        let total = self.totals.entry((row.key.rule, mode)).or_default();
+        let total = self.excess_totals.entry((row.key.rule, mode)).or_default();
         *total = total.saturating_add(excess);
         let audit = &mut latest.1;
         // A row that arrives after the audit of the next window has begun counts only in the total.
@@ -143,52 +143,52 @@ impl Audit {
     fn record_excess(&mut self, excess: KeyExcess) {
         self.drop_expired(excess.window.end);
         let is_same = |other: &KeyExcess| (other.rule, other.key) == (excess.rule, excess.key);
-        if let Some(index) = self.worst.iter().position(is_same) {
-            if self.worst[index].permille() > excess.permille() {
+        if let Some(index) = self.worst_keys.iter().position(is_same) {
+            if self.worst_keys[index].usage_permille() > excess.usage_permille() {
                 return;
             }
-            self.worst.remove(index);
+            self.worst_keys.remove(index);
         }
         let index = self
-            .worst
-            .partition_point(|other| other.permille() >= excess.permille());
-        if index < WORST_MAX {
-            self.worst.insert(index, excess);
-            self.worst.truncate(WORST_MAX);
+            .worst_keys
+            .partition_point(|other| other.usage_permille() >= excess.usage_permille());
+        if index < WORST_KEYS_MAX {
+            self.worst_keys.insert(index, excess);
+            self.worst_keys.truncate(WORST_KEYS_MAX);
         }
     }
 
     fn drop_expired(&mut self, now: UnixMillis) {
-        self.worst.retain(|excess| excess.expires_at() > now);
+        self.worst_keys.retain(|excess| excess.expires_at() > now);
     }
 
     /// Drops the totals of removed rules. Only audited rows add totals, so it does nothing if there are no new ones.
     pub(crate) fn retain_rules(&mut self, is_current: impl Fn(RuleId) -> bool) {
         if self.is_changed {
-            self.totals.retain(|(rule, _), _| is_current(*rule));
+            self.excess_totals.retain(|(rule, _), _| is_current(*rule));
         }
     }
 
     /// Updates the report, once every row that expired by `ended_by` has been audited. A rule without recent traffic keeps only
     /// its totals.
     pub(crate) fn update_report(&mut self, ended_by: UnixMillis) {
-        let is_stale = self.stale_at.is_some_and(|at| at <= ended_by);
+        let is_stale = self.report_stale_at.is_some_and(|at| at <= ended_by);
         if !std::mem::take(&mut self.is_changed) && !is_stale {
             return;
         }
         self.drop_expired(ended_by);
-        self.latest.retain(|_, (next_end, _)| *next_end > ended_by);
-        let stale = self.latest.values().map(|(next_end, _)| *next_end);
-        self.stale_at = stale.chain(self.worst.iter().map(KeyExcess::expires_at)).min();
-        let mut windows: Vec<_> = self.latest.values().map(|(_, audit)| *audit).collect();
+        self.latest_windows.retain(|_, (next_end, _)| *next_end > ended_by);
+        let stale = self.latest_windows.values().map(|(next_end, _)| *next_end);
+        self.report_stale_at = stale.chain(self.worst_keys.iter().map(KeyExcess::expires_at)).min();
+        let mut windows: Vec<_> = self.latest_windows.values().map(|(_, audit)| *audit).collect();
         windows.sort_by_key(|audit| (Reverse(audit.window.end), audit.rule));
-        let totals = self.totals.iter();
+        let totals = self.excess_totals.iter();
         self.report = Arc::new(AuditReport {
             windows,
             totals: totals
                 .map(|(&(rule, mode), &excess)| ExcessTotal { rule, mode, excess })
                 .collect(),
-            worst: self.worst.clone(),
+            worst: self.worst_keys.clone(),
         });
     }
 
@@ -200,12 +200,12 @@ impl Audit {
 
 impl KeyExcess {
     /// Returns the admitted hits in thousandths of the limit.
-    fn permille(&self) -> u128 {
+    fn usage_permille(&self) -> u128 {
         u128::from(self.admitted) * 1_000 / u128::from(self.limit.max(1))
     }
 
     fn expires_at(&self) -> UnixMillis {
-        self.window.end.plus(WORST_AGE_MAX)
+        self.window.end.plus(WORST_KEY_AGE_MAX)
     }
 }
 
@@ -297,7 +297,7 @@ mod tests {
         assert_eq!(audit.report().windows.len(), 1, "the next one is not over");
         audit.update_report(UnixMillis(30));
         assert_eq!((audit.report().windows.len(), audit.report().worst.len()), (0, 1));
-        audit.update_report(UnixMillis(20).plus(WORST_AGE_MAX));
+        audit.update_report(UnixMillis(20).plus(WORST_KEY_AGE_MAX));
         assert_eq!(audit.report().worst, []);
         assert_eq!(audit.report().totals[0].excess, 4);
     }
@@ -312,7 +312,7 @@ mod tests {
         let worst = &audit.report().worst;
         assert_eq!(
             (worst.len(), worst[0].admitted, worst[1].admitted),
-            (WORST_MAX, 505, 505)
+            (WORST_KEYS_MAX, 505, 505)
         );
         // The same one over and over hides nobody: its worst window stands for all of them.
         for (window, admitted) in (2..100).zip([600, 700, 650].into_iter().cycle()) {
@@ -323,7 +323,7 @@ mod tests {
         let admitted: Vec<_> = worst.iter().map(|excess| excess.admitted).collect();
         assert_eq!(
             (worst.len(), &admitted[..3], worst[0].key),
-            (WORST_MAX, &[700, 505, 505][..], KeyHash(1))
+            (WORST_KEYS_MAX, &[700, 505, 505][..], KeyHash(1))
         );
         audit.audit_row(&row(1, 4_000_000, 6, 0), LOCAL);
         audit.update_report(UnixMillis(4_000_010));

@@ -6,7 +6,7 @@ use weir_rules::{Now, UnixMillis, Window};
 
 /// The smallest difference between the progress of the wall clock and the monotonic clock that counts as a step. A smaller one
 /// is ignored, and changes the length of a window by at most this much.
-const STEP_MIN: Duration = Duration::from_secs(1);
+const CLOCK_STEP_MIN: Duration = Duration::from_secs(1);
 
 /// How long after a step the rows of skipped windows are retained: enough for an operator to notice and correct a wrong clock.
 const STEP_RETENTION: Duration = Duration::from_secs(600);
@@ -38,7 +38,7 @@ pub(crate) struct ClockUpdate {
 /// Detects steps of the wall clock by comparing it with the monotonic clock.
 #[derive(Debug, Default)]
 pub(crate) struct ClockMonitor {
-    last: Option<Now>,
+    last_poll: Option<Now>,
     forward_step: Option<ForwardStep>,
     /// When to purge the rows of future windows, after the clock was set back.
     purge_at: Option<Duration>,
@@ -54,9 +54,9 @@ struct ForwardStep {
     /// The total size of the steps.
     size: Duration,
     /// The monotonic time until which a correction is expected.
-    until: Duration,
+    correction_deadline: Duration,
     /// The start of the retained range that was last reported.
-    reported_from: UnixMillis,
+    reported_range_start: UnixMillis,
 }
 
 impl ForwardStep {
@@ -70,16 +70,16 @@ impl ClockMonitor {
     /// Compares the clocks. Call it in every iteration of the gossip thread. Rows outlive their windows by `grace`.
     pub(crate) fn poll(&mut self, grace: Duration, now: Now) -> ClockUpdate {
         let mut update = ClockUpdate::default();
-        let last = self.last.replace(now).unwrap_or(now);
+        let last = self.last_poll.replace(now).unwrap_or(now);
         self.detect_step(last, grace, now, &mut update);
-        let ended = self.forward_step.take_if(|step| step.until <= now.monotonic);
+        let ended = self.forward_step.take_if(|step| step.correction_deadline <= now.monotonic);
         if ended.is_some() {
             update.retained_range = Some(None);
         }
         if let Some(step) = &mut self.forward_step {
             let start = step.retain_from(now.wall, grace);
-            if start >= step.reported_from.plus(STEP_MIN) || start < step.reported_from {
-                step.reported_from = start;
+            if start >= step.reported_range_start.plus(CLOCK_STEP_MIN) || start < step.reported_range_start {
+                step.reported_range_start = start;
                 let end = UnixMillis(u64::MAX);
                 update.retained_range = Some(Some(Window { start, end }));
             }
@@ -90,17 +90,17 @@ impl ClockMonitor {
     fn detect_step(&mut self, last: Now, grace: Duration, now: Now, update: &mut ClockUpdate) {
         let expected = last.wall.plus(now.monotonic.saturating_sub(last.monotonic));
         let (ahead, back) = (now.wall.since(expected), expected.since(now.wall));
-        if ahead >= STEP_MIN {
+        if ahead >= CLOCK_STEP_MIN {
             update.notices.push(TimeNotice::SetAhead(ahead));
             let before = self.forward_step;
             let from = last.wall.minus(grace);
             self.forward_step = Some(ForwardStep {
                 from: before.map_or(from, |before| before.from.min(from)),
                 size: ahead + before.map_or(Duration::ZERO, |before| before.size),
-                until: now.monotonic + STEP_RETENTION,
-                reported_from: UnixMillis(u64::MAX),
+                correction_deadline: now.monotonic + STEP_RETENTION,
+                reported_range_start: UnixMillis(u64::MAX),
             });
-        } else if back >= STEP_MIN {
+        } else if back >= CLOCK_STEP_MIN {
             update.notices.push(TimeNotice::SetBack(back));
             self.purge_at = Some(now.monotonic + STEP_RETENTION);
             self.purge_cursor = None;

@@ -10,31 +10,31 @@ use crate::table::RowRef;
 /// The counts of peers that arrived in a confirmation request and have not yet appeared in their logs.
 #[derive(Debug, Default)]
 pub(crate) struct Confirmations {
-    unlogged: BTreeSet<(RowRef, OriginIndex)>,
+    unlogged_counts: BTreeSet<(RowRef, OriginIndex)>,
 }
 
 impl Confirmations {
     /// Forgets the counts of a removed `row`.
     pub(crate) fn drop_row(&mut self, row: RowRef) {
-        if !self.unlogged.is_empty() {
+        if !self.unlogged_counts.is_empty() {
             let of_row = (row, OriginIndex(0))..=(row, OriginIndex(u16::MAX));
-            self.unlogged.extract_if(of_row, |_| true).for_each(drop);
+            self.unlogged_counts.extract_if(of_row, |_| true).for_each(drop);
         }
     }
 
     /// Records that a confirmation request raised the count of `peer` in `row`.
-    pub(crate) fn record_unlogged(&mut self, peer: OriginIndex, row: RowRef) {
-        self.unlogged.insert((row, peer));
+    pub(crate) fn record_unlogged_count(&mut self, peer: OriginIndex, row: RowRef) {
+        self.unlogged_counts.insert((row, peer));
     }
 
     /// Records that a log contains the count of `subject` in `row`. Returns whether only a confirmation had reported it.
-    pub(crate) fn record_logged(&mut self, subject: OriginIndex, row: RowRef) -> bool {
-        !self.unlogged.is_empty() && self.unlogged.remove(&(row, subject))
+    pub(crate) fn record_logged_count(&mut self, subject: OriginIndex, row: RowRef) -> bool {
+        !self.unlogged_counts.is_empty() && self.unlogged_counts.remove(&(row, subject))
     }
 
     /// Removes and returns the rows whose count the dead `peer` reported only in a confirmation, so that no log contains it.
-    pub(crate) fn take_unlogged(&mut self, peer: OriginIndex) -> Vec<RowRef> {
+    pub(crate) fn take_unlogged_rows(&mut self, peer: OriginIndex) -> Vec<RowRef> {
         let gone = |(_, of): &(RowRef, OriginIndex)| *of == peer;
-        self.unlogged.extract_if(.., gone).map(|(row, _)| row).collect()
+        self.unlogged_counts.extract_if(.., gone).map(|(row, _)| row).collect()
     }
 }

@@ -16,10 +16,10 @@ use crate::replica::ReplicaId;
 use crate::table::RowRef;
 
 /// By this time after the start, peers have reported the rows that they hold, and this node must send the rest.
-const SETTLED_AFTER: Duration = Duration::from_secs(5);
+const PEER_REPORT_WAIT: Duration = Duration::from_secs(5);
 
 /// The restored rows sent per tick: at the default tick, 20,000 rows or one megabyte per second to each peer.
-const ADOPTED_PER_TICK: usize = 2_000;
+const RESTORED_ROWS_PER_TICK: usize = 2_000;
 
 /// Exports the rows of a range of table slots for [`super::replication::Replication::kept_rows`].
 pub(crate) fn export_rows(
@@ -34,7 +34,7 @@ pub(crate) fn export_rows(
         let window = view.key.window;
         let is_short = Duration::from_millis(window.end.0 - window.start.0) < min_length;
         // The rows of a client that was reset are found through its resets.
-        let is_reported = || parts.counters.is_reported(view.key.rule) || view.key.rule == RuleId::RESETS;
+        let is_reported = || parts.counters.is_usage_reported(view.key.rule) || view.key.rule == RuleId::RESETS;
         if view.until <= now || is_short && !(view.until > window.end && is_reported()) {
             return;
         }
@@ -72,7 +72,7 @@ impl RestoredRows {
     }
 
     /// Records that a peer reported `count`. A restored count that is not higher no longer needs to be sent.
-    pub(crate) fn record_reported(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
+    pub(crate) fn record_peer_count(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
         if self.counts.is_empty() {
             return;
         }
@@ -90,10 +90,10 @@ impl RestoredRows {
         is_leaving: bool,
         now: Duration,
     ) -> Vec<(RowRef, OriginIndex)> {
-        let is_settled = now >= SETTLED_AFTER && is_caught_up;
+        let is_settled = now >= PEER_REPORT_WAIT && is_caught_up;
         let max = match (is_leaving, is_settled) {
             (true, _) => usize::MAX,
-            (false, true) => ADOPTED_PER_TICK,
+            (false, true) => RESTORED_ROWS_PER_TICK,
             (false, false) => 0,
         };
         let unreported: Vec<_> = self.counts.keys().take(max).copied().collect();
@@ -129,8 +129,8 @@ mod tests {
 
     struct Node {
         limiter: Limiter,
-        core: Replication,
-        at: SocketAddr,
+        replication: Replication,
+        address: SocketAddr,
     }
 
     fn replica(node: usize, generation: u64) -> ReplicaId {
@@ -159,8 +159,8 @@ mod tests {
         };
         Node {
             limiter,
-            core: Replication::new(replica(node, generation), counters, config, generation),
-            at: SocketAddr::from(([127, 0, 0, 1], 7000 + node as u16)),
+            replication: Replication::new(replica(node, generation), counters, config, generation),
+            address: SocketAddr::from(([127, 0, 0, 1], 7000 + node as u16)),
         }
     }
 
@@ -183,7 +183,7 @@ mod tests {
             .take(50)
             .filter(|outcome| *outcome == Outcome::Admitted)
             .count();
-        node.core.handle_local_change(now(seconds));
+        node.replication.handle_local_change(now(seconds));
         count
     }
 
@@ -191,21 +191,21 @@ mod tests {
     fn gossip(nodes: &mut [Node], from: u64, rounds: u64) {
         let all: Vec<_> = nodes
             .iter()
-            .map(|node| (node.core.me().clone(), node.at))
+            .map(|node| (node.replication.me().clone(), node.address))
             .collect();
         for second in from..from + rounds {
             for node in nodes.iter_mut() {
-                let others: Vec<_> = all.iter().filter(|(_, at)| *at != node.at).cloned().collect();
-                node.core.handle_membership(&others, now(second));
-                node.core.handle_timeout(now(second));
+                let others: Vec<_> = all.iter().filter(|(_, at)| *at != node.address).cloned().collect();
+                node.replication.handle_membership(&others, now(second));
+                node.replication.handle_timeout(now(second));
             }
             for _ in 0..20 {
                 let sent = nodes
                     .iter_mut()
-                    .flat_map(|node| std::iter::from_fn(|| node.core.poll_transmit()));
+                    .flat_map(|node| std::iter::from_fn(|| node.replication.poll_transmit()));
                 for transmit in sent.collect::<Vec<_>>() {
-                    for node in nodes.iter_mut().filter(|node| transmit.to.contains(&node.at)) {
-                        node.core.handle_datagram(&transmit.payload, now(second)).unwrap();
+                    for node in nodes.iter_mut().filter(|node| transmit.to.contains(&node.address)) {
+                        node.replication.handle_datagram(&transmit.payload, now(second)).unwrap();
                     }
                 }
             }
@@ -215,7 +215,7 @@ mod tests {
     fn snapshot(node: &Node, seconds: u64) -> Vec<DeltaRow> {
         let (mut rows, mut next) = (Vec::new(), Some(0));
         while let Some(from) = next {
-            let (some, then) = node.core.kept_rows(from, 100, HOUR, now(seconds).wall);
+            let (some, then) = node.replication.kept_rows(from, 100, HOUR, now(seconds).wall);
             rows.extend(some);
             next = then;
         }
@@ -234,18 +234,18 @@ mod tests {
         assert_eq!((rows[0].subject.clone(), rows[0].count), (Some(replica(0, 1)), 6));
         // Everybody starts anew; only one has a snapshot.
         let mut nodes = [start(0, 2, SyncMode::Gossip), start(1, 2, SyncMode::Gossip)];
-        assert_eq!(nodes[1].core.restore(&rows, now(0)), 1);
+        assert_eq!(nodes[1].replication.restore(&rows, now(0)), 1);
         assert_eq!(
-            nodes[1].core.restore(&rows, now(0)),
+            nodes[1].replication.restore(&rows, now(0)),
             1,
             "once more changes nothing"
         );
         assert_eq!(admitted(&mut nodes[1], 0), 0);
         gossip(&mut nodes, 0, 8);
-        assert!(!nodes[1].core.has_untold());
+        assert!(!nodes[1].replication.has_untold());
         assert_eq!(admitted(&mut nodes[0], 8), 0);
         assert_eq!(
-            nodes[0].core.stats().rows_adopted + nodes[1].core.stats().rows_adopted,
+            nodes[0].replication.stats().rows_adopted + nodes[1].replication.stats().rows_adopted,
             1
         );
     }
@@ -258,10 +258,10 @@ mod tests {
         gossip(&mut nodes, 3, 2);
         let rows = snapshot(&nodes[0], 5);
         nodes[0] = start(0, 2, SyncMode::Gossip);
-        nodes[0].core.restore(&rows, now(5));
+        nodes[0].replication.restore(&rows, now(5));
         gossip(&mut nodes, 5, 8);
         assert_eq!(
-            (nodes[0].core.has_untold(), nodes[0].core.stats().rows_adopted),
+            (nodes[0].replication.has_untold(), nodes[0].replication.stats().rows_adopted),
             (false, 0)
         );
         assert_eq!(admitted(&mut nodes[0], 13), 0);
@@ -274,7 +274,7 @@ mod tests {
         let rows = snapshot(&node, 1);
         assert_eq!(rows[0].subject, None);
         let mut again = start(0, 2, SyncMode::Local);
-        assert_eq!(again.core.restore(&rows, now(1)), 1);
+        assert_eq!(again.replication.restore(&rows, now(1)), 1);
         assert_eq!(admitted(&mut again, 1), 0);
     }
 
@@ -287,7 +287,7 @@ mod tests {
         let next_morning = 18 * 3_600;
         let rows = snapshot(&node, next_morning);
         let mut again = start(2);
-        assert_eq!(again.core.restore(&rows, now(next_morning)), 1);
+        assert_eq!(again.replication.restore(&rows, now(next_morning)), 1);
         assert_eq!(admitted(&mut again, next_morning), 1);
         assert_eq!(snapshot(&again, 3 * 86_400), []);
     }
@@ -300,12 +300,12 @@ mod tests {
         let day = 86_400;
         assert_eq!(snapshot(&node, day), []);
         for seconds in [day, day * 9] {
-            assert_eq!(start(0, 2, SyncMode::Gossip).core.restore(&rows, now(seconds)), 0);
+            assert_eq!(start(0, 2, SyncMode::Gossip).replication.restore(&rows, now(seconds)), 0);
         }
         let before = Now {
             wall: UnixMillis(NOON.0 - day * 1_000),
             ..now(0)
         };
-        assert_eq!(start(0, 2, SyncMode::Gossip).core.restore(&rows, before), 0);
+        assert_eq!(start(0, 2, SyncMode::Gossip).replication.restore(&rows, before), 0);
     }
 }

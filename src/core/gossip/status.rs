@@ -131,13 +131,13 @@ impl StateView<'_> {
             replica: origin.id().clone(),
             address: origin.address(),
             live: origin.is_live(),
-            last_heard: origin.last_heard().map(|at| now.monotonic.saturating_sub(at)),
+            last_heard: origin.last_frame_at().map(|at| now.monotonic.saturating_sub(at)),
             clock_offset_ms: origin.clock_offset_ms(),
             rows: origin.row_count(),
             refused: origin.rejected_rows(),
             held: self.logs.get(index).confirmed(),
-            acknowledged: origin.acknowledged(),
-            unacknowledged: newest.saturating_sub(origin.acknowledged()),
+            acknowledged: origin.acknowledged_version(),
+            unacknowledged: newest.saturating_sub(origin.acknowledged_version()),
         };
         let others = replicas.filter(|index| *index != LOCAL);
         let others = others.filter_map(|index| Some((index, self.origins.get(index)?)));
@@ -172,13 +172,13 @@ impl StateView<'_> {
     pub(crate) fn claims(self) -> Vec<LogClaim> {
         let claim = |(index, origin): (OriginIndex, &Origin)| {
             let log = self.logs.get(index);
-            let given = log.claimable_to(origin.is_live());
+            let given = log.confirmable_version(origin.is_live());
             LogClaim {
                 log: origin.id().clone(),
                 confirmed: log.confirmed(),
                 given,
                 has_places: log.has_entries_up_to(given),
-                hole: log.hole_at(),
+                hole: log.hole_version(),
                 rows: origin.row_count(),
             }
         };
@@ -202,9 +202,9 @@ impl StateView<'_> {
             let carries_rows = origin.row_count() > 0 || self.logs.get(index).has_live_rows();
             sizes.origins_with_rows += usize::from(carries_rows);
             sizes.log_entries = sizes.log_entries.max(log.entries);
-            sizes.pending = sizes.pending.max(log.pending);
+            sizes.pending = sizes.pending.max(log.pending_rows);
             sizes.received = sizes.received.max(log.ranges);
-            sizes.unplaced += log.unlogged;
+            sizes.unplaced += log.unlogged_rows;
         }
         sizes
     }

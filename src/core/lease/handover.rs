@@ -21,17 +21,17 @@ impl Leases {
         now: Now,
     ) -> StallActions {
         // Peers ignore a node that they consider dead, so that node would serve alone, like one side of a partition.
-        status.is_caught_up &= !self.stall.is_running() && self.peers.all_confirmed();
-        let was_lagging = self.stall.condition(now.monotonic) == NodeCondition::Lagging;
-        let settling = || self.peers.settling_time();
-        let reaction = self.stall.handle_iteration(status, settling, now);
+        status.is_caught_up &= !self.stall_detector.is_running() && self.peers.is_condition_confirmed();
+        let was_lagging = self.stall_detector.condition(now.monotonic) == NodeCondition::Lagging;
+        let settling = || self.peers.propagation_time();
+        let reaction = self.stall_detector.handle_iteration(status, settling, now);
         if self.support == LeaseSupport::None {
             return reaction;
         }
         if reaction.must_give_up_leases {
             self.drop_leases(known.counters, now);
         }
-        let condition = self.stall.condition(now.monotonic);
+        let condition = self.stall_detector.condition(now.monotonic);
         if condition == NodeCondition::Lagging {
             self.health.lags += u64::from(!was_lagging);
             self.health.last_lag = Some(now.wall);
@@ -45,41 +45,41 @@ impl Leases {
         let has_changed = self.peers.set_condition(condition, known.origins, now);
         if has_changed && self.peers.is_lagging() {
             // Arbiters now write off the unused leases of this node.
-            self.windows.void_accounts(known.counters);
-            self.needs_push = true;
+            self.windows.drop_explicit_leases(known.counters);
+            self.must_push_counts = true;
         }
-        self.needs_review |= has_changed;
+        self.needs_arbiter_review |= has_changed;
         reaction
     }
 
     /// Returns whether a frame that is read now may have waited in the socket.
-    pub(crate) fn is_behind(&self, now: Now) -> bool {
-        self.stall.is_behind(now.monotonic)
+    pub(crate) fn has_socket_backlog(&self, now: Now) -> bool {
+        self.stall_detector.has_socket_backlog(now.monotonic)
     }
 
     /// Returns whether requests may use leases, which they may not right after a stall.
     pub(crate) fn are_usable(&self) -> bool {
-        self.stall.is_running()
+        self.stall_detector.is_running()
     }
 
     /// Returns and clears the flag that all counts must be pushed now, because the arbiters changed or this node began to lag.
     pub(crate) fn take_push_request(&mut self) -> bool {
-        std::mem::take(&mut self.needs_push)
+        std::mem::take(&mut self.must_push_counts)
     }
 
-    pub(crate) fn handovers(&self) -> u64 {
-        self.handovers
+    pub(crate) fn handover_count(&self) -> u64 {
+        self.handover_count
     }
 
     /// Drops all leases and ledgers after a stall, during which peers may have reassigned them and used another arbiter.
     fn drop_leases(&mut self, counters: &Counters, now: Now) {
         self.health.stalls += 1;
         self.health.last_stall = Some(now.wall);
-        self.windows.void_accounts(counters);
+        self.windows.drop_explicit_leases(counters);
         self.peers.announce_change(now);
         self.windows.ledgers.retain(|_| false);
         self.pools.drop_leases(counters, now);
-        self.needs_review = true;
+        self.needs_arbiter_review = true;
     }
 
     /// Applies any change of the arbiters, and returns whether there was one.
@@ -89,11 +89,11 @@ impl Leases {
             return false;
         }
         if arbiters.nodes().any(|node| node == LOCAL) && !self.arbiters.is_empty() {
-            self.allocates_from = now.monotonic + self.peers.settling_time();
+            self.grants_resume_at = now.monotonic + self.peers.propagation_time();
         }
         let is_handover = !self.arbiters.is_empty();
-        self.needs_push |= is_handover;
-        self.handovers += u64::from(is_handover);
+        self.must_push_counts |= is_handover;
+        self.handover_count += u64::from(is_handover);
         self.arbiters.clone_from(arbiters);
         self.windows
             .ledgers

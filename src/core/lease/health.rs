@@ -109,21 +109,21 @@ impl Leases {
             let state = match link {
                 None => LinkState::Unsupported,
                 // A CPU-starved node drops datagrams on any network, and reports that problem itself.
-                Some(link) if link.slow_at().is_some_and(|at| now.monotonic < at + REPORT_DELAY) => {
+                Some(link) if link.last_slow_frame_at().is_some_and(|at| now.monotonic < at + REPORT_DELAY) => {
                     LinkState::Healthy
                 }
                 Some(link) if link.suspected_for(now.monotonic) >= Some(REPORT_DELAY) => {
                     LinkState::Unreachable
                 }
-                Some(link) if link.drops_large() => LinkState::DropsLargeDatagrams,
+                Some(link) if link.drops_large_frames() => LinkState::DropsLargeDatagrams,
                 Some(_) => LinkState::Healthy,
             };
             LinkHealth::new(origin.id().clone(), link.and_then(Link::round_trip), state)
         });
         LeaseHealth {
             links: links.collect(),
-            requests: self.peers.requests,
-            recalls: self.peers.recalls,
+            requests: self.peers.requests_sent,
+            recalls: self.peers.recalls_sent,
             ..self.health.clone()
         }
     }

@@ -46,7 +46,7 @@ pub use pool::Permit;
 pub use window::participants::LeaseScope;
 
 /// The maximum exchanges between this node's holder and arbiter before frames from peers are processed again.
-const LOCAL_ROUNDS_MAX: usize = 8;
+const LOOPBACK_ROUNDS_MAX: usize = 8;
 
 /// The set of nodes that support lease frames.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,19 +65,19 @@ pub(super) struct Leases {
     /// The maximum time that a request waits for a lease. If zero, local requests ignore leases, but peers are still served.
     wait_max: Duration,
     peers: Peers,
-    stall: StallDetector,
+    stall_detector: StallDetector,
     /// The arbiters as of the last review.
     arbiters: Arbiters,
-    needs_push: bool,
-    handovers: u64,
+    must_push_counts: bool,
+    handover_count: u64,
     /// Until this time, ledgers collect reports but grant nothing.
-    allocates_from: Duration,
-    /// Whether the last flush skipped allocation, because of `allocates_from` or a stall.
+    grants_resume_at: Duration,
+    /// Whether the last flush skipped allocation, because of `grants_resume_at` or a stall.
     is_allocation_paused: bool,
     windows: WindowLeases,
     pools: PoolLeases,
     /// Whether the arbiters may have changed.
-    needs_review: bool,
+    needs_arbiter_review: bool,
     has_legacy_peers: bool,
     /// The incident history. The links and message counts are filled in when it is read.
     health: LeaseHealth,
@@ -109,13 +109,13 @@ impl Leases {
             self.pools.forget(gone);
         }
         let nodes = self.peers.nodes();
-        let (smallest, largest) = self.peers.size_range;
+        let (smallest, largest) = self.peers.cluster_size_range;
         self.set_cluster_sizes(known, (smallest.min(nodes), largest.max(nodes)));
-        self.needs_review = true;
+        self.needs_arbiter_review = true;
     }
 
     fn set_cluster_sizes(&mut self, known: KnownState<'_>, (smallest, largest): (u64, u64)) {
-        self.peers.size_range = (smallest.max(2), largest);
+        self.peers.cluster_size_range = (smallest.max(2), largest);
         let live = known.origins.live();
         let older = live
             .filter(|(peer, origin)| self.peers.link(*peer).is_some() && origin.id() < known.origins.me());
@@ -140,10 +140,10 @@ impl Leases {
             return;
         }
         if frame.probe.is_some() {
-            self.stall.handle_probe(now.monotonic);
+            self.stall_detector.handle_probe(now.monotonic);
         }
-        let is_behind = self.stall.is_draining(now.monotonic)
-            || self.stall.condition(now.monotonic) == NodeCondition::Lagging;
+        let is_behind = self.stall_detector.is_draining(now.monotonic)
+            || self.stall_detector.condition(now.monotonic) == NodeCondition::Lagging;
         let peers = &mut self.peers;
         if peers.handle_header(sender, frame, is_behind, known.origins, now.monotonic) {
             // Grants in this frame are void if its sender has ceased to arbitrate.
@@ -170,7 +170,7 @@ impl Leases {
         match message {
             LeaseMessage::PoolReport(report) => self.pools.handle_report(cx, from, pool, &report),
             // The arbiter may have reassigned the slots or tokens during the stall, so they are requested again.
-            LeaseMessage::PoolGrant(_) if self.stall.is_draining(now.monotonic) => {}
+            LeaseMessage::PoolGrant(_) if self.stall_detector.is_draining(now.monotonic) => {}
             LeaseMessage::PoolGrant(grant) => self.pools.handle_grant(cx, pool, &grant),
             LeaseMessage::PoolRecall(recall) => self.pools.handle_recall(cx, from, pool, recall),
             LeaseMessage::Grant(grant) => {
@@ -217,15 +217,15 @@ impl Leases {
 
     /// Returns and clears the flag that the bucket levels just saved must be pushed now.
     pub(super) fn take_urgent_levels(&mut self) -> bool {
-        std::mem::take(&mut self.pools.has_urgent_level)
+        std::mem::take(&mut self.pools.must_push_levels)
     }
 
     /// Retransmits requests, recalls and probes.
     pub(super) fn handle_timeout(&mut self, known: KnownState<'_>, now: Now) {
-        let is_behind = self.stall.is_behind(now.monotonic);
+        let is_behind = self.stall_detector.has_socket_backlog(now.monotonic);
         if let Some(suspect) = self.peers.handle_timeout(is_behind, known.origins, now.monotonic) {
             self.record_takeover(known.origins, suspect, now);
-            self.needs_review = true;
+            self.needs_arbiter_review = true;
         }
         let cx = &mut self.peers.context(known.counters, now);
         self.windows.handle_timeout(cx);
@@ -236,9 +236,9 @@ impl Leases {
     pub(super) fn handle_tick(&mut self, known: KnownState<'_>, now: Now) {
         self.peers.handle_tick(now.monotonic);
         let nodes = self.peers.nodes();
-        if self.peers.size_range != (nodes.max(2), nodes)
-            && !self.needs_review
-            && now.monotonic >= self.pools.implicit_from
+        if self.peers.cluster_size_range != (nodes.max(2), nodes)
+            && !self.needs_arbiter_review
+            && now.monotonic >= self.pools.implicit_leases_resume_at
         {
             self.set_cluster_sizes(known, (nodes, nodes));
         }
@@ -256,15 +256,15 @@ impl Leases {
     pub(super) fn poll_timeout(&self) -> Option<Duration> {
         let allocation = if self.is_allocation_paused {
             // After a stall the detector sets the time.
-            self.stall.is_running().then_some(self.allocates_from)
+            self.stall_detector.is_running().then_some(self.grants_resume_at)
         } else {
             let windows = self.windows.ledgers.poll_timeout();
             windows.into_iter().chain(self.pools.ledgers.poll_timeout()).min()
         };
         let timers = [
             allocation,
-            self.stall.poll_timeout(),
-            (self.needs_review || !self.peers.loopback.is_empty()).then_some(Duration::ZERO),
+            self.stall_detector.poll_timeout(),
+            (self.needs_arbiter_review || !self.peers.loopback_messages.is_empty()).then_some(Duration::ZERO),
             self.windows.holdings.poll_timeout(),
             self.peers.poll_timeout(),
             self.pools.holdings.poll_timeout(),
@@ -274,7 +274,7 @@ impl Leases {
 
     /// Reevaluates all leases after the members, their conditions or the arbiters may have changed.
     fn review_all(&mut self, counters: &Counters, now: Now) {
-        self.needs_review = false;
+        self.needs_arbiter_review = false;
         let arbiters_changed = self.update_arbiters(now);
         let cx = &mut self.peers.context(counters, now);
         self.windows.review_all(cx);
@@ -283,27 +283,27 @@ impl Leases {
 
     /// Completes the work that the last events have caused, and queues the resulting frames.
     pub(super) fn flush(&mut self, known: KnownState<'_>, outbox: &mut Outbox, now: Now) {
-        if self.stall.is_draining(now.monotonic) {
+        if self.stall_detector.is_draining(now.monotonic) {
             // The first frame after a stall must state the resulting condition.
             return;
         }
-        if self.needs_review {
+        if self.needs_arbiter_review {
             self.review_all(known.counters, now);
         }
         let cx = &mut self.peers.context(known.counters, now);
         self.pools.apply_bucket_changes(cx);
-        for _ in 0..LOCAL_ROUNDS_MAX {
-            for (key, message) in std::mem::take(&mut self.peers.loopback) {
+        for _ in 0..LOOPBACK_ROUNDS_MAX {
+            for (key, message) in std::mem::take(&mut self.peers.loopback_messages) {
                 self.handle_message(known, LOCAL, key, message, now);
             }
-            self.is_allocation_paused = now.monotonic < self.allocates_from || !self.stall.is_running();
+            self.is_allocation_paused = now.monotonic < self.grants_resume_at || !self.stall_detector.is_running();
             if self.is_allocation_paused {
                 break;
             }
-            self.windows.allocate_changed(&mut self.peers, known, now);
+            self.windows.allocate_changed_ledgers(&mut self.peers, known, now);
             let cx = &mut self.peers.context(known.counters, now);
-            self.pools.allocate_changed(cx);
-            if self.peers.loopback.is_empty() {
+            self.pools.allocate_changed_ledgers(cx);
+            if self.peers.loopback_messages.is_empty() {
                 break;
             }
         }

@@ -51,7 +51,7 @@ impl WindowRange {
     }
 
     /// Returns the smallest range that contains both ranges.
-    fn hull(self, other: Self) -> Self {
+    fn span_with(self, other: Self) -> Self {
         Self {
             from: self.from.min(other.from),
             until: self.until.max(other.until),
@@ -90,7 +90,7 @@ impl ModeVersion {
         let bounded = if mode == SyncMode::Bounded {
             self.bounded
         } else {
-            self.bounded_until(from)
+            self.bounded_windows_until(from)
         };
         Self {
             version: (self.version + 1).min(Self::VERSION_MAX),
@@ -118,7 +118,7 @@ impl ModeVersion {
             vouched,
         } = previous;
         let mut steps = Vec::new();
-        if let Some(missed) = self.bounded_unknown_to(previous) {
+        if let Some(missed) = self.bounded_windows_missed_by(previous) {
             steps.push((SyncMode::Bounded, missed.from));
             if !previous.is_bounded() {
                 let after = if self.is_bounded() {
@@ -145,20 +145,20 @@ impl ModeVersion {
     }
 
     /// Returns the windows in bounded mode, assuming that this mode lasts until `until`.
-    fn bounded_until(self, until: UnixMillis) -> Option<WindowRange> {
+    fn bounded_windows_until(self, until: UnixMillis) -> Option<WindowRange> {
         let current = WindowRange::new(self.from, until).filter(|_| self.is_bounded());
         match (self.bounded, current) {
-            (Some(earlier), Some(current)) => Some(earlier.hull(current)),
+            (Some(earlier), Some(current)) => Some(earlier.span_with(current)),
             (earlier, current) => earlier.or(current),
         }
     }
 
     /// Returns the earlier bounded windows if a node in the mode `previous` does not treat all of them as bounded.
-    fn bounded_unknown_to(self, previous: Self) -> Option<WindowRange> {
+    fn bounded_windows_missed_by(self, previous: Self) -> Option<WindowRange> {
         let announced = self.bounded?;
-        match previous.bounded_until(announced.until) {
+        match previous.bounded_windows_until(announced.until) {
             Some(known) if known.covers(announced) => None,
-            Some(known) => Some(known.hull(announced)),
+            Some(known) => Some(known.span_with(announced)),
             None => Some(announced),
         }
     }
@@ -215,7 +215,7 @@ impl ModeAnnouncement {
         let from_now = mode.from.max(now);
         let vouched = match (self.set.is_bounded(), mode.is_bounded()) {
             (true, true) => self.vouched.min(from_now),
-            (false, false) if mode.bounded_unknown_to(self.set).is_none() => self.vouched,
+            (false, false) if mode.bounded_windows_missed_by(self.set).is_none() => self.vouched,
             _ => from_now,
         };
         Self { set: mode, vouched }

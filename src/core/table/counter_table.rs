@@ -25,10 +25,10 @@ pub struct CounterTable {
     pub(super) tokens: TokenState,
     pub(super) companions: CompanionsInUse,
     /// The last recorded wall-clock time in Unix milliseconds. It dates rule changes, which carry no time.
-    time: AtomicU64,
+    last_time_ms: AtomicU64,
     /// Whether rows in local mode are replicated too, for auditing.
-    audits_local: AtomicBool,
-    overflowed: AtomicU64,
+    audits_local_mode: AtomicBool,
+    overflow_count: AtomicU64,
     /// The number of token bucket levels that were not stored because the table was full.
     pub(super) levels_rejected: AtomicU64,
 }
@@ -49,9 +49,9 @@ impl CounterTable {
             policies: Policies::default(),
             tokens: TokenState::default(),
             companions: CompanionsInUse::default(),
-            time: AtomicU64::new(0),
-            audits_local: AtomicBool::new(false),
-            overflowed: AtomicU64::new(0),
+            last_time_ms: AtomicU64::new(0),
+            audits_local_mode: AtomicBool::new(false),
+            overflow_count: AtomicU64::new(0),
             levels_rejected: AtomicU64::new(0),
         }
     }
@@ -126,7 +126,7 @@ impl CounterTable {
 
     /// Records that a request under a bounded rule could not be counted because the table was full.
     pub(crate) fn record_overflow(&self) {
-        self.overflowed.fetch_add(1, Relaxed);
+        self.overflow_count.fetch_add(1, Relaxed);
     }
 
     /// Returns the group of `rule` and `window`, if it exists.
@@ -153,7 +153,7 @@ impl CounterTable {
             Some(CompanionKind::Ban) => self.ban_classes().record(window),
             Some(CompanionKind::BucketLevel) => self.level_classes().record(window),
             Some(CompanionKind::HoldGeneration) => {
-                self.companions.generations_until.fetch_max(window.end.0, Relaxed);
+                self.companions.hold_generations_until.fetch_max(window.end.0, Relaxed);
             }
             _ => {}
         }
@@ -161,17 +161,17 @@ impl CounterTable {
         let group = if claim == GroupSource::Peer {
             groups.find_or_insert(rule, window, claim, now)
         } else {
-            self.sweep_ended(now.minus(SWEEP_GRACE), SWEEP_SLOTS);
+            self.sweep_ended_rows(now.minus(SWEEP_GRACE), SWEEP_SLOTS);
             groups.find_or_insert(rule, window, claim, now).or_else(|| {
                 // Current windows take priority over ended ones that are retained in case the clock is set back.
-                self.rows.retain_ended(None);
-                self.sweep_ended(now, u32::MAX);
+                self.rows.retain_ended_windows(None);
+                self.sweep_ended_rows(now, u32::MAX);
                 groups.purge_all(now);
                 groups.find_or_insert(rule, window, claim, now)
             })
         };
         if group.is_none() {
-            self.losses().add(CapacityLoss::WindowRejected, 1);
+            self.capacity_losses().add(CapacityLoss::WindowRejected, 1);
         }
         group
     }
@@ -203,17 +203,17 @@ impl CounterTable {
 
     /// Makes a new row live, with its initial tokens.
     fn activate(&self, pending: PendingRow<'_>) -> RowRef {
-        let round = self.tokens.round();
+        let round = self.tokens.share_version();
         let (group, key) = (pending.group, pending.key);
         let share = self.initial_share(group, key);
         let row = pending.activate(share.map(|share| share.hits));
         let Some(share) = share else { return row };
         if !share.is_decided {
-            self.tokens.record_undecided(row, group.window.start);
+            self.tokens.record_undecided_row(row, group.window.start);
         }
         // `CounterTable::apply_shares` increments the round and then reads the rows; this function has created and listed the
         // row and now reads the round. At least one of the two sees the other's write.
-        if self.tokens.round() != round {
+        if self.tokens.share_version() != round {
             let again = self.initial_share(group, key).map_or(0, |share| share.hits);
             self.raise_and_wake(row, share.hits, again);
         }
@@ -238,14 +238,14 @@ impl CounterTable {
     pub(crate) fn set_schedules(&self, next: HashMap<RuleId, Schedule>) {
         let has_refunds = next
             .values()
-            .any(|schedule| matches!(schedule.role, RowRole::Refundable | RowRole::Settled));
+            .any(|schedule| matches!(schedule.role, RowRole::Refundable | RowRole::SettledCosts));
         self.companions.has_refunds.store(has_refunds, Relaxed);
         let has_reports = next.values().any(|schedule| schedule.report_period.is_some());
         self.policies.replace(next, self.last_time());
         if has_reports {
             // A report that is enabled during a window covers that window.
             self.rows.groups().for_each(|group| {
-                if group.rule == RuleId::RESETS || self.is_reported(group.rule) {
+                if group.rule == RuleId::RESETS || self.is_usage_reported(group.rule) {
                     group.extend_expiry(self.expiry(group.rule, group.window));
                 }
             });
@@ -259,12 +259,12 @@ impl CounterTable {
 
     /// Records the current time. Schedule changes are dated with it, so a caller that audits windows must call this regularly.
     pub(crate) fn record_time(&self, now: UnixMillis) {
-        self.time.store(now.0, Relaxed);
+        self.last_time_ms.store(now.0, Relaxed);
     }
 
     /// Returns the time of the last [`CounterTable::record_time`].
     pub(crate) fn last_time(&self) -> UnixMillis {
-        UnixMillis(self.time.load(Relaxed))
+        UnixMillis(self.last_time_ms.load(Relaxed))
     }
 
     /// Returns when the rows of `window` expire: at its end or, for sliding windows, at the end of the next one.
@@ -279,13 +279,13 @@ impl CounterTable {
     }
 
     /// Enables replication of rows in local mode, so that the cluster-wide total is known. Decisions do not use it.
-    pub(crate) fn audit_local(&self) {
-        self.audits_local.store(true, Relaxed);
+    pub(crate) fn enable_local_audit(&self) {
+        self.audits_local_mode.store(true, Relaxed);
     }
 
     #[inline]
-    pub(crate) fn audits_local(&self) -> bool {
-        self.audits_local.load(Relaxed)
+    pub(crate) fn audits_local_mode(&self) -> bool {
+        self.audits_local_mode.load(Relaxed)
     }
 
     /// Returns the maximum number of rows.
@@ -295,7 +295,7 @@ impl CounterTable {
 
     /// Returns the number of live rows.
     pub(crate) fn live_rows(&self) -> u32 {
-        self.rows.live()
+        self.rows.live_count()
     }
 
     /// Returns the number of token bucket levels that were evicted or rejected.
@@ -304,8 +304,8 @@ impl CounterTable {
     }
 
     /// Returns the counts of events in which a capacity limit reduced accuracy.
-    pub(crate) fn losses(&self) -> &CapacityLosses {
-        self.rows.losses()
+    pub(crate) fn capacity_losses(&self) -> &CapacityLosses {
+        self.rows.capacity_losses()
     }
 
     /// Returns the table's totals for metrics.
@@ -313,9 +313,9 @@ impl CounterTable {
         CounterStats {
             live: self.live_rows(),
             groups: self.rows.groups().len(),
-            evicted: self.rows.evicted(),
-            refused: self.losses().total(CapacityLoss::CounterRejected),
-            overflowed: self.overflowed.load(Relaxed),
+            evicted: self.rows.evicted_count(),
+            refused: self.capacity_losses().total(CapacityLoss::CounterRejected),
+            overflowed: self.overflow_count.load(Relaxed),
         }
     }
 }

@@ -18,7 +18,7 @@ type Schedules = HashMap<RuleId, Schedule>;
 type History = HashMap<RuleId, SmallVec<[(UnixMillis, Schedule); 1]>>;
 
 /// The most changes retained per (rule, period). Only frequent limit changes under month-long windows reach this.
-const CHANGES_MAX: usize = 16;
+const SCHEDULE_HISTORY_MAX: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Policies {
@@ -35,7 +35,7 @@ impl Policies {
         for (rule, schedule) in previous.iter() {
             if next.get(rule).is_some_and(|next| next != schedule) {
                 let changes = history.entry(*rule).or_default();
-                if changes.len() == CHANGES_MAX {
+                if changes.len() == SCHEDULE_HISTORY_MAX {
                     changes.remove(0);
                 }
                 changes.push((now, schedule.clone()));
@@ -80,7 +80,7 @@ impl Policies {
 
     /// Returns when the rows of `window` expire: at its end or, for sliding or reported windows, at the end of the next one.
     pub(super) fn expiry(&self, rule: RuleId, window: Window) -> UnixMillis {
-        if rule.companion_kind() == Some(CompanionKind::Metered) {
+        if rule.companion_kind() == Some(CompanionKind::ServedHits) {
             // Its rule may be gone. The next month or day is at most an eighth longer.
             return window.end.plus(window.end.since(window.start) * 9 / 8);
         }

@@ -11,7 +11,7 @@ use weir_rules::{CompanionKind, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, W
 
 use super::counter_table::CounterTable;
 use super::storage::register_format::{
-    EPOCH_BITS, LengthClass, TIME_BITS, TIME_MAX, VERSION_MAX, level_full_at,
+    EPOCH_BITS, WindowLengthClass, TIME_BITS, TIME_MAX, VERSION_MAX, level_full_at,
 };
 
 /// The bans of one rule in one window take at most the table's capacity divided by this.
@@ -50,7 +50,7 @@ impl Registers<'_> {
 
     /// Bans the key for `duration`. Returns false if there are too many bans.
     pub(crate) fn ban(self, duration: Duration, now: UnixMillis) -> bool {
-        let [window, _] = LengthClass::covering(duration).windows(now);
+        let [window, _] = WindowLengthClass::covering(duration).windows(now);
         let row = self.row(CompanionKind::Ban, window);
         let is_full = self.counters.group_len(&row) >= self.counters.capacity() / BAN_ROWS_DIVISOR;
         if is_full && self.counters.find(&row).is_none() {
@@ -83,7 +83,7 @@ impl Registers<'_> {
         })
     }
 
-    fn level_in(self, class: LengthClass, now: UnixMillis) -> BucketLevel {
+    fn level_in(self, class: WindowLengthClass, now: UnixMillis) -> BucketLevel {
         let windows = class.windows(now).into_iter().rev();
         windows.fold(BucketLevel::default(), |earlier, window| {
             let value = self.read(CompanionKind::BucketLevel, window);
@@ -111,14 +111,14 @@ impl Registers<'_> {
     /// Records that a bucket which fills in `fill_time` is not full before `full_at`.
     pub(crate) fn lower_level(self, full_at: UnixMillis, fill_time: Duration, now: UnixMillis) {
         // Version 0.4.0 reads only the class of the fill time. A debt can outlast its window.
-        let class = LengthClass::covering(fill_time);
+        let class = WindowLengthClass::covering(fill_time);
         self.write_level(class, full_at, false, now);
         if full_at > class.windows(now)[0].end {
-            self.write_level(LengthClass::covering(full_at.since(now)), full_at, false, now);
+            self.write_level(WindowLengthClass::covering(full_at.since(now)), full_at, false, now);
         }
     }
 
-    fn write_level(self, class: LengthClass, full_at: UnixMillis, begins_epoch: bool, now: UnixMillis) {
+    fn write_level(self, class: WindowLengthClass, full_at: UnixMillis, begins_epoch: bool, now: UnixMillis) {
         let [window, _] = class.windows(now);
         let offset = full_at.0.saturating_sub(window.start.0);
         let time = (u128::from(offset) << TIME_BITS) / u128::from(window.end.0 - window.start.0);
@@ -147,6 +147,6 @@ impl Registers<'_> {
     }
 
     fn read(self, kind: CompanionKind, window: Window) -> u64 {
-        self.counters.register(&self.row(kind, window), self.mode)
+        self.counters.read_register(&self.row(kind, window), self.mode)
     }
 }

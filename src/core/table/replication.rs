@@ -12,11 +12,11 @@ use crate::lease::window::size::Lease;
 
 impl CounterTable {
     /// Takes the next row whose local count has changed since it was last taken. Each changed row is returned once.
-    pub(crate) fn take_changed(&self) -> Option<RowRef> {
-        self.rows.take_changed()
+    pub(crate) fn take_changed_row(&self) -> Option<RowRef> {
+        self.rows.take_changed_row()
     }
 
-    /// Queues every live row with unpublished hits for [`CounterTable::take_changed`] again, after a mode change.
+    /// Queues every live row with unpublished hits for [`CounterTable::take_changed_row`] again, after a mode change.
     pub(crate) fn mark_all_changed(&self) {
         self.rows.mark_all_changed();
     }
@@ -34,12 +34,12 @@ impl CounterTable {
             own: counts.own,
             peers: u64::try_from(counts.peers).unwrap_or(0),
             outstanding: u64::try_from(-counts.peers).unwrap_or(0),
-            published: counts.published,
-            limit: policy.map(|policy| self.stated_limit(&key).unwrap_or(policy.limit)),
+            published: counts.published_hits,
+            limit: policy.map(|policy| self.per_request_limit(&key).unwrap_or(policy.limit)),
             mode: policy.map(|policy| policy.mode),
             replicated: policy.is_none_or(|policy| policy.mode != SyncMode::Local)
-                || self.audits_local()
-                || self.is_reported(group.rule),
+                || self.audits_local_mode()
+                || self.is_usage_reported(group.rule),
             bounded,
             allowance: if bounded { counts.allowance } else { 0 },
         })
@@ -97,30 +97,30 @@ impl CounterTable {
     }
 
     /// Stores the sum of the peers' counts, which decisions add to the local count. Never lowers it.
-    pub(crate) fn store_peers(&self, row: RowRef, sum: u64) {
+    pub(crate) fn store_peer_hits(&self, row: RowRef, sum: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
-            slot.raise_peers(row.epoch, sum);
+            slot.raise_peer_hits(row.epoch, sum);
         }
     }
 
     /// Adds `hits` to the sum of the peers' rows, on top of the count that `row` inherited.
-    pub(crate) fn add_peers(&self, row: RowRef, hits: u64) {
+    pub(crate) fn add_peer_hits(&self, row: RowRef, hits: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
-            slot.add_peers(row.epoch, hits);
+            slot.add_peer_hits(row.epoch, hits);
         }
     }
 
     /// Records that `own` local hits have been sent to peers. Never lowers the value.
-    pub(crate) fn store_published(&self, row: RowRef, own: u64) {
+    pub(crate) fn store_published_hits(&self, row: RowRef, own: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
-            slot.raise_published(row.epoch, own);
+            slot.raise_published_hits(row.epoch, own);
         }
     }
 
     /// Raises the local count of `row` to at least `own`, for hits that a previous incarnation counted but did not send.
-    pub(crate) fn restore_own(&self, row: RowRef, own: u64) {
+    pub(crate) fn restore_local_count(&self, row: RowRef, own: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
-            slot.raise_own(row.epoch, own);
+            slot.raise_local_count(row.epoch, own);
             self.mark_changed(row.slot);
         }
     }
@@ -146,24 +146,24 @@ impl CounterTable {
 
     /// Removes a row whose window and grace period have ended, unless a decision holds a reservation in it. In bounded mode, no
     /// row of a window that ended by then receives tokens afterward.
-    pub(crate) fn forget(&self, row: RowRef) {
+    pub(crate) fn remove_row(&self, row: RowRef) {
         self.rows.forget(row);
     }
 
     /// Retains the rows of windows that ended within `ends`, replacing any earlier range. The wall clock jumped over those
     /// windows, and may be set back.
-    pub(crate) fn retain_ended(&self, ends: Option<Window>) {
-        self.rows.retain_ended(ends);
+    pub(crate) fn retain_ended_windows(&self, ends: Option<Window>) {
+        self.rows.retain_ended_windows(ends);
     }
 
-    /// Returns whether [`CounterTable::retain_ended`] retains the rows of a window that ended at `end`.
-    pub(crate) fn retains_ended(&self, end: UnixMillis) -> bool {
-        self.rows.retains_ended(end)
+    /// Returns whether [`CounterTable::retain_ended_windows`] retains the rows of a window that ended at `end`.
+    pub(crate) fn is_window_retained(&self, end: UnixMillis) -> bool {
+        self.rows.is_window_retained(end)
     }
 
     /// Removes a row of a future window, which was counted while the wall clock was ahead. A row that may have tokens stays,
     /// because its window would otherwise start without any. Returns whether it was removed.
-    pub(crate) fn forget_future(&self, row: RowRef) -> bool {
+    pub(crate) fn remove_future_row(&self, row: RowRef) -> bool {
         let is_removable = self.rows.group_of(row).is_some_and(|group| !group.is_bounded());
         if is_removable {
             self.rows.forget(row);
@@ -173,8 +173,8 @@ impl CounterTable {
 
     /// Scans the next `slots_max` slots, and removes the rows whose windows ended by `ended_before`. Returns their number. Each
     /// call continues where the previous one stopped.
-    pub(crate) fn sweep_ended(&self, ended_before: UnixMillis, slots_max: u32) -> u32 {
-        self.rows.sweep_ended(ended_before, slots_max)
+    pub(crate) fn sweep_ended_rows(&self, ended_before: UnixMillis, slots_max: u32) -> u32 {
+        self.rows.sweep_ended_rows(ended_before, slots_max)
     }
 
     /// Calls `visit` for every live row, in no particular order. Rows created concurrently may be missed.

@@ -23,9 +23,9 @@ pub struct Policy {
 pub(crate) struct Schedule {
     newest: Policy,
     /// The time after which new windows have the `newest` policy.
-    from: UnixMillis,
-    /// The policies of windows that start at or before `from`: oldest first, at most [`EARLIER_MAX`].
-    earlier: SmallVec<[EarlierPolicy; 1]>,
+    newest_from: UnixMillis,
+    /// The policies of windows that start at or before `from`: oldest first, at most [`EARLIER_POLICIES_MAX`].
+    earlier_policies: SmallVec<[EarlierPolicy; 1]>,
     /// The period, if windows slide, so that each also counts toward the next.
     pub(crate) sliding_period: Option<Period>,
     /// The period, if usage is reported: every count is replicated, and each window is kept until the next one ends.
@@ -39,11 +39,11 @@ pub(crate) struct Schedule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RowRole {
     /// Admitted hits.
-    Plain,
+    AdmittedHits,
     /// Hits of which some may have been refunded, or counted beyond the limit.
     Refundable,
     /// The costs that responses have reported. Requests are admitted by the row of their holds.
-    Settled,
+    SettledCosts,
     /// The holds of the rows of this ID. They are refundable.
     Holds(RuleId),
     /// Other companions of the rows of this ID.
@@ -59,7 +59,7 @@ struct EarlierPolicy {
 
 /// The most earlier policies retained. They expire with their windows, so only frequent mode changes under year-long windows
 /// reach this.
-const EARLIER_MAX: usize = 16;
+const EARLIER_POLICIES_MAX: usize = 16;
 /// The largest assumed clock skew. Policies are retained for windows that ended up to this long before a change.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
 
@@ -85,12 +85,12 @@ impl From<Policy> for Schedule {
     fn from(policy: Policy) -> Self {
         Self {
             newest: policy,
-            from: UnixMillis(0),
-            earlier: SmallVec::new(),
+            newest_from: UnixMillis(0),
+            earlier_policies: SmallVec::new(),
             sliding_period: None,
             report_period: None,
             has_key_limits: false,
-            role: RowRole::Plain,
+            role: RowRole::AdmittedHits,
         }
     }
 }
@@ -118,16 +118,16 @@ impl Schedule {
     /// Returns the policy of the window that starts at `start`.
     #[inline]
     pub(crate) fn at(&self, start: UnixMillis) -> Policy {
-        if start > self.from {
+        if start > self.newest_from {
             self.newest
         } else {
-            self.earlier_at(start)
+            self.earlier_policy_at(start)
         }
     }
 
     #[cold]
-    fn earlier_at(&self, start: UnixMillis) -> Policy {
-        let earlier = self.earlier.iter().find(|earlier| start <= earlier.until);
+    fn earlier_policy_at(&self, start: UnixMillis) -> Policy {
+        let earlier = self.earlier_policies.iter().find(|earlier| start <= earlier.until);
         earlier.map_or(self.newest, |earlier| earlier.policy)
     }
 
@@ -138,22 +138,22 @@ impl Schedule {
             return self.change_at_once(policy);
         }
         let mut next = self.clone();
-        next.earlier.retain(|earlier| earlier.until < from);
+        next.earlier_policies.retain(|earlier| earlier.until < from);
         let previous = self.at(from);
         if previous != policy {
-            next.earlier.push(EarlierPolicy {
+            next.earlier_policies.push(EarlierPolicy {
                 policy: previous,
                 until: from,
             });
         }
         let oldest = period.window_at(from.minus(CLOCK_SKEW_MAX)).start;
-        next.earlier.retain(|earlier| earlier.until >= oldest);
-        if next.earlier.len() > EARLIER_MAX {
-            let first = next.earlier.remove(0);
-            next.earlier[0].policy = stricter(first.policy, next.earlier[0].policy);
+        next.earlier_policies.retain(|earlier| earlier.until >= oldest);
+        if next.earlier_policies.len() > EARLIER_POLICIES_MAX {
+            let first = next.earlier_policies.remove(0);
+            next.earlier_policies[0].policy = stricter(first.policy, next.earlier_policies[0].policy);
         }
         next.newest = policy;
-        next.from = next.earlier.last().map_or(UnixMillis(0), |last| last.until);
+        next.newest_from = next.earlier_policies.last().map_or(UnixMillis(0), |last| last.until);
         next
     }
 
@@ -172,7 +172,7 @@ impl Schedule {
         let mut next = self.clone();
         next.newest = policy;
         let is_unbounded = |earlier: &&mut EarlierPolicy| !earlier.policy.is_bounded();
-        for earlier in next.earlier.iter_mut().filter(is_unbounded) {
+        for earlier in next.earlier_policies.iter_mut().filter(is_unbounded) {
             earlier.policy = policy;
         }
         next
@@ -181,7 +181,7 @@ impl Schedule {
     /// Returns whether any window that is current at `now`, or in the future, is in bounded mode.
     pub(crate) fn is_bounded(&self, now: UnixMillis, period: Period) -> bool {
         let mut after = None;
-        let any_earlier = self.earlier.iter().any(|earlier| {
+        let any_earlier = self.earlier_policies.iter().any(|earlier| {
             let last = period.window_at(earlier.until);
             let has_window = after.is_none_or(|after| last.start > after);
             after = Some(earlier.until);
@@ -283,11 +283,11 @@ mod tests {
                 schedule = schedule.change(policy(limit, mode), UnixMillis(now), Period::Day);
                 for (start, before) in starts.into_iter().zip(before) {
                     let after = schedule.at(UnixMillis(start));
-                    prop_assert!(before.is_bounded() || !after.is_bounded() || schedule.earlier.len() == EARLIER_MAX);
+                    prop_assert!(before.is_bounded() || !after.is_bounded() || schedule.earlier_policies.len() == EARLIER_POLICIES_MAX);
                     prop_assert!(!before.is_bounded() || after.is_bounded() && after.limit <= before.limit);
                 }
             }
-            prop_assert!(schedule.earlier.len() <= EARLIER_MAX);
+            prop_assert!(schedule.earlier_policies.len() <= EARLIER_POLICIES_MAX);
         }
     }
 }

@@ -40,26 +40,26 @@ pub(crate) fn carryover(
 ) -> u64 {
     let length = length(window);
     let left = window.end.0.saturating_sub(now.0).min(length);
-    let weighted = scale_up(previous.hits, left, length);
+    let weighted = mul_div_ceil(previous.hits, left, length);
     // The most hits within the last period that a client at the permitted rate can have made.
     let overlap = (previous.last_hit_ms.min(length) + left).saturating_sub(length);
-    let at_rate = scale_up(request.limit, overlap, length);
+    let at_rate = mul_div_ceil(request.limit, overlap, length);
     at_rate.clamp(
-        weighted.saturating_sub(discount(previous, request, length)),
+        weighted.saturating_sub(carryover_discount(previous, request, length)),
         weighted,
     )
 }
 
 /// Returns the most that the weighted count may be lowered: nothing if the `previous` hits came faster than the rate.
-fn discount(previous: WindowUsage, request: SlidingRequest, length: u64) -> u64 {
+fn carryover_discount(previous: WindowUsage, request: SlidingRequest, length: u64) -> u64 {
     // The time of the last hit is stored rounded down.
     let last_hit = previous.last_hit_ms + length / LAST_HIT_MAX;
-    let is_at_rate = previous.hits <= scale_up(request.limit, last_hit, length).saturating_add(request.cost);
+    let is_at_rate = previous.hits <= mul_div_ceil(request.limit, last_hit, length).saturating_add(request.cost);
     if is_at_rate { request.cost } else { 0 }
 }
 
 /// ⌈hits · part / whole⌉
-fn scale_up(hits: u64, part: u64, whole: u64) -> u64 {
+fn mul_div_ceil(hits: u64, part: u64, whole: u64) -> u64 {
     match hits.checked_mul(part) {
         Some(product) => product.div_ceil(whole),
         None => {
@@ -81,13 +81,13 @@ pub(crate) struct UsagePair {
 pub(crate) fn fits_at(limit: u64, hits: u64, usage: UsagePair, window: Window, next: Window) -> UnixMillis {
     let request = SlidingRequest { limit, cost: hits };
     match limit.checked_sub(usage.current.hits.saturating_add(hits)) {
-        Some(room) => decayed_at(usage.previous, request, room, window),
-        None => decayed_at(usage.current, request, limit.saturating_sub(hits), next),
+        Some(room) => carryover_fits_at(usage.previous, request, room, window),
+        None => carryover_fits_at(usage.current, request, limit.saturating_sub(hits), next),
     }
 }
 
 /// Returns the earliest time in `window` at which [`carryover`] is at most `room`.
-fn decayed_at(previous: WindowUsage, request: SlidingRequest, room: u64, window: Window) -> UnixMillis {
+fn carryover_fits_at(previous: WindowUsage, request: SlidingRequest, room: u64, window: Window) -> UnixMillis {
     let length = length(window);
     let span = |hits: u64, of: u64| {
         let span = u128::from(hits) * u128::from(length) / u128::from(of.max(1));
@@ -106,7 +106,7 @@ fn decayed_at(previous: WindowUsage, request: SlidingRequest, room: u64, window:
         .saturating_sub(span(room, request.limit));
     UnixMillis(
         window.start.0
-            + time_to_decay(room).min(time_to_decay(room + discount(previous, request, length)).max(at_rate)),
+            + time_to_decay(room).min(time_to_decay(room + carryover_discount(previous, request, length)).max(at_rate)),
     )
 }
 
@@ -163,8 +163,8 @@ impl CounterTable {
         let Some(window) = self.policies.window_before(key.rule, key.window) else {
             return 0;
         };
-        let stated = self.stated_limit(key);
-        let key = &self.parent(key).unwrap_or(*key);
+        let stated = self.per_request_limit(key);
+        let key = &self.parent_row(key).unwrap_or(*key);
         let policy = self.policies.get(key.rule, window);
         let mode = policy.map_or(SyncMode::default(), |policy| policy.mode);
         let group = self.find_group(key.rule, window);
@@ -197,12 +197,12 @@ mod tests {
 
     use super::*;
 
-    const LENGTH: u64 = 1_000;
+    const WINDOW_MS: u64 = 1_000;
 
     fn window(number: u64) -> Window {
         Window {
-            start: UnixMillis(number * LENGTH),
-            end: UnixMillis((number + 1) * LENGTH),
+            start: UnixMillis(number * WINDOW_MS),
+            end: UnixMillis((number + 1) * WINDOW_MS),
         }
     }
 
@@ -215,7 +215,7 @@ mod tests {
 
     /// Admits `hits` if they fit, as a limiter does.
     fn admit(counts: &mut [WindowUsage], limit: u64, hits: u64, now: u64) -> bool {
-        let at = (now / LENGTH) as usize;
+        let at = (now / WINDOW_MS) as usize;
         let previous = if at == 0 {
             WindowUsage::default()
         } else {
@@ -224,12 +224,12 @@ mod tests {
         let carryover = carryover(
             previous,
             SlidingRequest { limit, cost: hits },
-            window(now / LENGTH),
+            window(now / WINDOW_MS),
             UnixMillis(now),
         );
         let fits = counts[at].hits + carryover + hits <= limit;
         if fits {
-            counts[at] = usage(counts[at].hits + hits, now % LENGTH);
+            counts[at] = usage(counts[at].hits + hits, now % WINDOW_MS);
         }
         fits
     }
@@ -238,7 +238,7 @@ mod tests {
     fn the_window_before_counts_by_its_part_within_a_period() {
         let at = |now| {
             carryover(
-                usage(10, LENGTH),
+                usage(10, WINDOW_MS),
                 SlidingRequest { limit: 10, cost: 1 },
                 window(1),
                 UnixMillis(now),
@@ -269,8 +269,8 @@ mod tests {
     fn a_limit_of_one_admits_the_next_hit_exactly_one_period_later() {
         for last_hit in [0, 1, 400, 999] {
             let mut counts = [usage(1, last_hit), WindowUsage::default()];
-            assert!(!admit(&mut counts, 1, 1, last_hit + LENGTH - 1));
-            assert!(admit(&mut counts, 1, 1, last_hit + LENGTH));
+            assert!(!admit(&mut counts, 1, 1, last_hit + WINDOW_MS - 1));
+            assert!(admit(&mut counts, 1, 1, last_hit + WINDOW_MS));
         }
     }
 
@@ -287,7 +287,7 @@ mod tests {
             for (pause, hits) in requests {
                 // Bursts are what the bound is about.
                 now += if pause < 300 { 0 } else { pause };
-                if now >= 399 * LENGTH {
+                if now >= 399 * WINDOW_MS {
                     break;
                 }
                 if admit(&mut counts, limit, hits, now) {
@@ -296,9 +296,9 @@ mod tests {
             }
             for (at, (start, _)) in admitted.iter().enumerate() {
                 let mut sum = 0;
-                for (end, hits) in admitted[at..].iter().take_while(|(end, _)| end - start <= LENGTH) {
+                for (end, hits) in admitted[at..].iter().take_while(|(end, _)| end - start <= WINDOW_MS) {
                     sum += hits;
-                    prop_assert!(sum * LENGTH <= limit * (LENGTH + end - start), "{sum} of {limit} in {}", end - start);
+                    prop_assert!(sum * WINDOW_MS <= limit * (WINDOW_MS + end - start), "{sum} of {limit} in {}", end - start);
                 }
             }
         }
@@ -306,12 +306,12 @@ mod tests {
         #[test]
         fn a_client_that_stays_under_the_rate_is_never_denied(
             (limit, cost) in (1u64..60, prop_oneof![Just(1), 2u64..50]).prop_map(|(requests, cost)| (requests * cost, cost)),
-            pauses in proptest::collection::vec(prop_oneof![Just(0), 0u64..5, 0..LENGTH], 1..190),
+            pauses in proptest::collection::vec(prop_oneof![Just(0), 0u64..5, 0..WINDOW_MS], 1..190),
         ) {
             let mut counts = vec![WindowUsage::default(); 400];
             let mut now = 0;
             for pause in pauses {
-                now += (LENGTH * cost).div_ceil(limit) + pause;
+                now += (WINDOW_MS * cost).div_ceil(limit) + pause;
                 prop_assert!(admit(&mut counts, limit, cost, now), "at {now}");
             }
         }
@@ -321,11 +321,11 @@ mod tests {
         fn a_request_fits_when_it_is_said_to_and_not_before(
             (limit, previous, current, hits) in (1u64..1_000)
                 .prop_flat_map(|limit| (Just(limit), 0..=limit, 0..=limit, 1..=limit)),
-            elapsed in 0..LENGTH,
-            last_hit in 0..LENGTH,
+            elapsed in 0..WINDOW_MS,
+            last_hit in 0..WINDOW_MS,
         ) {
             let (previous, current) = (usage(previous, last_hit), usage(current, last_hit.min(elapsed)));
-            let now = LENGTH + elapsed;
+            let now = WINDOW_MS + elapsed;
             let fits = |at: u64| {
                 let mut counts = [previous, current, WindowUsage::default(), WindowUsage::default()];
                 admit(&mut counts, limit, hits, at)

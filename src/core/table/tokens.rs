@@ -28,7 +28,7 @@ pub struct Shortfall {
 const SHORTFALLS_MAX: usize = 4096;
 /// The most rows listed as created before their share was known. They belong to requests that arrive while the roster is being
 /// decided, which usually takes a millisecond.
-const UNDECIDED_MAX: usize = 4096;
+const UNDECIDED_ROWS_MAX: usize = 4096;
 
 /// The tokens that a new row starts with.
 #[derive(Clone, Copy)]
@@ -50,22 +50,22 @@ impl InitialShare {
 pub(super) struct TokenState {
     shares: ArcSwap<Box<dyn Shares>>,
     /// A counter that is incremented whenever shares may have increased.
-    round: AtomicU64,
+    share_version: AtomicU64,
     shortfalls: ArrayQueue<Shortfall>,
     /// The rows that were created before this replica had a share of their window.
-    undecided: ArrayQueue<RowRef>,
+    undecided_rows: ArrayQueue<RowRef>,
     /// For windows that start after this time, `undecided` lists every row that was created without a share.
-    all_listed_after: AtomicU64,
+    list_complete_after: AtomicU64,
 }
 
 impl Default for TokenState {
     fn default() -> Self {
         Self {
             shares: ArcSwap::from_pointee(Box::new(NoShares)),
-            round: AtomicU64::new(0),
+            share_version: AtomicU64::new(0),
             shortfalls: ArrayQueue::new(SHORTFALLS_MAX),
-            undecided: ArrayQueue::new(UNDECIDED_MAX),
-            all_listed_after: AtomicU64::new(0),
+            undecided_rows: ArrayQueue::new(UNDECIDED_ROWS_MAX),
+            list_complete_after: AtomicU64::new(0),
         }
     }
 }
@@ -81,35 +81,35 @@ impl TokenState {
     }
 
     /// Signals that shares may have increased, so that threads that are creating a row read its share again.
-    fn begin_round(&self) {
-        self.round.fetch_add(1, SeqCst);
+    fn bump_share_version(&self) {
+        self.share_version.fetch_add(1, SeqCst);
     }
 
     /// Returns the number of times that shares may have increased.
-    pub(super) fn round(&self) -> u64 {
-        self.round.load(SeqCst)
+    pub(super) fn share_version(&self) -> u64 {
+        self.share_version.load(SeqCst)
     }
 
     /// Records that `row`, of a window that starts at `start`, was created before its share was known.
-    pub(super) fn record_undecided(&self, row: RowRef, start: UnixMillis) {
-        if self.undecided.push(row).is_err() {
-            self.record_unlisted(start);
+    pub(super) fn record_undecided_row(&self, row: RowRef, start: UnixMillis) {
+        if self.undecided_rows.push(row).is_err() {
+            self.record_unlisted_row(start);
         }
     }
 
     /// Records that a row of a window that starts at `start` lacks its share but is not in the `undecided` list.
-    fn record_unlisted(&self, start: UnixMillis) {
-        self.all_listed_after.fetch_max(start.0, SeqCst);
+    fn record_unlisted_row(&self, start: UnixMillis) {
+        self.list_complete_after.fetch_max(start.0, SeqCst);
     }
 
     /// Drains the rows that are in the `undecided` list now. Rows that are added meanwhile stay in it.
-    fn take_undecided(&self) -> impl Iterator<Item = RowRef> + '_ {
-        (0..self.undecided.len()).map_while(|_| self.undecided.pop())
+    fn take_undecided_rows(&self) -> impl Iterator<Item = RowRef> + '_ {
+        (0..self.undecided_rows.len()).map_while(|_| self.undecided_rows.pop())
     }
 
     /// Returns whether the `undecided` list included every row without a share of windows that start at `start`.
     fn is_list_complete(&self, start: UnixMillis) -> bool {
-        start.0 > self.all_listed_after.load(SeqCst)
+        start.0 > self.list_complete_after.load(SeqCst)
     }
 }
 
@@ -130,21 +130,21 @@ impl CounterTable {
     /// created queries [`Shares`] again.
     pub(crate) fn apply_shares(&self, start: UnixMillis, mut allowance: impl FnMut(RowRef, &RowView) -> u64) {
         // A row that this misses was listed after the round began, so its creator reads the share again.
-        self.tokens.begin_round();
+        self.tokens.bump_share_version();
         let mut raise = |row: RowRef, view: &RowView| {
             if view.bounded && view.key.window.start == start {
                 self.raise_and_wake(row, view.allowance, allowance(row, view));
             }
         };
-        for row in self.tokens.take_undecided() {
+        for row in self.tokens.take_undecided_rows() {
             let Some(view) = self.view(row) else { continue };
             raise(row, &view);
             // An earlier window that is still undecided may stay so until it ends. Its rows leave the list to make room, and a
             // full scan finds them if it is decided.
             if view.key.window.start > start {
-                self.tokens.record_undecided(row, view.key.window.start);
+                self.tokens.record_undecided_row(row, view.key.window.start);
             } else if view.key.window.start < start {
-                self.tokens.record_unlisted(view.key.window.start);
+                self.tokens.record_unlisted_row(view.key.window.start);
             }
         }
         if !self.tokens.is_list_complete(start) {
@@ -154,7 +154,7 @@ impl CounterTable {
 
     /// Raises every bounded row to the value of `allowance`, and wakes its waiting requests.
     pub(crate) fn apply_all_shares(&self, mut allowance: impl FnMut(RowRef, &RowView) -> u64) {
-        self.tokens.begin_round();
+        self.tokens.bump_share_version();
         self.for_each_live(|row, view| {
             if view.bounded {
                 self.raise_and_wake(row, view.allowance, allowance(row, &view));
@@ -188,7 +188,7 @@ impl CounterTable {
     }
 
     /// Consumes `hits` tokens of `row`, even beyond its allowance, for hits that others spent before it had tokens.
-    pub(crate) fn consume(&self, row: RowRef, hits: u64) {
+    pub(crate) fn consume_tokens(&self, row: RowRef, hits: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
             slot.consume(row.epoch, hits);
             self.mark_changed(row.slot);
@@ -196,17 +196,17 @@ impl CounterTable {
     }
 
     /// Sets the peers' hits of a bounded row: their known spending minus the tokens that this replica granted, at least 0.
-    /// Unlike [`CounterTable::store_peers`], this may lower the value, because granted tokens are not spent yet.
-    pub(crate) fn replace_peers(&self, row: RowRef, sum: u64) {
-        self.replace_peers_net(row, sum, 0);
+    /// Unlike [`CounterTable::store_peer_hits`], this may lower the value, because granted tokens are not spent yet.
+    pub(crate) fn set_peer_hits(&self, row: RowRef, sum: u64) {
+        self.set_net_peer_hits(row, sum, 0);
     }
 
     /// Sets the peers' hits of a bounded row to the hits that they have `spent` minus the tokens `given` to them. A negative
     /// result appears as [`RowView::outstanding`], which decisions treat as unspent.
-    pub(crate) fn replace_peers_net(&self, row: RowRef, spent: u64, given: u64) {
+    pub(crate) fn set_net_peer_hits(&self, row: RowRef, spent: u64, given: u64) {
         let most = |hits: u64| i64::try_from(hits).unwrap_or(i64::MAX);
         if let Some(slot) = self.rows.slot_of(row) {
-            slot.replace_peers(row.epoch, most(spent) - most(given));
+            slot.set_peer_hits(row.epoch, most(spent) - most(given));
         }
     }
 

@@ -21,17 +21,17 @@ pub struct LayerBuilder {
     node: Arc<Node>,
     rules: Vec<String>,
     /// Each key function, with its rule name and an optional override of the rule's `missing` setting.
-    keys: Vec<(String, Extractor<Option<String>>, Option<MissingPolicy>)>,
+    key_extractors: Vec<(String, Extractor<Option<String>>, Option<MissingPolicy>)>,
     trusted_proxies: Vec<String>,
     allowlist: Vec<String>,
-    charger: ChargeExtractor,
+    extractor: ChargeExtractor,
 }
 
 impl RateLimiter {
     /// Returns a builder for a tower layer that counts each request under all of `rules` or, if one denies it, under none.
     pub fn layer_builder(&self, rules: impl IntoIterator<Item: AsRef<str>>) -> LayerBuilder {
         let mut names = Vec::new();
-        for name in texts(rules) {
+        for name in to_strings(rules) {
             // A repeated name must not count a request twice.
             if !names.contains(&name) {
                 names.push(name);
@@ -40,10 +40,10 @@ impl RateLimiter {
         LayerBuilder {
             node: Arc::clone(&self.node),
             rules: names,
-            keys: Vec::new(),
+            key_extractors: Vec::new(),
             trusted_proxies: Vec::new(),
             allowlist: Vec::new(),
-            charger: ChargeExtractor::default(),
+            extractor: ChargeExtractor::default(),
         }
     }
 }
@@ -53,32 +53,32 @@ impl LayerBuilder {
     ///
     /// It is required for an allowlist, and for a rule that counts by `ip` or falls back to it when its key is missing.
     pub fn client_ip(mut self, address: impl Fn(&Parts) -> Option<IpAddr> + Send + Sync + 'static) -> Self {
-        self.charger.peer_ip = Some(Box::new(address));
+        self.extractor.peer_ip = Some(Box::new(address));
         self
     }
 
     /// Adds the addresses or CIDR ranges of load balancers, or `private`. For their connections, the client is the rightmost
     /// address in `X-Forwarded-For` that is not trusted, so clients cannot forge it.
     pub fn trusted_proxies(mut self, networks: impl IntoIterator<Item: AsRef<str>>) -> Self {
-        self.trusted_proxies.extend(texts(networks));
+        self.trusted_proxies.extend(to_strings(networks));
         self
     }
 
     /// Reads the `Forwarded` header (RFC 7239) of trusted proxies instead of `X-Forwarded-For`.
     pub fn use_forwarded_header(mut self) -> Self {
-        self.charger.header = ClientIpHeader::Forwarded;
+        self.extractor.client_ip_header = ClientIpHeader::Forwarded;
         self
     }
 
     /// Adds client addresses or CIDR ranges, or `private`, whose requests are neither counted nor denied.
     pub fn allowlist(mut self, networks: impl IntoIterator<Item: AsRef<str>>) -> Self {
-        self.allowlist.extend(texts(networks));
+        self.allowlist.extend(to_strings(networks));
         self
     }
 
     /// Sets the function that selects further requests that are neither counted nor denied, for example by method or path.
     pub fn skip_if(mut self, is_skipped: impl Fn(&Parts) -> bool + Send + Sync + 'static) -> Self {
-        self.charger.is_skipped = Some(Box::new(is_skipped));
+        self.extractor.is_skipped = Some(Box::new(is_skipped));
         self
     }
 
@@ -87,7 +87,7 @@ impl LayerBuilder {
     /// The rule must count by `consumer`, `claim`, `cookie` or `header`. For `None`, its `missing` setting applies, which by default
     /// counts the client address.
     pub fn key(mut self, rule: &str, key: impl Fn(&Parts) -> Option<String> + Send + Sync + 'static) -> Self {
-        self.keys.push((rule.to_owned(), Box::new(key), None));
+        self.key_extractors.push((rule.to_owned(), Box::new(key), None));
         self
     }
 
@@ -97,7 +97,7 @@ impl LayerBuilder {
         rule: &str,
         key: impl Fn(&Parts) -> Option<String> + Send + Sync + 'static,
     ) -> Self {
-        self.keys
+        self.key_extractors
             .push((rule.to_owned(), Box::new(key), Some(MissingPolicy::Deny)));
         self
     }
@@ -106,14 +106,14 @@ impl LayerBuilder {
     ///
     /// A rule without that tier applies its own limits. The first name that no rule has is logged.
     pub fn tier(mut self, tier: impl Fn(&Parts) -> Option<String> + Send + Sync + 'static) -> Self {
-        self.charger.tier = Some(Box::new(tier));
+        self.extractor.tier = Some(Box::new(tier));
         self
     }
 
     /// Sets the function that returns the cost of a request under all rules, instead of their `hits`. The result is clamped to the
     /// range from 1 to 1,000,000,000.
     pub fn cost(mut self, cost: impl Fn(&Parts) -> u32 + Send + Sync + 'static) -> Self {
-        self.charger.cost = Some(Box::new(cost));
+        self.extractor.cost = Some(Box::new(cost));
         self
     }
 
@@ -128,9 +128,9 @@ impl LayerBuilder {
         }
         for name in std::mem::take(&mut self.rules) {
             let rule = self.rule(&name)?;
-            self.charger.rules.push(rule);
+            self.extractor.rules.push(rule);
         }
-        if let Some((rule, ..)) = self.keys.first() {
+        if let Some((rule, ..)) = self.key_extractors.first() {
             let problem = format!("rule `{rule}` is not in this layer, or has two key functions");
             return Err(Error::invalid(
                 "LayerBuilder::key",
@@ -138,7 +138,7 @@ impl LayerBuilder {
                 "set one for a rule of the layer",
             ));
         }
-        if self.charger.header == ClientIpHeader::Forwarded && self.trusted_proxies.is_empty() {
+        if self.extractor.client_ip_header == ClientIpHeader::Forwarded && self.trusted_proxies.is_empty() {
             let method = "LayerBuilder::use_forwarded_header";
             return Err(Error::invalid(
                 method,
@@ -146,26 +146,26 @@ impl LayerBuilder {
                 "call `trusted_proxies`",
             ));
         }
-        self.charger.trusted_proxies =
-            self.networks("LayerBuilder::trusted_proxies", &self.trusted_proxies)?;
+        self.extractor.trusted_proxies =
+            self.parse_networks("LayerBuilder::trusted_proxies", &self.trusted_proxies)?;
         if !self.allowlist.is_empty() {
-            let networks = self.networks("LayerBuilder::allowlist", &self.allowlist)?;
-            self.charger.allowlist = Some(networks.into_iter().collect());
+            let networks = self.parse_networks("LayerBuilder::allowlist", &self.allowlist)?;
+            self.extractor.allowlist = Some(networks.into_iter().collect());
         }
-        Ok(RateLimitLayer::new(self.node, self.charger))
+        Ok(RateLimitLayer::new(self.node, self.extractor))
     }
 
     fn rule(&mut self, name: &str) -> Result<LayerRule, Error> {
         let keyed = Arc::clone(self.node.rules.get(name)?);
-        let (count_by, mut missing) = (&keyed.base.rule.count_by, keyed.base.rule.missing);
-        let function = self.keys.iter().position(|(rule, ..)| rule == name);
+        let (count_by, mut missing) = (&keyed.base_tier.rule.count_by, keyed.base_tier.rule.missing);
+        let function = self.key_extractors.iter().position(|(rule, ..)| rule == name);
         let unsupported = |remedy| {
             Err(Error::unsupported(
                 name,
                 format!("it counts by `{count_by}`; {remedy}"),
             ))
         };
-        let source = match (count_by, function.map(|at| self.keys.remove(at))) {
+        let source = match (count_by, function.map(|at| self.key_extractors.remove(at))) {
             (CountBy::Ip, None) => KeySource::Address,
             (CountBy::All, None) => KeySource::Constant(keyed.text_key("")),
             (CountBy::Ip | CountBy::All, Some(_)) => {
@@ -184,7 +184,7 @@ impl LayerBuilder {
             KeySource::Constant(_) => false,
             KeySource::Header(_) | KeySource::Function(_) => missing == MissingPolicy::Ip,
         };
-        if needs_address && self.charger.peer_ip.is_none() {
+        if needs_address && self.extractor.peer_ip.is_none() {
             return unsupported(match source {
                 KeySource::Address => "call `LayerBuilder::client_ip`",
                 _ => {
@@ -192,21 +192,21 @@ impl LayerBuilder {
                 }
             });
         }
-        if !keyed.tiers.is_empty() && self.charger.tier.is_none() {
+        if !keyed.tiers.is_empty() && self.extractor.tier.is_none() {
             let reason = "it has tiers (`overrides`); select them with `LayerBuilder::tier`";
             return Err(Error::unsupported(name, reason));
         }
         Ok(LayerRule {
-            keyed,
-            source,
-            missing,
+            rule: keyed,
+            key_source: source,
+            on_missing_key: missing,
         })
     }
 
-    fn networks(&self, method: &'static str, texts: &[String]) -> Result<Vec<IpNet>, Error> {
+    fn parse_networks(&self, method: &'static str, to_strings: &[String]) -> Result<Vec<IpNet>, Error> {
         let mut networks = Vec::new();
-        for text in texts {
-            if self.charger.peer_ip.is_none() {
+        for text in to_strings {
+            if self.extractor.peer_ip.is_none() {
                 return Err(Error::invalid(
                     method,
                     "the client address is unknown",
@@ -239,6 +239,6 @@ impl fmt::Debug for LayerBuilder {
     }
 }
 
-fn texts(values: impl IntoIterator<Item: AsRef<str>>) -> impl Iterator<Item = String> {
+fn to_strings(values: impl IntoIterator<Item: AsRef<str>>) -> impl Iterator<Item = String> {
     values.into_iter().map(|value| value.as_ref().to_owned())
 }

@@ -27,7 +27,7 @@ pub(super) struct ChargeExtractor {
     pub(super) rules: Vec<LayerRule>,
     pub(super) peer_ip: Option<Extractor<Option<IpAddr>>>,
     pub(super) trusted_proxies: Vec<IpNet>,
-    pub(super) header: ClientIpHeader,
+    pub(super) client_ip_header: ClientIpHeader,
     pub(super) allowlist: Option<Networks>,
     pub(super) is_skipped: Option<Extractor<bool>>,
     pub(super) tier: Option<Extractor<Option<String>>>,
@@ -37,9 +37,9 @@ pub(super) struct ChargeExtractor {
 }
 
 pub(super) struct LayerRule {
-    pub(super) keyed: Arc<KeyedRule>,
-    pub(super) source: KeySource,
-    pub(super) missing: MissingPolicy,
+    pub(super) rule: Arc<KeyedRule>,
+    pub(super) key_source: KeySource,
+    pub(super) on_missing_key: MissingPolicy,
 }
 
 pub(super) enum KeySource {
@@ -82,8 +82,8 @@ impl ChargeExtractor {
             let Some(key) = rule.key(request, || address.ok_or_else(|| self.missing_address()))? else {
                 continue;
             };
-            let tier = tier.as_ref().and_then(|name| rule.keyed.tiers.get(name));
-            let tier = tier.unwrap_or(&rule.keyed.base);
+            let tier = tier.as_ref().and_then(|name| rule.rule.tiers.get(name));
+            let tier = tier.unwrap_or(&rule.rule.base_tier);
             let charge = Charge {
                 rule: tier.index,
                 key,
@@ -101,20 +101,20 @@ impl ChargeExtractor {
             peer,
             &request.headers,
             &self.trusted_proxies,
-            self.header,
+            self.client_ip_header,
         ))
     }
 
     /// Returns whether `address` is a trusted proxy whose forwarded client address is unreadable.
     fn hides_client(&self, address: IpAddr, request: &Parts) -> bool {
         is_trusted(address, &self.trusted_proxies)
-            && hops(&request.headers, self.header).any(|hop| hop.is_none())
+            && hops(&request.headers, self.client_ip_header).any(|hop| hop.is_none())
     }
 
     fn tier_of(&self, request: &Parts) -> Option<String> {
         let tier = self.tier.as_ref()?(request)?;
         if !self.has_logged_unknown_tier.load(Relaxed)
-            && !self.rules.iter().any(|rule| rule.keyed.tiers.contains_key(&tier))
+            && !self.rules.iter().any(|rule| rule.rule.tiers.contains_key(&tier))
         {
             self.has_logged_unknown_tier.store(true, Relaxed);
             weir_telemetry::log::warn!(
@@ -144,11 +144,11 @@ impl LayerRule {
         request: &Parts,
         address: impl FnOnce() -> Result<IpAddr, MissingKey>,
     ) -> Result<Option<KeyHash>, MissingKey> {
-        let is_absent = match &self.source {
-            KeySource::Address => return Ok(Some(self.keyed.address_key(address()?))),
+        let is_absent = match &self.key_source {
+            KeySource::Address => return Ok(Some(self.rule.address_key(address()?))),
             KeySource::Constant(key) => return Ok(Some(*key)),
             KeySource::Function(function) => match function(request) {
-                Some(key) => return Ok(Some(self.keyed.text_key(&key))),
+                Some(key) => return Ok(Some(self.rule.text_key(&key))),
                 None => true,
             },
             KeySource::Header(name) => {
@@ -156,16 +156,16 @@ impl LayerRule {
                 match values.next() {
                     // Conflicting values are no key: a client could otherwise vary the one that the application ignores.
                     Some(first) if values.all(|other| other == first) => {
-                        return Ok(Some(self.keyed.header_key(first.as_bytes())));
+                        return Ok(Some(self.rule.header_key(first.as_bytes())));
                     }
                     first => first.is_none(),
                 }
             }
         };
-        match self.missing {
+        match self.on_missing_key {
             MissingPolicy::Deny => Err(MissingKey::Value),
             MissingPolicy::Skip if is_absent => Ok(None),
-            MissingPolicy::Ip | MissingPolicy::Skip => Ok(Some(self.keyed.address_key(address()?))),
+            MissingPolicy::Ip | MissingPolicy::Skip => Ok(Some(self.rule.address_key(address()?))),
         }
     }
 }
@@ -175,7 +175,7 @@ fn configured_cost(limiter: &Limiter, (rule, charge): (&Rule, &Charge), request:
     if sources.by_method.is_empty() && sources.request_header.is_none() {
         rule.hits
     } else {
-        limiter.hits_of(
+        limiter.request_cost(
             (rule, charge),
             None,
             (&request.method, &request.headers),

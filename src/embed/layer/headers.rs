@@ -16,32 +16,32 @@ pub(super) struct HeaderWriter {
     names: Arc<HeaderNames>,
     settings: HeaderSettings,
     /// The configured limits of the layer's rules.
-    limits: Vec<(u64, HeaderValue)>,
+    limit_values: Vec<(u64, HeaderValue)>,
 }
 
-struct Sink<'a> {
+struct HeaderMapSink<'a> {
     limits: &'a [(u64, HeaderValue)],
     map: &'a mut HeaderMap,
 }
 
 impl HeaderWriter {
     pub(super) fn new(node: &Node, rules: &[LayerRule]) -> Self {
-        let limits = rules.iter().flat_map(|rule| &rule.keyed.base.rule.windows);
+        let limits = rules.iter().flat_map(|rule| &rule.rule.base_tier.rule.windows);
         let limits = limits.filter_map(|limit| limit.cost_max());
         Self {
             names: node.limiter().header_names(),
             settings: node.config.limits.headers,
-            limits: limits.map(|limit| (limit, static_value(limit))).collect(),
+            limit_values: limits.map(|limit| (limit, static_value(limit))).collect(),
         }
     }
 
     pub(super) fn add(&self, decision: &Decision, map: &mut HeaderMap) {
-        let limits = &self.limits;
-        headers::write_headers(decision, &self.names, self.settings, &mut Sink { limits, map });
+        let limits = &self.limit_values;
+        headers::write_headers(decision, &self.names, self.settings, &mut HeaderMapSink { limits, map });
     }
 }
 
-impl HeaderSink for Sink<'_> {
+impl HeaderSink for HeaderMapSink<'_> {
     fn set(&mut self, name: &HeaderName, value: &HeaderValue) {
         self.map.set(name, value);
     }

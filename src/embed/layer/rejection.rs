@@ -85,7 +85,7 @@ impl<'a> Rejection<'a> {
     }
 
     /// Returns the response of `handler` with the rule's `denied.headers`. gRPC clients always get a status instead.
-    pub(super) fn respond<B: Default>(&self, handler: &impl Handler<B>) -> Response<B> {
+    pub(super) fn respond<B: Default>(&self, handler: &impl RejectionHandler<B>) -> Response<B> {
         let mut response = if grpc::is_grpc(&self.request.headers) {
             let mut response = Response::default();
             grpc::set_error(&mut response, self.status(), self.message());
@@ -112,7 +112,7 @@ impl<'a> Rejection<'a> {
 }
 
 /// Writes the response to a rejected request.
-pub(super) trait Handler<B> {
+pub(super) trait RejectionHandler<B> {
     fn handle(&self, rejection: &Rejection<'_>) -> Response<B>;
 }
 
@@ -120,7 +120,7 @@ pub(super) trait Handler<B> {
 #[derive(Clone)]
 pub(super) struct EmptyBody;
 
-impl<B: Default> Handler<B> for EmptyBody {
+impl<B: Default> RejectionHandler<B> for EmptyBody {
     fn handle(&self, rejection: &Rejection<'_>) -> Response<B> {
         let mut response = Response::default();
         *response.status_mut() = rejection.status();
@@ -128,7 +128,7 @@ impl<B: Default> Handler<B> for EmptyBody {
     }
 }
 
-impl<B, F: Fn(&Rejection<'_>) -> Response<B>> Handler<B> for F {
+impl<B, F: Fn(&Rejection<'_>) -> Response<B>> RejectionHandler<B> for F {
     fn handle(&self, rejection: &Rejection<'_>) -> Response<B> {
         self(rejection)
     }

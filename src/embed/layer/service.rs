@@ -15,9 +15,9 @@ use weir_core::decide::{self, Charge};
 
 use super::charges::{ChargeExtractor, MissingKey};
 use super::headers::HeaderWriter;
-use super::rejection::{EmptyBody, Handler, Rejection};
+use super::rejection::{EmptyBody, RejectionHandler, Rejection};
 use crate::Decision;
-use crate::node::{Attempt, FinalDecision, Node};
+use crate::node::{DecisionAttempt, FinalDecision, Node};
 
 /// A tower layer that rate limits HTTP and gRPC requests. Created by [`RateLimiter::layer`](crate::RateLimiter::layer) or a
 /// [`LayerBuilder`](super::LayerBuilder).
@@ -38,13 +38,13 @@ pub struct RateLimitLayer(Arc<LayerState>);
 #[derive(Clone, Debug)]
 pub struct RateLimit<S> {
     inner: S,
-    policy: Arc<LayerState>,
+    layer: Arc<LayerState>,
 }
 
 /// A [`RateLimitLayer`] or its service `T`, with the rejection handler `H`. Created by [`RateLimitLayer::on_rejection`].
 #[derive(Clone)]
 pub struct OnRejection<T, H> {
-    limit: T,
+    inner: T,
     handler: H,
 }
 
@@ -71,7 +71,7 @@ struct DeniedMarker;
 
 struct LayerState {
     node: Arc<Node>,
-    charger: ChargeExtractor,
+    extractor: ChargeExtractor,
     headers: HeaderWriter,
 }
 
@@ -80,7 +80,7 @@ impl RateLimitLayer {
         Self(Arc::new(LayerState {
             headers: HeaderWriter::new(&node, &charger.rules),
             node,
-            charger,
+            extractor: charger,
         }))
     }
 
@@ -97,7 +97,7 @@ impl RateLimitLayer {
     where
         H: Fn(&Rejection<'_>) -> Response<B> + Clone + Send + 'static,
     {
-        OnRejection { limit: self, handler }
+        OnRejection { inner: self, handler }
     }
 }
 
@@ -107,7 +107,7 @@ impl<S> Layer<S> for RateLimitLayer {
     fn layer(&self, inner: S) -> RateLimit<S> {
         RateLimit {
             inner,
-            policy: Arc::clone(&self.0),
+            layer: Arc::clone(&self.0),
         }
     }
 }
@@ -117,7 +117,7 @@ impl<S, H: Clone> Layer<S> for OnRejection<RateLimitLayer, H> {
 
     fn layer(&self, inner: S) -> Self::Service {
         OnRejection {
-            limit: self.limit.layer(inner),
+            inner: self.inner.layer(inner),
             handler: self.handler.clone(),
         }
     }
@@ -139,7 +139,7 @@ where
     }
 
     fn call(&mut self, request: Request<RequestBody>) -> Self::Future {
-        self.call_with(request, &EmptyBody)
+        self.call_with_handler(request, &EmptyBody)
     }
 }
 
@@ -156,19 +156,19 @@ where
     type Future = ResponseFuture<S::Future>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.limit.poll_ready(context)
+        self.inner.poll_ready(context)
     }
 
     fn call(&mut self, request: Request<RequestBody>) -> Self::Future {
-        self.limit.call_with(request, &self.handler)
+        self.inner.call_with_handler(request, &self.handler)
     }
 }
 
 impl<S> RateLimit<S> {
-    fn call_with<RequestBody, ResponseBody>(
+    fn call_with_handler<RequestBody, ResponseBody>(
         &mut self,
         request: Request<RequestBody>,
-        handler: &(impl Handler<ResponseBody> + Clone + Send + 'static),
+        handler: &(impl RejectionHandler<ResponseBody> + Clone + Send + 'static),
     ) -> ResponseFuture<S::Future>
     where
         S: Service<Request<RequestBody>, Response = Response<ResponseBody>> + Clone + Send + 'static,
@@ -184,7 +184,7 @@ impl<S> RateLimit<S> {
         };
         let undecided =
             |status, message| rejected(Rejection::undecided(&parts, status, message).respond(handler));
-        let charges = match self.policy.charger.charges(self.policy.node.limiter(), &parts) {
+        let charges = match self.layer.extractor.charges(self.layer.node.limiter(), &parts) {
             Ok(charges) => charges,
             Err(MissingKey::Value) => {
                 return undecided(
@@ -196,26 +196,26 @@ impl<S> RateLimit<S> {
                 return undecided(StatusCode::INTERNAL_SERVER_ERROR, "the client address is unknown");
             }
         };
-        let state = match self.policy.node.attempt(&charges) {
+        let state = match self.layer.node.try_decide(&charges) {
             Err(_) => return undecided(StatusCode::SERVICE_UNAVAILABLE, "the rate limiter has stopped"),
-            Ok(Attempt::Decided(verdict)) => {
-                if let Some(response) = self.policy.denial(&verdict.decision, &charges, &parts, handler) {
+            Ok(DecisionAttempt::Decided(verdict)) => {
+                if let Some(response) = self.layer.denial_response(&verdict.decision, &charges, &parts, handler) {
                     return rejected(response);
                 }
                 State::Admitted {
                     future: self.inner.call(Request::from_parts(parts, body)),
                     verdict,
-                    policy: Arc::clone(&self.policy),
+                    policy: Arc::clone(&self.layer),
                 }
             }
-            Ok(Attempt::Pending(wait)) => {
+            Ok(DecisionAttempt::Pending(wait)) => {
                 // Take the service that was polled ready; its clone may not be.
                 let clone = self.inner.clone();
                 let mut inner = std::mem::replace(&mut self.inner, clone);
-                let (policy, handler) = (Arc::clone(&self.policy), handler.clone());
+                let (policy, handler) = (Arc::clone(&self.layer), handler.clone());
                 let future = Box::pin(async move {
-                    let mut verdict = policy.node.finish(&charges, *wait).await;
-                    if let Some(response) = policy.denial(&verdict.decision, &charges, &parts, &handler) {
+                    let mut verdict = policy.node.finish_decision(&charges, *wait).await;
+                    if let Some(response) = policy.denial_response(&verdict.decision, &charges, &parts, &handler) {
                         return Ok(response);
                     }
                     let mut result = inner.call(Request::from_parts(parts, body)).await;
@@ -256,12 +256,12 @@ where
 
 impl LayerState {
     /// Returns the response if `decision` denies the request.
-    fn denial<B: Default>(
+    fn denial_response<B: Default>(
         &self,
         decision: &decide::Decision,
         charges: &[Charge],
         request: &Parts,
-        handler: &impl Handler<B>,
+        handler: &impl RejectionHandler<B>,
     ) -> Option<Response<B>> {
         let rule = self.node.rule_at(decision.denier()?.rule);
         let rejection = Rejection::denied(request, rule, Decision::new(decision, charges));
@@ -307,7 +307,7 @@ impl fmt::Debug for LayerState {
 impl<T: fmt::Debug, H> fmt::Debug for OnRejection<T, H> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("OnRejection")
-            .field(&self.limit)
+            .field(&self.inner)
             .finish_non_exhaustive()
     }
 }

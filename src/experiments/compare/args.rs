@@ -108,7 +108,7 @@ impl CompareArgs {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    crate::args::duration_within(text, Duration::from_secs(1), Duration::from_secs(600))
+    crate::args::parse_duration_in(text, Duration::from_secs(1), Duration::from_secs(600))
 }
 
 /// Returns the time in which an empty bucket fills; `None` for other limits.

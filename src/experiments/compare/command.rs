@@ -11,7 +11,7 @@ use crate::compare::measurement::{self, ModeResult};
 use crate::compare::progress::ProgressLine;
 use crate::compare::report;
 use crate::compare::report::summary::Comparison;
-use crate::compare::validation::{check, contestants, ineffective_flags};
+use crate::compare::validation::{check, select_modes, ineffective_flags};
 use crate::local_cluster::wait_for_interrupt;
 
 /// Runs the comparison, and prints the result. All child processes have exited when this returns.
@@ -21,7 +21,7 @@ use crate::local_cluster::wait_for_interrupt;
 /// interrupted.
 pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     check(args)?;
-    let ((modes, omitted), token) = (contestants(args)?, args.token());
+    let ((modes, omitted), token) = (select_modes(args)?, args.token());
     for reason in omitted
         .into_iter()
         .chain(ineffective_flags(args).map(str::to_owned))

@@ -8,13 +8,13 @@ use weir_client::http::clients_for;
 use crate::local_cluster::Node;
 
 /// The sampling interval.
-const INTERVAL: Duration = Duration::from_millis(500);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The cumulative gossip traffic of all nodes at one time.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct GossipSample {
     /// The time since the start of the run.
-    pub(crate) at: Duration,
+    pub(crate) elapsed: Duration,
     pub(crate) bytes: f64,
     pub(crate) datagrams: f64,
 }
@@ -33,21 +33,21 @@ pub(crate) async fn collect_samples(
         sleep_until(next_at).await;
         for (client, sent) in clients.iter_mut().zip(&mut last) {
             if let Ok(response) = client.get("/metrics").await {
-                *sent = parse_sent(&String::from_utf8_lossy(&response.body)).unwrap_or(*sent);
+                *sent = parse_sent_traffic(&String::from_utf8_lossy(&response.body)).unwrap_or(*sent);
             }
         }
         samples.push(GossipSample {
-            at: begin.elapsed(),
+            elapsed: begin.elapsed(),
             bytes: last.iter().map(|(bytes, _)| bytes).sum(),
             datagrams: last.iter().map(|(_, datagrams)| datagrams).sum(),
         });
-        next_at += INTERVAL;
+        next_at += SAMPLE_INTERVAL;
     }
     Ok(samples)
 }
 
 /// Parses the bytes and datagrams sent from a node's metrics.
-fn parse_sent(metrics: &str) -> Option<(f64, f64)> {
+fn parse_sent_traffic(metrics: &str) -> Option<(f64, f64)> {
     let value = |name: &str| {
         let line = metrics.lines().find_map(|line| line.strip_prefix(name))?;
         line.trim().parse().ok()
@@ -59,9 +59,9 @@ fn parse_sent(metrics: &str) -> Option<(f64, f64)> {
 }
 
 /// Returns the increase of `value` per second between the first and the last of `samples`.
-pub(crate) fn per_second(samples: &[GossipSample], value: impl Fn(&GossipSample) -> f64) -> Option<f64> {
+pub(crate) fn rate_per_second(samples: &[GossipSample], value: impl Fn(&GossipSample) -> f64) -> Option<f64> {
     let (first, last) = (samples.first()?, samples.last()?);
-    let time = last.at.saturating_sub(first.at);
+    let time = last.elapsed.saturating_sub(first.elapsed);
     (!time.is_zero()).then(|| (value(last) - value(first)) / time.as_secs_f64())
 }
 
@@ -73,18 +73,18 @@ mod tests {
     fn sent_totals_are_parsed_from_metrics_and_converted_to_rates() {
         let text = "weir_gossip_bytes_total{direction=\"received\"} 7\nweir_gossip_bytes_total{direction=\"sent\"} 120\n\
                     weir_gossip_datagrams_total{direction=\"sent\"} 3\n";
-        assert_eq!(parse_sent(text), Some((120.0, 3.0)));
-        assert_eq!(parse_sent(""), None);
+        assert_eq!(parse_sent_traffic(text), Some((120.0, 3.0)));
+        assert_eq!(parse_sent_traffic(""), None);
         let sample = |seconds, bytes| GossipSample {
-            at: Duration::from_secs(seconds),
+            elapsed: Duration::from_secs(seconds),
             bytes,
             datagrams: 0.0,
         };
         assert_eq!(
-            per_second(&[sample(1, 100.0), sample(2, 150.0), sample(3, 300.0)], |one| one
+            rate_per_second(&[sample(1, 100.0), sample(2, 150.0), sample(3, 300.0)], |one| one
                 .bytes),
             Some(100.0)
         );
-        assert_eq!(per_second(&[sample(1, 100.0)], |one| one.bytes), None);
+        assert_eq!(rate_per_second(&[sample(1, 100.0)], |one| one.bytes), None);
     }
 }

@@ -27,7 +27,7 @@ pub(crate) use crate::echo::CLIENT_HEADER;
 const CONNECTIONS_MAX: usize = 128;
 
 /// The number of overdue requests to send before yielding to other tasks.
-const YIELD_EVERY: usize = 32;
+const REQUESTS_PER_YIELD: usize = 32;
 
 /// The timing and outcome of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(crate) struct RequestRecord {
     pub(crate) node: usize,
     pub(crate) client: u32,
     /// The start of the window in which the request was decided.
-    pub(crate) window: UnixMillis,
+    pub(crate) window_start: UnixMillis,
     pub(crate) outcome: RequestOutcome,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct LoadGenerator {
 
 struct ConnectionPool {
     address: String,
-    idle: Mutex<Vec<Client>>,
+    idle_clients: Mutex<Vec<Client>>,
     slots: Semaphore,
 }
 
@@ -71,7 +71,7 @@ impl LoadGenerator {
     pub(crate) fn new(addresses: Vec<String>, count_by: CountBy, period: Period, in_flight: usize) -> Self {
         let pool = |address| ConnectionPool {
             address,
-            idle: Mutex::default(),
+            idle_clients: Mutex::default(),
             slots: Semaphore::new(CONNECTIONS_MAX + in_flight),
         };
         Self {
@@ -87,7 +87,7 @@ impl LoadGenerator {
             for _ in 0..requests.div_ceil(self.pools.len()).min(CONNECTIONS_MAX) {
                 let mut client = Client::new(&pool.address)?;
                 client.connect().await?;
-                pool.idle().push(client);
+                pool.idle_clients().push(client);
             }
         }
         Ok(())
@@ -97,10 +97,10 @@ impl LoadGenerator {
     pub(crate) async fn send(&self, arrivals: &[Arrival], begin: Instant) -> Vec<RequestRecord> {
         let mut tasks = JoinSet::new();
         for (number, arrival) in arrivals.iter().enumerate() {
-            let send_at = begin + arrival.at;
+            let send_at = begin + arrival.send_at;
             if send_at > Instant::now() {
                 sleep_until(send_at).await;
-            } else if number % YIELD_EVERY == 0 {
+            } else if number % REQUESTS_PER_YIELD == 0 {
                 tokio::task::yield_now().await;
             }
             let (nodes, arrival) = (self.clone(), *arrival);
@@ -115,7 +115,7 @@ impl LoadGenerator {
             sent_at: begin.elapsed(),
             node: arrival.node,
             client: arrival.client,
-            window: UnixMillis(0),
+            window_start: UnixMillis(0),
             outcome: RequestOutcome::Unanswered,
         };
         // Like a load balancer, try the next node if one refuses the connection.
@@ -124,14 +124,14 @@ impl LoadGenerator {
             match self.pools[exchange.node].get(&path, headers.clone()).await {
                 Ok(response) => {
                     exchange.outcome = RequestOutcome::from_status(response.status);
-                    exchange.window = self.window(&response);
+                    exchange.window_start = self.window(&response);
                     return exchange;
                 }
                 Err(error) if is_connection_refused(&error) => {}
                 Err(_) => break,
             }
         }
-        exchange.window = self.period.window_at(wall_clock()).start;
+        exchange.window_start = self.period.window_at(wall_clock()).start;
         exchange
     }
 
@@ -192,15 +192,15 @@ fn client_request(client: u32, count_by: &CountBy) -> (String, HeaderMap) {
 impl ConnectionPool {
     async fn get(&self, path: &str, headers: HeaderMap) -> anyhow::Result<Response> {
         let _slot = self.slots.acquire().await?;
-        let idle = self.idle().pop();
+        let idle = self.idle_clients().pop();
         let mut client = idle.map_or_else(|| Client::new(&self.address), Ok)?;
         let response = client.request(Method::GET, path, headers, Bytes::new()).await?;
-        self.idle().push(client);
+        self.idle_clients().push(client);
         Ok(response)
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<Client>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    fn idle_clients(&self) -> MutexGuard<'_, Vec<Client>> {
+        self.idle_clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

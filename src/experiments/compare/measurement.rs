@@ -27,12 +27,12 @@ use crate::local_cluster::{Processes, Upstream};
 /// The time reserved for opening connections before the first measured window.
 const CONNECT_TIME: Duration = Duration::from_millis(300);
 /// The delay from a window's start to the first request. Clocks have millisecond resolution, and may be adjusted during a run.
-const START_OFFSET: Duration = Duration::from_millis(10);
+const FIRST_REQUEST_DELAY: Duration = Duration::from_millis(10);
 
 /// The largest tolerated forward step of the wall clock: half of the margin that `plan` leaves at the end of a window.
-const CLOCK_LEAD_MAX: Duration = Duration::from_millis(20);
+const CLOCK_STEP_MAX: Duration = Duration::from_millis(20);
 /// The most attempts at a run, which is repeated if the wall clock jumps.
-const TRIES_MAX: usize = 3;
+const RUN_ATTEMPTS_MAX: usize = 3;
 
 /// The measurements of one mode.
 #[derive(Clone, Debug, Serialize)]
@@ -88,7 +88,7 @@ impl ModeResult {
 /// The raw measurements from which the charts of a run are drawn.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChartData {
-    pub(crate) exchanges: Vec<RequestRecord>,
+    pub(crate) requests: Vec<RequestRecord>,
     pub(crate) latencies: Latencies,
     pub(crate) convergence: Vec<Duration>,
     pub(crate) gossip: Vec<GossipSample>,
@@ -104,14 +104,14 @@ pub(crate) async fn run(
     args: &CompareArgs,
     progress: &ProgressLine,
 ) -> anyhow::Result<ModeResult> {
-    for _ in 0..TRIES_MAX {
+    for _ in 0..RUN_ATTEMPTS_MAX {
         if let Some(run) = try_run(contestant, args, progress).await? {
             return Ok(run);
         }
         weir_telemetry::log::warn!("system clock jumped while measuring {contestant}; repeating the run");
     }
     bail!(
-        "the system clock jumped in each of {TRIES_MAX} runs: stop the process that sets the clock and retry"
+        "the system clock jumped in each of {RUN_ATTEMPTS_MAX} runs: stop the process that sets the clock and retry"
     )
 }
 
@@ -127,14 +127,14 @@ async fn try_run(
     } else {
         Testbed::external(&args.targets)
     };
-    let ready = ready_at(contestant, args, &mut testbed).await?;
+    let ready = prepare_mode(contestant, args, &mut testbed).await?;
     let run = measure(contestant, args, &mut testbed, ready, progress).await;
     testbed.processes.kill_all().await;
     run
 }
 
 /// Switches to `contestant` or waits for it if necessary, and returns the time from which new windows use it.
-async fn ready_at(
+async fn prepare_mode(
     contestant: ComparedMode,
     args: &CompareArgs,
     testbed: &mut Testbed,
@@ -187,7 +187,7 @@ async fn measure(
     progress.set_message(&format!("{contestant}: waiting for the next window"));
     let first = first_window(period, ready.max(wall_clock().plus(CONNECT_TIME)));
     let mut windows = measured_windows(first, period, args.duration);
-    let begin = Instant::now() + first.start.since(wall_clock()) + START_OFFSET;
+    let begin = Instant::now() + first.start.since(wall_clock()) + FIRST_REQUEST_DELAY;
     let end = begin + args.duration;
     let arrivals = traffic(args, testbed.addresses.len()).arrivals(first, period);
     let in_flight = usize::try_from(super::args::in_flight_max(args))?;
@@ -213,28 +213,28 @@ async fn measure(
     );
     // Requests are scheduled by the monotonic clock, but counted in wall-clock windows.
     let (wall_elapsed, monotonic_elapsed) = (wall_clock().since(first.start), begin.elapsed());
-    if !(monotonic_elapsed..=monotonic_elapsed + START_OFFSET + CLOCK_LEAD_MAX).contains(&wall_elapsed) {
+    if !(monotonic_elapsed..=monotonic_elapsed + FIRST_REQUEST_DELAY + CLOCK_STEP_MAX).contains(&wall_elapsed) {
         return Ok(None);
     }
     let after = upstream_requests(testbed.upstream.as_ref()).await?;
     let arrived = before.zip(after).map(|(before, after)| after - before);
-    let unanswered = reconcile(&mut exchanges, arrived, !args.faults.is_empty())?;
+    let unanswered = reconcile_counts(&mut exchanges, arrived, !args.faults.is_empty())?;
     let tally = if let Some(exact) = &exact {
         windows.clear();
         // The charts then show the whole run as one window.
         for exchange in &mut exchanges {
-            exchange.window = first.start;
+            exchange.window_start = first.start;
         }
         AdmissionStats::from_replay(&exchanges, exact)
     } else {
         AdmissionStats::new(&exchanges, &windows, limit)
     };
     let upstream_peak = match (&testbed.upstream, args.response_time()) {
-        (Some(upstream), Some(_)) => Some(upstream.peak().await?),
+        (Some(upstream), Some(_)) => Some(upstream.peak_in_flight().await?),
         _ => None,
     };
     let mut details = ChartData {
-        exchanges,
+        requests: exchanges,
         latencies,
         convergence,
         gossip: gossip?,
@@ -255,8 +255,8 @@ async fn measure(
         latency_ms: Percentiles::from_times(&mut details.latencies.added),
         limited_ms: Percentiles::from_times(&mut details.latencies.limited),
         unlimited_ms: Percentiles::from_times(&mut details.latencies.unlimited),
-        gossip_bytes_per_second: gossip_traffic::per_second(&details.gossip, |sample| sample.bytes),
-        gossip_datagrams_per_second: gossip_traffic::per_second(&details.gossip, |sample| sample.datagrams),
+        gossip_bytes_per_second: gossip_traffic::rate_per_second(&details.gossip, |sample| sample.bytes),
+        gossip_datagrams_per_second: gossip_traffic::rate_per_second(&details.gossip, |sample| sample.datagrams),
         convergence_ms: Percentiles::from_times(&mut details.convergence),
         faults: faults?,
         details,
@@ -276,20 +276,20 @@ fn traffic(args: &CompareArgs, nodes: usize) -> Traffic {
 
 /// Returns the largest number of simultaneous requests.
 fn largest_burst(arrivals: &[Arrival]) -> usize {
-    let same = arrivals.chunk_by(|one, next| one.at == next.at);
+    let same = arrivals.chunk_by(|one, next| one.send_at == next.send_at);
     same.map(<[_]>::len).max().unwrap_or(0)
 }
 
 async fn upstream_requests(upstream: Option<&Upstream>) -> anyhow::Result<Option<u64>> {
     match upstream {
-        Some(upstream) => upstream.requests().await.map(Some),
+        Some(upstream) => upstream.request_count().await.map(Some),
         None => Ok(None),
     }
 }
 
 /// Checks the clients' outcomes against the upstream's request count, and marks as many unanswered requests as admitted as
 /// reached the upstream. Returns the number of unanswered requests.
-fn reconcile(exchanges: &mut [RequestRecord], arrived: Option<u64>, is_faulty: bool) -> anyhow::Result<u64> {
+fn reconcile_counts(exchanges: &mut [RequestRecord], arrived: Option<u64>, is_faulty: bool) -> anyhow::Result<u64> {
     let failed = exchanges.iter().find_map(|one| match one.outcome {
         RequestOutcome::Failed(status) => Some((one.node, status)),
         _ => None,
@@ -355,7 +355,7 @@ async fn inject_faults(
         match step {
             Step::Partition(is_partitioned) => relay
                 .into_iter()
-                .for_each(|relay| relay.partition(is_partitioned)),
+                .for_each(|relay| relay.set_partitioned(is_partitioned)),
             Step::Kill(name) => {
                 processes.crash(name).await?;
                 observed.push(format!("{name} was killed"));

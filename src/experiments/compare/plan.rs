@@ -12,7 +12,7 @@ use serde::{Serialize, Serializer};
 use weir_core::{Period, RuleError, SyncMode, UnixMillis, Window};
 
 /// The idle time at the end of each window, so that the last request is decided in the window in which it was sent.
-const END_MARGIN: Duration = Duration::from_millis(40);
+const WINDOW_END_MARGIN: Duration = Duration::from_millis(40);
 
 /// A mode or reference implementation to compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub(crate) struct Traffic {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Arrival {
     /// The send time, relative to the start of the first window.
-    pub(crate) at: Duration,
+    pub(crate) send_at: Duration,
     pub(crate) node: usize,
     pub(crate) client: u32,
 }
@@ -75,7 +75,7 @@ impl Traffic {
             let offset = window.start.since(first.start);
             let length = window.end.min(end).since(window.start);
             let count = (length.as_secs_f64() * f64::from(self.rate)).round() as u32;
-            let step = length.saturating_sub(END_MARGIN) / count.max(1);
+            let step = length.saturating_sub(WINDOW_END_MARGIN) / count.max(1);
             for index in 0..count {
                 let at = match self.pattern {
                     Pattern::Burst => offset,
@@ -89,7 +89,7 @@ impl Traffic {
                 // Each client sends one request to every node before the next client starts.
                 let round = u32::try_from(number / self.nodes).unwrap_or(u32::MAX);
                 let client = round % self.clients;
-                arrivals.push(Arrival { at, node, client });
+                arrivals.push(Arrival { send_at: at, node, client });
                 number += 1;
             }
             window = period.window_at(window.end);
@@ -193,18 +193,18 @@ mod tests {
         }
     }
 
-    fn every(seconds: u64) -> (Period, Window) {
+    fn period_and_window(seconds: u64) -> (Period, Window) {
         let period = Period::try_every(Duration::from_secs(seconds)).unwrap();
         (period, period.window_at(UnixMillis(1_700_000_000_000)))
     }
 
     #[test]
     fn requests_are_evenly_spaced_and_each_client_meets_every_node() {
-        let (period, first) = every(10);
+        let (period, first) = period_and_window(10);
         let arrivals = traffic(Pattern::Even, 2).arrivals(first, period);
         assert_eq!(arrivals.len(), 2000);
-        let gaps = arrivals.windows(2).map(|pair| pair[1].at - pair[0].at);
-        assert!(gaps.min() == arrivals.windows(2).map(|pair| pair[1].at - pair[0].at).max());
+        let gaps = arrivals.windows(2).map(|pair| pair[1].send_at - pair[0].send_at);
+        assert!(gaps.min() == arrivals.windows(2).map(|pair| pair[1].send_at - pair[0].send_at).max());
         for client in 0..2 {
             for node in 0..3 {
                 let met = arrivals
@@ -217,11 +217,11 @@ mod tests {
 
     #[test]
     fn patterns_do_what_they_are_called() {
-        let (period, first) = every(5);
+        let (period, first) = period_and_window(5);
         let arrivals = |pattern| traffic(pattern, 1).arrivals(first, period);
         assert!(arrivals(Pattern::One).iter().all(|one| one.node == 0));
         let burst = arrivals(Pattern::Burst);
-        let starts: std::collections::BTreeSet<_> = burst.iter().map(|one| one.at.as_secs()).collect();
+        let starts: std::collections::BTreeSet<_> = burst.iter().map(|one| one.send_at.as_secs()).collect();
         assert_eq!(starts.into_iter().collect::<Vec<_>>(), [0, 5]);
         let to = |node| {
             arrivals(Pattern::Zipf)
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn only_whole_windows_count_unless_there_is_none() {
-        let (period, first) = every(10);
+        let (period, first) = period_and_window(10);
         let count = |seconds| measured_windows(first, period, Duration::from_secs(seconds)).len();
         assert_eq!([count(3), count(10), count(19), count(20)], [1, 1, 1, 2]);
         assert_eq!(first_window(period, first.start), first);
@@ -252,11 +252,11 @@ mod tests {
     proptest! {
         #[test]
         fn no_request_is_sent_in_the_last_moments_of_a_window(rate in 1u32..5_000, seconds in 1u64..30, window in 1u64..12) {
-            let (period, first) = every(window);
+            let (period, first) = period_and_window(window);
             let traffic = Traffic { rate, duration: Duration::from_secs(seconds), ..traffic(Pattern::Even, 1) };
             for arrival in traffic.arrivals(first, period) {
-                let at = first.start.plus(arrival.at);
-                prop_assert!(period.window_at(at).end.since(at) >= END_MARGIN - Duration::from_millis(1));
+                let at = first.start.plus(arrival.send_at);
+                prop_assert!(period.window_at(at).end.since(at) >= WINDOW_END_MARGIN - Duration::from_millis(1));
             }
         }
     }

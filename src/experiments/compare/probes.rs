@@ -16,23 +16,23 @@ use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::Node;
 
 /// The most pairs of requests with and without the limit. The first pairs warm up connections and caches. A slow machine
-/// exceeds [`LATENCY_TIME`] to complete [`PAIRS_MIN`].
-const PAIRS_MAX: usize = 1_500;
-const PAIRS_MIN: usize = 150;
+/// exceeds [`LATENCY_PROBE_TIME`] to complete [`REQUEST_PAIRS_MIN`].
+const REQUEST_PAIRS_MAX: usize = 1_500;
+const REQUEST_PAIRS_MIN: usize = 150;
 const WARM_UP_PAIRS: usize = 30;
-const LATENCY_TIME: Duration = Duration::from_millis(1_500);
+const LATENCY_PROBE_TIME: Duration = Duration::from_millis(1_500);
 
 /// The rule for measuring convergence. It is always near its limit, so its counts are sent immediately.
 pub(crate) const PROBE_RULE: &str = "near";
 pub(crate) const PROBE_LIMIT: u64 = 5;
 /// The duration of the convergence measurement: some hundred samples in gossip mode, and about twenty in bounded mode, where
 /// counts are not urgent.
-const CONVERGENCE_TIME: Duration = Duration::from_secs(2);
+const CONVERGENCE_PROBE_TIME: Duration = Duration::from_secs(2);
 /// The pause between two convergence samples.
 const PROBE_PAUSE: Duration = Duration::from_millis(10);
 const BUSY_POLL_TIME: Duration = Duration::from_millis(5);
 /// The cap on one convergence sample.
-const CONVERGENCE_MAX: Duration = Duration::from_secs(2);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The latencies of pairs of requests with and without the limit.
 #[derive(Clone, Debug, Default)]
@@ -54,11 +54,11 @@ impl Latencies {
 /// Sends pairs of requests with and without a limit to the nodes in round robin. The two of a pair are sent back to back, so
 /// that both see the same machine state. The client changes whenever its limit is used up.
 pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<Latencies> {
-    let end = Instant::now() + LATENCY_TIME;
+    let end = Instant::now() + LATENCY_PROBE_TIME;
     let mut clients = clients_for(nodes)?;
     let mut latencies = Latencies::default();
-    for pair in 0..PAIRS_MAX {
-        if pair >= PAIRS_MIN && Instant::now() >= end {
+    for pair in 0..REQUEST_PAIRS_MAX {
+        if pair >= REQUEST_PAIRS_MIN && Instant::now() >= end {
             break;
         }
         let client = &mut clients[pair % nodes.len()];
@@ -98,9 +98,9 @@ async fn time_request(
     }
 }
 
-/// Repeatedly counts a hit on one node and polls the next node until it sees the hit, for [`CONVERGENCE_TIME`].
+/// Repeatedly counts a hit on one node and polls the next node until it sees the hit, for [`CONVERGENCE_PROBE_TIME`].
 pub(crate) async fn convergence(nodes: &[Node], period: Period) -> anyhow::Result<Vec<Duration>> {
-    let end = Instant::now() + CONVERGENCE_TIME;
+    let end = Instant::now() + CONVERGENCE_PROBE_TIME;
     let services = nodes.iter().map(|node| {
         node.ratelimit
             .as_deref()
@@ -141,8 +141,8 @@ async fn propagation_time(
         if left < PROBE_LIMIT {
             return Some(elapsed);
         }
-        if elapsed >= CONVERGENCE_MAX {
-            return Some(CONVERGENCE_MAX);
+        if elapsed >= CONVERGENCE_TIMEOUT {
+            return Some(CONVERGENCE_TIMEOUT);
         }
         if elapsed >= BUSY_POLL_TIME {
             sleep(Duration::from_millis(1)).await;

@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::{Instant, sleep};
 
 /// The refresh interval of the progress bar.
-const INTERVAL: Duration = Duration::from_millis(100);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A progress bar on standard error, hidden unless that is a terminal.
 pub(crate) struct ProgressLine(ProgressBar);
@@ -20,7 +20,7 @@ impl ProgressLine {
         let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr());
         let style = ProgressStyle::with_template("{spinner} {bar:30} {percent:>3} %  {msg}");
         bar.set_style(style.expect("a valid template"));
-        bar.enable_steady_tick(INTERVAL);
+        bar.enable_steady_tick(REFRESH_INTERVAL);
         Self(bar)
     }
 
@@ -33,7 +33,7 @@ impl ProgressLine {
     pub(crate) async fn advance_until(&self, end: Instant) {
         let mut last = Instant::now();
         while last < end {
-            sleep(INTERVAL.min(end - last)).await;
+            sleep(REFRESH_INTERVAL.min(end - last)).await;
             let now = Instant::now();
             self.0.inc((now - last).as_millis() as u64);
             last = now;

@@ -18,20 +18,20 @@ const DATAGRAM_BYTES_MAX: usize = 65_507;
 
 /// A UDP relay between the nodes, which runs until it is dropped.
 pub(crate) struct Relay {
-    links: Arc<Links>,
+    state: Arc<RelayState>,
     _tasks: JoinSet<()>,
 }
 
-struct Links {
+struct RelayState {
     /// The real gossip address of each node.
     nodes: Vec<SocketAddr>,
     /// The relay socket that each node advertises.
     sockets: Vec<UdpSocket>,
-    loss: f64,
+    loss_rate: f64,
     /// Whether datagrams between the two halves of the nodes are blocked.
     is_partitioned: AtomicBool,
     /// The numbers of forwarded, lost and blocked datagrams.
-    counts: [AtomicU64; 3],
+    datagram_counts: [AtomicU64; 3],
 }
 
 /// The numbers of datagrams that the relay forwarded, lost, or blocked in a partition.
@@ -58,29 +58,29 @@ impl Relay {
             .iter()
             .map(UdpSocket::local_addr)
             .collect::<Result<_, _>>()?;
-        let links = Arc::new(Links {
+        let links = Arc::new(RelayState {
             nodes,
             sockets,
-            loss,
+            loss_rate: loss,
             is_partitioned: AtomicBool::new(false),
-            counts: Default::default(),
+            datagram_counts: Default::default(),
         });
         let mut tasks = JoinSet::new();
         for (index, seed) in (0..links.nodes.len()).zip(seed..) {
             let links = Arc::clone(&links);
             tasks.spawn(async move { links.forward_to(index, StdRng::seed_from_u64(seed)).await });
         }
-        Ok((Self { links, _tasks: tasks }, advertised))
+        Ok((Self { state: links, _tasks: tasks }, advertised))
     }
 
     /// Starts or ends a partition between the two halves of the nodes.
-    pub(crate) fn partition(&self, is_partitioned: bool) {
-        self.links.is_partitioned.store(is_partitioned, Relaxed);
+    pub(crate) fn set_partitioned(&self, is_partitioned: bool) {
+        self.state.is_partitioned.store(is_partitioned, Relaxed);
     }
 
     /// Returns the datagram counts so far.
     pub(crate) fn stats(&self) -> RelayStats {
-        let [forwarded, lost, blocked] = self.links.counts.each_ref().map(|count| count.load(Relaxed));
+        let [forwarded, lost, blocked] = self.state.datagram_counts.each_ref().map(|count| count.load(Relaxed));
         RelayStats {
             forwarded,
             lost,
@@ -89,9 +89,9 @@ impl Relay {
     }
 }
 
-impl Links {
+impl RelayState {
     async fn forward_to(&self, receiver: usize, mut rng: StdRng) {
-        let [forwarded, lost, blocked] = &self.counts;
+        let [forwarded, lost, blocked] = &self.datagram_counts;
         let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
         loop {
             // The kernel reports an error here for datagrams that a dead node refused. It is harmless.
@@ -105,7 +105,7 @@ impl Links {
             let is_across = (sender < half) != (receiver < half);
             let counter = if is_across && self.is_partitioned.load(Relaxed) {
                 blocked
-            } else if rng.random_bool(self.loss) {
+            } else if rng.random_bool(self.loss_rate) {
                 lost
             } else {
                 let sent = self.sockets[sender].send_to(&buffer[..length], self.nodes[receiver]);
@@ -143,9 +143,9 @@ mod tests {
         let (relay, advertised) = Relay::start(nodes, 0.0, 0).await.unwrap();
         let answer_to = send_hello(&a, advertised[1], &b).await.unwrap();
         assert_eq!(answer_to, advertised[0]);
-        relay.partition(true);
+        relay.set_partitioned(true);
         assert_eq!(send_hello(&b, advertised[0], &a).await, None);
-        relay.partition(false);
+        relay.set_partitioned(false);
         assert!(send_hello(&b, advertised[0], &a).await.is_some());
         let expected = RelayStats {
             forwarded: 2,

@@ -39,11 +39,11 @@ impl AdmissionStats {
     /// Counts the `exchanges` that fall into `windows`. `limit` applies to each client separately.
     pub(crate) fn new(exchanges: &[RequestRecord], windows: &[Window], limit: u64) -> Self {
         let mut counts: BTreeMap<(UnixMillis, u32), ClientCounts> = BTreeMap::new();
-        let counted = |one: &&RequestRecord| windows.iter().any(|window| window.start == one.window);
-        for exchange in exchanges.iter().filter(counted) {
-            let count = counts.entry((exchange.window, exchange.client)).or_default();
+        let counted = |one: &&RequestRecord| windows.iter().any(|window| window.start == one.window_start);
+        for request_record in exchanges.iter().filter(counted) {
+            let count = counts.entry((request_record.window_start, request_record.client)).or_default();
             count.offered += 1;
-            count.admitted += u64::from(exchange.outcome == RequestOutcome::Admitted);
+            count.admitted += u64::from(request_record.outcome == RequestOutcome::Admitted);
             count.exact_admitted = count.offered.min(limit);
         }
         Self::sum(counts.into_values())
@@ -56,10 +56,10 @@ impl AdmissionStats {
         let clients = exchanges.chunk_by(|one, next| one.client == next.client);
         Self::sum(clients.map(|exchanges| {
             let (mut limiter, mut count) = (limiter.clone(), ClientCounts::default());
-            for exchange in exchanges {
+            for request_record in exchanges {
                 count.offered += 1;
-                count.admitted += u64::from(exchange.outcome == RequestOutcome::Admitted);
-                count.exact_admitted += u64::from(limiter.admits(exchange.sent_at));
+                count.admitted += u64::from(request_record.outcome == RequestOutcome::Admitted);
+                count.exact_admitted += u64::from(limiter.try_admit(request_record.sent_at));
             }
             count
         }))
@@ -124,12 +124,12 @@ pub(crate) fn millis(time: Duration) -> f64 {
 mod tests {
     use super::*;
 
-    fn exchange(window: u64, client: u32, outcome: RequestOutcome) -> RequestRecord {
+    fn request_record(window: u64, client: u32, outcome: RequestOutcome) -> RequestRecord {
         RequestRecord {
             sent_at: Duration::ZERO,
             node: 0,
             client,
-            window: UnixMillis(window),
+            window_start: UnixMillis(window),
             outcome,
         }
     }
@@ -143,16 +143,16 @@ mod tests {
         };
         let exchanges = [
             // Three of a limit of two.
-            exchange(10, 0, Admitted),
-            exchange(10, 0, Admitted),
-            exchange(10, 0, Admitted),
+            request_record(10, 0, Admitted),
+            request_record(10, 0, Admitted),
+            request_record(10, 0, Admitted),
             // One of two that fit.
-            exchange(10, 1, Admitted),
-            exchange(10, 1, Denied),
+            request_record(10, 1, Admitted),
+            request_record(10, 1, Denied),
             // All that was asked for.
-            exchange(20, 0, Admitted),
+            request_record(20, 0, Admitted),
             // In a window that does not count.
-            exchange(30, 0, Admitted),
+            request_record(30, 0, Admitted),
         ];
         let tally = AdmissionStats::new(&exchanges, &[window(10), window(20)], 2);
         let expected = AdmissionStats {
@@ -179,7 +179,7 @@ mod tests {
         ];
         let exchanges = exchanges.map(|(sent, client, outcome)| RequestRecord {
             sent_at: Duration::from_millis(sent),
-            ..exchange(0, client, outcome)
+            ..request_record(0, client, outcome)
         });
         let bucket = ExactLimiter::new("1/second burst 1".parse().unwrap(), Duration::ZERO).unwrap();
         let expected = AdmissionStats {

@@ -47,7 +47,7 @@ impl Testbed {
                     .start_cluster(SyncMode::Gossip, &flags, &config, args)
                     .await?;
             }
-            ComparedMode::Redis | ComparedMode::AsItIs => testbed.start_references(&upstream, args).await?,
+            ComparedMode::Redis | ComparedMode::AsItIs => testbed.start_redis_gateways(&upstream, args).await?,
         }
         testbed.upstream = Some(slow.unwrap_or(upstream));
         Ok(testbed)
@@ -89,7 +89,7 @@ impl Testbed {
         let setup = ClusterSetup {
             config,
             flags: &[&flags[..], more_flags].concat(),
-            gossip,
+            gossip_ports: gossip,
         };
         let cluster = Cluster::start(&mut self.processes, setup).await?;
         self.addresses = cluster.nodes.iter().map(|node| node.listen.clone()).collect();
@@ -97,7 +97,7 @@ impl Testbed {
         Ok(())
     }
 
-    async fn start_references(&mut self, upstream: &Upstream, args: &CompareArgs) -> anyhow::Result<()> {
+    async fn start_redis_gateways(&mut self, upstream: &Upstream, args: &CompareArgs) -> anyhow::Result<()> {
         let redis = args
             .redis
             .as_deref()

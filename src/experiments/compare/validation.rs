@@ -31,17 +31,17 @@ pub(super) const DEFAULT_MODES: [ComparedMode; 3] = [
 
 /// Returns the modes to measure, and the reasons for omitting default modes. An external cluster without `--admin` is measured
 /// once, in its current mode.
-pub(super) fn contestants(args: &CompareArgs) -> anyhow::Result<(Vec<ComparedMode>, Vec<String>)> {
+pub(super) fn select_modes(args: &CompareArgs) -> anyhow::Result<(Vec<ComparedMode>, Vec<String>)> {
     if !args.targets.is_empty() && args.admin.is_none() {
         return Ok((vec![ComparedMode::AsItIs], Vec::new()));
     }
     let (mut modes, mut omitted) = (Vec::new(), Vec::new());
     for contestant in &args.modes {
-        let checked = match contestant {
+        let check_flags = match contestant {
             ComparedMode::Mode(mode) => exact::check_mode(args.limit, *mode),
             _ => Ok(()),
         };
-        match checked {
+        match check_flags {
             Ok(()) => modes.push(*contestant),
             Err(reason) if args.modes == DEFAULT_MODES => {
                 omitted.push(format!("skipping the mode `{contestant}`: {reason}"));
@@ -160,7 +160,7 @@ fn ensure_writable(path: &Path) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
-    fn checked(flags: &[&str]) -> anyhow::Result<()> {
+    fn check_flags(flags: &[&str]) -> anyhow::Result<()> {
         check(&CompareArgs::from_flags(flags))
     }
 
@@ -168,31 +168,31 @@ mod tests {
     fn a_page_that_cannot_be_written_is_refused_before_the_run_and_one_that_exists_stays() {
         let directory = tempfile::tempdir().unwrap();
         let at = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
-        checked(&["--report", &at("missing/page.html")]).unwrap_err();
-        checked(&["--report", &at("")]).unwrap_err();
-        checked(&["--report", &at("page.html")]).unwrap();
+        check_flags(&["--report", &at("missing/page.html")]).unwrap_err();
+        check_flags(&["--report", &at("")]).unwrap_err();
+        check_flags(&["--report", &at("page.html")]).unwrap();
         assert!(
             !directory.path().join("page.html").exists(),
             "nothing was compared yet"
         );
         fs::write(at("page.html"), "the last one").unwrap();
-        checked(&["--report", &at("page.html")]).unwrap();
+        check_flags(&["--report", &at("page.html")]).unwrap();
         assert_eq!(fs::read_to_string(at("page.html")).unwrap(), "the last one");
     }
 
     #[test]
     fn bounded_mode_is_omitted_by_default_and_refused_on_request() {
         assert_eq!(
-            contestants(&CompareArgs::from_flags(&[])).unwrap().0,
+            select_modes(&CompareArgs::from_flags(&[])).unwrap().0,
             DEFAULT_MODES
         );
         for limit in ["10/hour burst 50", "20 concurrent"] {
-            checked(&["--limit", limit]).unwrap();
-            let (modes, omitted) = contestants(&CompareArgs::from_flags(&["--limit", limit])).unwrap();
+            check_flags(&["--limit", limit]).unwrap();
+            let (modes, omitted) = select_modes(&CompareArgs::from_flags(&["--limit", limit])).unwrap();
             assert_eq!(modes, DEFAULT_MODES[..2]);
             assert!(omitted[0].contains("partition"), "{omitted:?}");
             let asked = CompareArgs::from_flags(&["--limit", limit, "--modes", "gossip,bounded"]);
-            let error = contestants(&asked).unwrap_err().to_string();
+            let error = select_modes(&asked).unwrap_err().to_string();
             assert!(error.contains("remove `bounded` from --modes"), "{error}");
         }
     }
@@ -239,7 +239,7 @@ mod tests {
                 .into_iter()
                 .chain(flags.split_whitespace())
                 .collect();
-            let error = checked(&flags).unwrap_err().to_string();
+            let error = check_flags(&flags).unwrap_err().to_string();
             assert!(error.contains(part), "{error}");
         }
     }
@@ -247,9 +247,9 @@ mod tests {
     #[test]
     fn clients_that_would_share_a_limit_are_refused_and_one_alone_is_not() {
         for by in ["consumer", "method", "credential+route", "all"] {
-            checked(&["--limit-by", by, "--clients", "2"]).expect_err(by);
-            checked(&["--limit-by", by]).expect(by);
+            check_flags(&["--limit-by", by, "--clients", "2"]).expect_err(by);
+            check_flags(&["--limit-by", by]).expect(by);
         }
-        checked(&["--limit-by", "consumer+cookie:id", "--clients", "2"]).unwrap();
+        check_flags(&["--limit-by", "consumer+cookie:id", "--clients", "2"]).unwrap();
     }
 }

@@ -88,7 +88,7 @@ impl DemoPlan {
         let setup = ClusterSetup {
             config: &config(&self.scenarios, &upstream.address, self.nodes),
             flags: &[],
-            gossip: GossipPorts::reserve(self.nodes)?,
+            gossip_ports: GossipPorts::reserve(self.nodes)?,
         };
         let cluster = Cluster::start(processes, setup).await?;
         report.print_cluster(&upstream, &cluster)?;
@@ -122,7 +122,7 @@ impl Scenario {
                 cluster.wait_for_shares(processes).await?;
             }
             let identity = format!("{}-{attempt}", self.name());
-            let before = upstream.requests().await?;
+            let before = upstream.request_count().await?;
             let responses = match self.pattern {
                 Pattern::Sequential => self.send_sequentially(&identity, &cluster.nodes, report).await?,
                 Pattern::Burst => {
@@ -132,7 +132,7 @@ impl Scenario {
                         .await?
                 }
             };
-            let received = upstream.requests().await? - before;
+            let received = upstream.request_count().await? - before;
             let is_in_other_window = |one: &NodeResponse| one.window_start != responses[0].window_start;
             if responses.iter().any(is_in_other_window) {
                 report.print_retry()?;

@@ -190,7 +190,7 @@ mod tests {
         }
     }
 
-    fn printed(json: bool) -> String {
+    fn render_output(json: bool) -> String {
         let mut out = Vec::new();
         let mut report = Report::new(&mut out, json);
         let limit = "5/minute".parse().unwrap();
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn json_is_one_document_and_nothing_else() {
         let expected = r#"{"runs":[{"mode":"local","pattern":"sequential","nodes":3,"limit":5,"window":"minute","sent":20,"admitted":15,"ratio":3.0}]}"#;
-        let document: serde_json::Value = serde_json::from_str(&printed(true)).unwrap();
+        let document: serde_json::Value = serde_json::from_str(&render_output(true)).unwrap();
         assert_eq!(
             document,
             serde_json::from_str::<serde_json::Value>(expected).unwrap()
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn the_table_shows_the_ratio_to_two_digits() {
-        let text = printed(false);
+        let text = render_output(false);
         let row = text.lines().find(|line| line.contains("3.00")).unwrap();
         let cells: Vec<&str> = row
             .split(['│', '┆'])

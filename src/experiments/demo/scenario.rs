@@ -20,10 +20,10 @@ const BURST_LIMIT_MAX: u64 = 100;
 const BURST_LIMIT_MIN: u64 = 10;
 const BURST_REQUESTS: u64 = 400;
 
-/// The time budget per request. With `TIME_BASE`, it is several times what a scenario needs, and must fit into the rest of a
+/// The time budget per request. With `BASE_TIME_BUDGET`, it is several times what a scenario needs, and must fit into the rest of a
 /// window.
 const TIME_PER_REQUEST: Duration = Duration::from_millis(2);
-const TIME_BASE: Duration = Duration::from_millis(200);
+const BASE_TIME_BUDGET: Duration = Duration::from_millis(200);
 
 /// The timing of a scenario's requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -92,7 +92,7 @@ impl Scenario {
 
     /// Returns the time budget for sending all requests.
     pub(super) fn time_budget(self) -> Duration {
-        TIME_BASE + TIME_PER_REQUEST * u32::try_from(self.requests).unwrap_or(u32::MAX)
+        BASE_TIME_BUDGET + TIME_PER_REQUEST * u32::try_from(self.requests).unwrap_or(u32::MAX)
     }
 
     /// Returns the time until the next window if too little of the current one remains, and otherwise zero.

@@ -59,7 +59,7 @@ pub(crate) struct ClusterSetup<'a> {
     /// Additional flags for `weir run`.
     pub(crate) flags: &'a [&'a str],
     /// The gossip port of each node.
-    pub(crate) gossip: GossipPorts,
+    pub(crate) gossip_ports: GossipPorts,
 }
 
 /// A free UDP port for each node, reserved until that node starts.
@@ -101,12 +101,12 @@ impl Upstream {
     }
 
     /// Returns the number of requests that the upstream has received.
-    pub(crate) async fn requests(&self) -> anyhow::Result<u64> {
+    pub(crate) async fn request_count(&self) -> anyhow::Result<u64> {
         self.fetch_count("/_echo/count", "requests").await
     }
 
     /// Returns the most requests of one client that it had in flight at once.
-    pub(crate) async fn peak(&self) -> anyhow::Result<u64> {
+    pub(crate) async fn peak_in_flight(&self) -> anyhow::Result<u64> {
         self.fetch_count("/_echo/peak", "peak").await
     }
 
@@ -122,7 +122,7 @@ impl Upstream {
 impl Cluster {
     /// Starts the nodes, and returns when every one sees all others and is ready.
     pub(crate) async fn start(processes: &mut Processes, setup: ClusterSetup<'_>) -> anyhow::Result<Self> {
-        let GossipPorts { sockets, advertised } = setup.gossip;
+        let GossipPorts { sockets, advertised } = setup.gossip_ports;
         let mut file =
             NamedTempFile::with_suffix(".yaml").context("failed to write the node configuration")?;
         file.write_all(setup.config.as_bytes())?;

@@ -7,13 +7,13 @@ use weir_admin::TierSelection;
 use weir_auth::Consumer;
 use weir_config::request::path::RequestPath;
 use weir_config::{Config, KnownClient, RuleSelector};
-use weir_core::clients::{family_name, has_service_key};
+use weir_core::clients::{parent_rule_name, has_service_key};
 use weir_core::{
     CountBy, FormEncoded, Identity, IdentityHasher, KeyHash, KeyPart, MissingPolicy, Rule, Selector,
 };
 
 /// The separator between the parts of a combined key in its name.
-const SEPARATOR: &str = " + ";
+const KEY_PART_SEPARATOR: &str = " + ";
 
 /// Calls `visit` with each identity that `name` can stand for under `rule`, the most likely first.
 pub(crate) fn for_each_identity(
@@ -33,7 +33,7 @@ pub(crate) fn for_each_identity(
         return;
     }
     let parts = rule.count_by.key_parts();
-    let texts = parts.iter().zip(name.splitn(parts.len(), SEPARATOR));
+    let texts = parts.iter().zip(name.splitn(parts.len(), KEY_PART_SEPARATOR));
     let texts: Vec<_> = texts.map(|(part, text)| normalized(config, part, text)).collect();
     let mut combinations = vec![Vec::new()];
     for (part, text) in parts.iter().zip(&texts) {
@@ -169,12 +169,12 @@ pub(crate) fn configured_names(config: &Config, keys: &HashSet<KeyHash>) -> Hash
 }
 
 /// Returns how the selectors of `rule` and of its tiers treat the client `name`.
-pub(crate) fn select(config: &Config, rule: &Rule, name: &str) -> TierSelection {
+pub(crate) fn select_tier(config: &Config, rule: &Rule, name: &str) -> TierSelection {
     let parts = rule.count_by.key_parts();
     let has = |part: CountBy| parts.contains(&KeyPart::Basic(part));
     let is_shared = has_service_key(rule);
     let by_consumer = has(CountBy::Consumer) || has(CountBy::Credential) || is_shared;
-    let mut texts = name.split(SEPARATOR);
+    let mut texts = name.split(KEY_PART_SEPARATOR);
     let address = texts.clone().find_map(|text| text.parse().ok());
     let consumer = by_consumer.then(|| texts.find_map(|text| find_consumer(config, text)));
     let client = KnownClient {
@@ -183,7 +183,7 @@ pub(crate) fn select(config: &Config, rule: &Rule, name: &str) -> TierSelection 
     };
     // The rate limit service counts any name.
     let is_checked = config.ratelimit.listen.is_none() && parse_address(name).is_none();
-    let selected = config.select(family_name(rule), |selector| client.matches(selector));
+    let selected = config.select(parent_rule_name(rule), |selector| client.matches(selector));
     let tiers = selected.tiers.iter().map(|tier| tier.name.clone());
     // A hidden rule of the rate limit service has no definition.
     let hidden = config.rule(&rule.name).is_none().then(|| rule.name.clone());

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, UnbanView, rfc3339};
-use weir_admin::{AdminError, ClientAdmin, Completeness, Node as _, TierSelection};
+use weir_admin::{AdminError, ClientAdmin, ReportCompleteness, Node as _, TierSelection};
 use weir_cluster::SurveyReply;
-use weir_core::clients::{ClientId, OverrideKind, PeerReply, SurveyQuery, family_id, family_name, tier_id};
+use weir_core::clients::{ClientId, OverrideKind, PeerReply, SurveyQuery, family_id, parent_rule_name, tier_id};
 use weir_core::decide::{Charge, ResetError, WindowState};
 use weir_core::replica::ReplicaId;
 use weir_core::{CountBy, IdentityHasher, KeyHash, LimitKind, Period, Rule, Window};
@@ -53,8 +53,8 @@ impl ClientAdmin for NodeParts {
         client_names::configured_names(&self.config.load_full(), keys)
     }
 
-    fn select(&self, rule: &Rule, name: &str) -> TierSelection {
-        client_names::select(&self.config.load(), rule, name)
+    fn select_tiers(&self, rule: &Rule, name: &str) -> TierSelection {
+        client_names::select_tier(&self.config.load(), rule, name)
     }
 
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)> {
@@ -78,11 +78,11 @@ impl ClientAdmin for NodeParts {
         hides_names.then(|| note.to_owned()).into_iter().collect()
     }
 
-    async fn completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness {
+    async fn completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> ReportCompleteness {
         self.find_gaps(rule, windows).await
     }
 
-    async fn save_changes(&self) -> Result<(), AdminError> {
+    async fn save_overrides(&self) -> Result<(), AdminError> {
         self.cluster.save_client_changes().await.map_err(save_error)
     }
 
@@ -113,7 +113,7 @@ impl NodeParts {
         let rules = self.limiter.rules();
         let members = rules
             .iter()
-            .filter(|(_, it)| it.name == rule.name || family_name(it) == rule.name);
+            .filter(|(_, it)| it.name == rule.name || parent_rule_name(it) == rule.name);
         members.map(|(index, it)| (index, it.clone())).collect()
     }
 

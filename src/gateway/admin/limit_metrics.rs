@@ -8,9 +8,9 @@ pub(crate) struct LimitStats {
     /// Whether the active sync mode was set at runtime and differs from the configured one.
     pub(crate) is_mode_overridden: bool,
     /// The highest usage of any client, for each rule and period.
-    pub(crate) fullest: Vec<PeakUsage>,
+    pub(crate) peak_usage: Vec<PeakUsage>,
     /// Live peers whose application or rate limit service uses a rule with a concurrency limit.
-    pub(crate) peers_not_enforcing: u64,
+    pub(crate) peers_ignoring_concurrency: u64,
 }
 
 impl LimitStats {
@@ -26,7 +26,7 @@ impl LimitStats {
             &["rule", "period"],
             "Highest per-key usage in the last completed window, as a fraction of the limit",
             |it, to| {
-                for fullest in &it.fullest {
+                for fullest in &it.peak_usage {
                     to.labeled([fullest.rule.as_str(), fullest.period.as_str()], fullest.ratio);
                 }
             },
@@ -35,7 +35,7 @@ impl LimitStats {
             "peers_concurrency_not_enforced",
             &[],
             "Peers whose embedding application or rate limit service uses a rule with a concurrency limit, which it does not enforce",
-            |it, to| to.one(it.peers_not_enforcing),
+            |it, to| to.one(it.peers_ignoring_concurrency),
         ),
     ];
 }

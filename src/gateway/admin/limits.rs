@@ -3,7 +3,7 @@
 use weir_admin::views::{ChangeView, RuleSource, RuleView, rfc3339};
 use weir_admin::{AdminError, ClientAdmin as _, LimitsChange, Node as _};
 use weir_cluster::{ClusterError, LimitChange, Member};
-use weir_config::{Config, nearest};
+use weir_config::{Config, closest_name};
 use weir_core::{Money, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, Windows};
 
 use super::node::NodeParts;
@@ -72,23 +72,23 @@ impl NodeParts {
             } else {
                 RuleSource::Configuration
             },
-            since: Some(rfc3339(set.map_or(self.reloads.loaded_at(), |change| change.at))),
+            since: Some(rfc3339(set.map_or(self.reload_stats.loaded_at(), |change| change.at))),
             from: change
-                .filter(|change| mode == SyncMode::Bounded && self.is_pending(rule, change))
+                .filter(|change| mode == SyncMode::Bounded && self.is_change_pending(rule, change))
                 .and_then(|change| change.from.map(rfc3339)),
             change: set.map(|change| ChangeView {
                 version: change.count(),
                 by_node: change.by.to_string(),
                 configured: configured.map_or_else(Vec::new, |rule| window_strings(&rule.windows)),
             }),
-            unaware: change.map_or_else(Vec::new, |change| unaware_nodes(&members, &rule.name, change)),
+            unaware: change.map_or_else(Vec::new, |change| peers_without_change(&members, &rule.name, change)),
             shadow: rule.options.shadow,
             until: set.and_then(|change| change.until.map(rfc3339)),
         }
     }
 
     /// Returns whether a current window of `rule` started before `change` took effect.
-    fn is_pending(&self, rule: &Rule, change: &LimitChange) -> bool {
+    fn is_change_pending(&self, rule: &Rule, change: &LimitChange) -> bool {
         let now = self.now();
         let mut windows = rule.counted_windows().map(|window| window.period.window_at(now));
         windows.any(|window| change.from.is_none_or(|from| window.start <= from))
@@ -98,7 +98,7 @@ impl NodeParts {
         let rules = self.limiter.rules();
         let found = rules.iter().find(|(_, rule)| rule.name == name);
         found.map(|(index, rule)| (index, rule.clone())).ok_or_else(|| {
-            let near = nearest(name, rules.iter().map(|(_, rule)| rule.name.as_str()));
+            let near = closest_name(name, rules.iter().map(|(_, rule)| rule.name.as_str()));
             let hint = near.map_or(
                 "; the first argument is the rule name, and `weir limits` lists all rules".to_owned(),
                 |near| format!("; did you mean `{near}`?"),
@@ -141,7 +141,7 @@ impl NodeParts {
         let counts_money = self.money_rules().contains(&rule.name);
         let in_hits = |texts: &[String]| {
             let texts = texts.iter().map(|text| Money::to_hits(text, counts_money));
-            texts.collect::<Result<Vec<_>, _>>().map_err(invalid)
+            texts.collect::<Result<Vec<_>, _>>().map_err(invalid_request)
         };
         Ok(match change {
             LimitsChange::TakeBack => None,
@@ -167,7 +167,7 @@ impl NodeParts {
 
     fn validate_windows(&self, rule: &Rule, windows: &[String]) -> Result<Windows, AdminError> {
         let config = self.config.load();
-        let checked = config.check_change(rule, windows, &self.limiter.live_windows(), self.limiter.mode());
+        let checked = config.check_limit_change(rule, windows, &self.limiter.live_windows(), self.limiter.mode());
         checked.map_err(AdminError::Invalid)
     }
 
@@ -179,7 +179,7 @@ impl NodeParts {
     }
 
     /// Returns the rules with a runtime override, as a JSON array.
-    pub(crate) fn live_limits(&self) -> serde_json::Value {
+    pub(crate) fn overrides_json(&self) -> serde_json::Value {
         let views = self.changed_rule_views();
         views.map(|rule| serde_json::json!(rule)).collect()
     }
@@ -193,7 +193,7 @@ impl NodeParts {
 }
 
 /// Returns the IDs of the live peers that have not published `change` of `rule`.
-fn unaware_nodes(members: &[Member], rule: &str, change: &LimitChange) -> Vec<String> {
+fn peers_without_change(members: &[Member], rule: &str, change: &LimitChange) -> Vec<String> {
     let knows = |member: &Member| {
         let published = member.attributes.limits.as_deref();
         published.is_some_and(|published| published.knows(rule, change))
@@ -208,7 +208,7 @@ fn unaware_nodes(members: &[Member], rule: &str, change: &LimitChange) -> Vec<St
 fn amend_windows(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, AdminError> {
     let mut merged = window_strings(&rule.windows);
     for text in windows {
-        let window: WindowLimit = text.parse().map_err(invalid)?;
+        let window: WindowLimit = text.parse().map_err(invalid_request)?;
         match rule.windows.iter().position(|known| known.replaces(window)) {
             Some(index) => merged[index] = text,
             None => merged.push(text),
@@ -217,7 +217,7 @@ fn amend_windows(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, Admin
     Ok(merged)
 }
 
-fn invalid(error: impl std::fmt::Display) -> AdminError {
+fn invalid_request(error: impl std::fmt::Display) -> AdminError {
     AdminError::Invalid(error.to_string())
 }
 

@@ -104,8 +104,8 @@ pub(super) fn read_rules(metrics: &mut Metrics, rule_stats: BTreeMap<String, Rul
         let denials = stats.denied.into_iter();
         let denials = denials.map(|(reason, count)| (rule.clone(), reason, count));
         metrics.denials.extend(denials);
-        if stats.shadowed > 0 {
-            metrics.shadow_denials.push((rule, stats.shadowed));
+        if stats.shadow_denials > 0 {
+            metrics.shadow_denials.push((rule, stats.shadow_denials));
         }
     }
 }

@@ -38,7 +38,7 @@ use super::occupancy_metrics::Occupancy;
 use super::unavailable;
 use crate::config::reload_stats::ReloadStats;
 use crate::kubernetes::KubernetesStatus;
-use crate::signing_keys::KeyWait;
+use crate::signing_keys::SigningKeyWait;
 
 /// The interval at which a change of readiness is published.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,7 +46,7 @@ const READINESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Handles to the parts of a running node, for the admin API.
 pub(crate) struct NodeParts {
     pub(crate) config: Arc<ArcSwap<DeferredArc<Config>>>,
-    pub(crate) reloads: Arc<ReloadStats>,
+    pub(crate) reload_stats: Arc<ReloadStats>,
     pub(crate) replica: ReplicaId,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) proxy_metrics: Arc<ProxyMetrics>,
@@ -58,7 +58,7 @@ pub(crate) struct NodeParts {
     pub(crate) kubernetes: Option<KubernetesStatus>,
     pub(crate) occupancy: Arc<Occupancy>,
     pub(crate) monitor: Arc<Monitor>,
-    pub(crate) key_wait: KeyWait,
+    pub(crate) signing_key_wait: SigningKeyWait,
 }
 
 #[async_trait]
@@ -87,7 +87,7 @@ impl Node for NodeParts {
         PeersView {
             this: self.self_view(&status),
             peers: peers::views(&self.replica, &self.cluster.members(), &status),
-            names: status.discovery.names.iter().map(name_view).collect(),
+            names: status.discovery.names.iter().map(dns_name_view).collect(),
         }
     }
 
@@ -124,7 +124,7 @@ impl Node for NodeParts {
 
     fn config(&self) -> serde_json::Value {
         let mut config = self.config.load().to_json();
-        let live = self.live_limits();
+        let live = self.overrides_json();
         if live.as_array().is_some_and(|changed| !changed.is_empty()) {
             config["live_limits"] = live;
         }
@@ -158,8 +158,8 @@ impl Node for NodeParts {
             peer_silences_ms: silences.collect(),
             peer_unacknowledged: unacknowledged.collect(),
             config_mismatches: live.iter().filter(|peer| !peer.config_matches).count() as u64,
-            config_reloads: self.reloads.by_outcome(),
-            config_is_refused: self.reloads.last_error.load().is_some(),
+            config_reloads: self.reload_stats.by_outcome(),
+            config_is_refused: self.reload_stats.last_error.load().is_some(),
             client_resets: u64::from(self.limiter.counters().live_resets()),
             limits_changed: self.changed_rule_count(),
             snapshots: self.snapshot_writer.as_ref().map(|writer| writer.stats()),
@@ -182,9 +182,9 @@ impl Node for NodeParts {
         let unenforced =
             published.filter(|problem| matches!(problem, Problem::ConcurrencyNotEnforced { .. }));
         let stats = LimitStats {
-            peers_not_enforcing: unenforced.count() as u64,
+            peers_ignoring_concurrency: unenforced.count() as u64,
             is_mode_overridden: set.version > 0 && set.mode != self.config.load().sync.mode,
-            fullest: weir_admin::audit::peak_usage(&self.cluster.status().audit, &self.limiter),
+            peak_usage: weir_admin::audit::peak_usage(&self.cluster.status().audit, &self.limiter),
         };
         scrape.add(Monitor::METRICS, &self.monitor)?;
         scrape.add(LimitStats::METRICS, &stats)?;
@@ -264,7 +264,7 @@ impl NodeParts {
         let superseded = self.cluster.superseded();
         let lacks_rules = !self.has_rules();
         let (proxy, cluster) = (&self.proxy_metrics, &self.cluster);
-        let lacks_keys = !joining && !lacks_rules && self.key_wait.must_wait(proxy, cluster, &self.monitor);
+        let lacks_keys = !joining && !lacks_rules && self.signing_key_wait.must_wait(proxy, cluster, &self.monitor);
         [
             joining.then_some("waiting for the initial counter sync with peers"),
             superseded.then_some("a newer process is running with the same node ID"),
@@ -327,7 +327,7 @@ pub(crate) async fn publish_readiness(node: Arc<NodeParts>) {
     }
 }
 
-fn name_view(name: &DnsNameStatus) -> DnsNameView {
+fn dns_name_view(name: &DnsNameStatus) -> DnsNameView {
     DnsNameView {
         name: name.name.clone(),
         addresses: name.addresses.iter().map(SocketAddr::to_string).collect(),

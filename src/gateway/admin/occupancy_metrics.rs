@@ -13,11 +13,11 @@ use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, gauge};
 
 /// The shortest pause between two scans.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
+const SCAN_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause is this many times as long as the scan, which limits scanning to 2% of a core.
-const PAUSE_FACTOR: u32 = 50;
+const SCAN_PAUSE_FACTOR: u32 = 50;
 /// The longest pause between two scans, which bounds the effect of a clock step or a suspended process.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+const SCAN_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// Pairs of a rule name and a count.
 type RuleCounts = Vec<(String, u64)>;
@@ -73,8 +73,8 @@ impl Occupancy {
                 scan(&this, &limiter, started);
                 wall_clock().since(started)
             });
-            let time = scanned.await.unwrap_or(PAUSE_MAX);
-            tokio::time::sleep(time.saturating_mul(PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+            let time = scanned.await.unwrap_or(SCAN_PAUSE_MAX);
+            tokio::time::sleep(time.saturating_mul(SCAN_PAUSE_FACTOR).clamp(SCAN_PAUSE_MIN, SCAN_PAUSE_MAX)).await;
         }
     }
 

@@ -12,7 +12,7 @@ use weir_telemetry::clock::wall_clock;
 use super::node::NodeParts;
 
 /// The timeout for the final snapshot. A million counts take a second, and supervisors allow about ten seconds for a stop.
-const FINAL_TIMEOUT: Duration = Duration::from_secs(5);
+const FINAL_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The background task that writes periodic snapshots.
 pub(crate) struct SnapshotTask {
@@ -36,7 +36,7 @@ impl SnapshotTask {
     /// Writes the final snapshot. Call it after counting has stopped, while the gossip thread still runs.
     pub(crate) async fn stop(self) {
         let last = self.writer.save(wall_clock(), true);
-        if tokio::time::timeout(FINAL_TIMEOUT, last).await.is_err() {
+        if tokio::time::timeout(FINAL_SNAPSHOT_TIMEOUT, last).await.is_err() {
             weir_telemetry::log::warn!("the final snapshot timed out; keeping the previous snapshot");
         }
     }

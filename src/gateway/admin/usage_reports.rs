@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_admin::Completeness;
+use weir_admin::ReportCompleteness;
 use weir_core::clients::family_id;
 use weir_core::replica::ReplicaId;
 use weir_core::{Period, Rule, Window};
@@ -16,7 +16,7 @@ use crate::kubernetes::KubernetesStatus;
 /// The interval between history updates, within which peers learn of a gap. Membership remembers a dead node for much longer.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 /// The polling interval until the node has its rules. It is short because the node's predecessor may be about to leave.
-const STARTUP_INTERVAL: Duration = Duration::from_millis(50);
+const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl NodeParts {
     /// Returns whether the rules from Kubernetes have arrived, if any are expected.
@@ -27,7 +27,7 @@ impl NodeParts {
     /// Waits until [`NodeParts::has_rules`].
     pub(crate) async fn wait_for_rules(&self) {
         while !self.has_rules() {
-            tokio::time::sleep(STARTUP_INTERVAL).await;
+            tokio::time::sleep(STARTUP_POLL_INTERVAL).await;
         }
     }
 
@@ -42,7 +42,7 @@ impl NodeParts {
     }
 
     /// Records the IDs of the windows for which the current rules report usage.
-    pub(crate) fn record_meters(&self) {
+    pub(crate) fn record_meter_ids(&self) {
         let (rules, clients) = (self.limiter.rules(), self.limiter.clients());
         let reported = rules.iter().filter(|(_, rule)| rule.overrides.is_none());
         let meters = reported.flat_map(|(_, rule)| {
@@ -55,7 +55,7 @@ impl NodeParts {
     }
 
     /// Waits for the peers' counts, and returns the reasons why the counts of `rule` in `windows` may be incomplete.
-    pub(crate) async fn find_gaps(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness {
+    pub(crate) async fn find_gaps(&self, rule: &Rule, windows: &[(Period, Window)]) -> ReportCompleteness {
         let mut gaps = Vec::new();
         match self.update_history(true).await {
             None => gaps.push("this node is starting or stopping, and may lack the counts of its peers".to_owned()),
@@ -81,7 +81,7 @@ impl NodeParts {
         let gaps = by_window.collect();
         let problems = self.cluster.snapshot_problems(wall_clock());
         let warnings = problems.into_iter().map(describe).collect();
-        Completeness { gaps, warnings }
+        ReportCompleteness { gaps, warnings }
     }
 
     /// Exchanges the history with the peers. Returns those whose counts have not arrived, or `None` if this node is not a full
@@ -90,7 +90,7 @@ impl NodeParts {
         if !self.cluster.ready() || !self.has_rules() {
             return None;
         }
-        self.record_meters();
+        self.record_meter_ids();
         self.cluster.exchange_history(for_report).await.ok()
     }
 }

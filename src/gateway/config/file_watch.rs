@@ -102,7 +102,7 @@ mod tests {
         }
 
         /// Replaces `link` with a symlink to `target`, as the kubelet does to update a mounted ConfigMap.
-        fn swap(&self, link: &str, target: &str) {
+        fn swap_symlink(&self, link: &str, target: &str) {
             let temporary = self.path("next");
             std::os::unix::fs::symlink(target, &temporary).unwrap();
             std::fs::rename(temporary, self.path(link)).unwrap();
@@ -141,12 +141,12 @@ mod tests {
             std::fs::create_dir(folder.path(version)).unwrap();
             folder.write(&format!("{version}/weir.yaml"), text);
         }
-        folder.swap("..data", "v1");
+        folder.swap_symlink("..data", "v1");
         std::os::unix::fs::symlink("..data/weir.yaml", folder.path("weir.yaml")).unwrap();
         let look = || FileDigests::at([folder.path("weir.yaml")]);
         let before = look();
         assert_eq!(look(), before);
-        folder.swap("..data", "v2");
+        folder.swap_symlink("..data", "v2");
         assert_ne!(look(), before);
         let pipe = folder.path("pipe");
         let made = std::process::Command::new("mkfifo").arg(&pipe).status();

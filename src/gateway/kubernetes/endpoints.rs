@@ -12,12 +12,12 @@ use weir_kubernetes::{Objects, endpoints_with};
 use weir_proxy::ServiceAddresses;
 
 /// The number of applied configurations whose targets are retained: the active one, and its predecessor for requests in flight.
-const APPLIED_RETAINED: usize = 2;
+const RETAINED_CONFIGS: usize = 2;
 
 type Targets = Arc<BTreeSet<String>>;
 
 pub(super) struct EndpointPublisher {
-    published: watch::Sender<ServiceAddresses>,
+    sender: watch::Sender<ServiceAddresses>,
     in_use: Mutex<TargetsInUse>,
 }
 
@@ -32,13 +32,13 @@ struct TargetsInUse {
 impl EndpointPublisher {
     pub(super) fn new() -> Self {
         Self {
-            published: watch::channel(ServiceAddresses::new()).0,
+            sender: watch::channel(ServiceAddresses::new()).0,
             in_use: Mutex::default(),
         }
     }
 
     pub(super) fn subscribe(&self) -> watch::Receiver<ServiceAddresses> {
-        self.published.subscribe()
+        self.sender.subscribe()
     }
 
     /// Publishes the addresses in `objects`. A target in use whose Service was deleted keeps its last addresses.
@@ -49,7 +49,7 @@ impl EndpointPublisher {
             stages.flat_map(|targets| targets.iter().cloned()).collect()
         };
         let mut addresses = endpoints_with(objects, &active);
-        self.published.send_if_modified(|known| {
+        self.sender.send_if_modified(|known| {
             for (target, last) in known.iter().filter(|(target, _)| active.contains(*target)) {
                 addresses.entry(target.clone()).or_insert_with(|| last.clone());
             }
@@ -60,12 +60,12 @@ impl EndpointPublisher {
     }
 
     /// Records the targets of a configuration that the next reload may load.
-    pub(super) fn record_translated(&self, config: &Config) {
+    pub(super) fn record_translated_targets(&self, config: &Config) {
         self.in_use().translated = targets(config);
     }
 
     /// Records the targets of the configuration that a reload has loaded.
-    pub(super) fn record_loading(&self, config: &Config) {
+    pub(super) fn record_loading_targets(&self, config: &Config) {
         self.in_use().loading = targets(config);
     }
 
@@ -74,7 +74,7 @@ impl EndpointPublisher {
         let mut in_use = self.in_use();
         let loaded = Arc::clone(&in_use.loading);
         in_use.applied.push_front(loaded);
-        in_use.applied.truncate(APPLIED_RETAINED);
+        in_use.applied.truncate(RETAINED_CONFIGS);
     }
 
     fn in_use(&self) -> MutexGuard<'_, TargetsInUse> {
@@ -142,10 +142,10 @@ mod tests {
         ] {
             let (objects, config) = cluster(service);
             addresses.publish(&objects);
-            addresses.record_translated(&config);
+            addresses.record_translated_targets(&config);
             assert_eq!(has_blue(), expected, "{service}");
             if is_applied {
-                addresses.record_loading(&config);
+                addresses.record_loading_targets(&config);
                 addresses.record_applied();
             }
         }

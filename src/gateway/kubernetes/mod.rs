@@ -38,16 +38,16 @@ use reload_failures::ReloadBlockers;
 /// The configuration translated from Kubernetes resources, and the state needed to merge it into reloads.
 pub(super) struct KubernetesState {
     /// The configuration translated from the resources, or `None` before they have arrived.
-    translated: ArcSwapOption<Config>,
+    translated_config: ArcSwapOption<Config>,
     /// The active configuration of the node's own file, without the Kubernetes resources.
-    file: ArcSwap<Config>,
+    file_config: ArcSwap<Config>,
     /// The file configuration of the reload in progress, and whether that reload includes the resources.
-    loading: ArcSwapOption<(Arc<Config>, bool)>,
+    pending_reload: ArcSwapOption<(Arc<Config>, bool)>,
     /// The last settings from the ingress-nginx ConfigMap.
     nginx_settings: ArcSwapOption<String>,
     changed: Notify,
     endpoints: EndpointPublisher,
-    blockers: ReloadBlockers,
+    reload_blockers: ReloadBlockers,
     /// Whether a translated configuration has been applied at least once.
     is_applied: AtomicBool,
 }
@@ -60,7 +60,7 @@ pub(super) struct KubernetesWatcher {
 
 /// The Kubernetes state and metrics that the admin API reports.
 pub(super) struct KubernetesStatus {
-    objects: Arc<KubernetesState>,
+    state: Arc<KubernetesState>,
     metrics: Arc<ApiserverMetrics>,
 }
 
@@ -71,9 +71,9 @@ impl KubernetesStatus {
 
     /// Returns the problems that `weir status` reports.
     pub(super) fn problems(&self) -> impl Iterator<Item = Problem> + use<> {
-        let forbidden = self.metrics.forbidden().join(", ");
+        let forbidden = self.metrics.forbidden_kinds().join(", ");
         let forbidden = (!forbidden.is_empty()).then_some(Problem::KubernetesForbidden { name: forbidden });
-        let unenforced = self.metrics.unenforced().map(|(first, count)| {
+        let unenforced = self.metrics.unenforced_objects().map(|(first, count)| {
             let others = if count > 1 {
                 format!(" and {} more", count - 1)
             } else {
@@ -88,7 +88,7 @@ impl KubernetesStatus {
     }
     /// Returns whether a translated configuration has been applied at least once.
     pub(super) fn is_applied(&self) -> bool {
-        self.objects.is_applied.load(Ordering::Acquire)
+        self.state.is_applied.load(Ordering::Acquire)
     }
 }
 
@@ -107,16 +107,16 @@ impl KubernetesState {
     /// Returns a loader that merges the translated configuration into the active file configuration, without reading the file.
     pub(super) fn cached_file_loader(self: &Arc<Self>) -> ConfigLoader {
         let objects = Arc::clone(self);
-        Arc::new(move || objects.merge_with(objects.file.load_full()))
+        Arc::new(move || objects.merge_with(objects.file_config.load_full()))
     }
 
     fn merge_with(&self, file: Arc<Config>) -> Result<Config, ConfigErrors> {
-        let (config, translated) = (Config::clone(&file), self.translated.load_full());
-        self.loading.store(Some(Arc::new((file, translated.is_some()))));
+        let (config, translated) = (Config::clone(&file), self.translated_config.load_full());
+        self.pending_reload.store(Some(Arc::new((file, translated.is_some()))));
         let Some(translated) = translated else {
             return Ok(config);
         };
-        self.endpoints.record_loading(&translated);
+        self.endpoints.record_loading_targets(&translated);
         let mut translated = Config::clone(&translated);
         // The load balancers of Gateways are configured like the one in front of the file's first listener.
         let has_proxy_protocol = config.listen.first().is_some_and(|first| first.proxy_protocol);
@@ -128,21 +128,21 @@ impl KubernetesState {
 
     /// Records that the last loaded configuration is now active.
     pub(super) fn record_applied(&self) {
-        if let Some((file, has_objects)) = self.loading.swap(None).as_deref() {
-            self.file.store(Arc::clone(file));
+        if let Some((file, has_objects)) = self.pending_reload.swap(None).as_deref() {
+            self.file_config.store(Arc::clone(file));
             self.endpoints.record_applied();
             self.is_applied.fetch_or(*has_objects, Ordering::Release);
         }
     }
 
     fn translate(&self, objects: &Objects, mut options: weir_kubernetes::ControllerOptions) -> Translation {
-        self.blockers.apply_to(&mut options);
+        self.reload_blockers.apply_to(&mut options);
         options.last_nginx_settings = self.nginx_settings.load().as_deref().cloned();
         let first = translate(objects, &options);
         self.nginx_settings
             .store(first.nginx_settings.clone().map(Arc::new));
         if let Some(config) = &first.configuration {
-            options.conflicting_overrides = self.blockers.conflicting_overrides(config);
+            options.conflicting_overrides = self.reload_blockers.conflicting_overrides(config);
         }
         if options.conflicting_overrides.is_empty() {
             return first;
@@ -159,12 +159,12 @@ impl KubernetesState {
         }
         // Moved out of the reply, because only the stored copy is needed.
         if let Some(config) = answer.configuration.take()
-            && self.translated.load().as_deref() != Some(&config)
+            && self.translated_config.load().as_deref() != Some(&config)
         {
-            self.endpoints.record_translated(&config);
+            self.endpoints.record_translated_targets(&config);
             // Authentication services are only known from the translation.
             self.endpoints.publish(objects);
-            self.translated.store(Some(Arc::new(config)));
+            self.translated_config.store(Some(Arc::new(config)));
             self.changed.notify_one();
         }
         answer
@@ -183,13 +183,13 @@ impl KubernetesWatcher {
             .context("failed to start the Kubernetes controller (`kubernetes.enabled`)")?;
         let namespace = access.namespace().to_owned();
         let objects = Arc::new(KubernetesState {
-            translated: ArcSwapOption::empty(),
-            file: ArcSwap::from_pointee(config.clone()),
-            loading: ArcSwapOption::empty(),
+            translated_config: ArcSwapOption::empty(),
+            file_config: ArcSwap::from_pointee(config.clone()),
+            pending_reload: ArcSwapOption::empty(),
             nginx_settings: ArcSwapOption::empty(),
             changed: Notify::new(),
             endpoints: EndpointPublisher::new(),
-            blockers: ReloadBlockers::new(Arc::clone(&limiter)),
+            reload_blockers: ReloadBlockers::new(Arc::clone(&limiter)),
             is_applied: AtomicBool::new(false),
         });
         let initial = options(config, &namespace);
@@ -198,7 +198,7 @@ impl KubernetesWatcher {
             namespace: namespace.clone(),
             namespaces: kubernetes.namespaces.clone(),
             leader: kubernetes.writes.then(|| LeaderOptions {
-                owner: format!("{}-peers", kubernetes.instance),
+                owner_service: format!("{}-peers", kubernetes.instance),
                 lease: kubernetes.instance.clone(),
                 identity: config.node_id.to_string(),
                 service_labels: initial.service_labels(),
@@ -209,7 +209,7 @@ impl KubernetesWatcher {
         let state = Arc::clone(&objects);
         let referenced = move |objects: &Objects| references(objects, &initial);
         let handle = start_controller(settings, referenced, move |objects| {
-            let mut current = options(&state.file.load(), &namespace);
+            let mut current = options(&state.file_config.load(), &namespace);
             current.now = rfc3339(wall_clock());
             // A mode that was set at run time restricts rules just like a configured one.
             if limiter.mode() == SyncMode::Bounded {
@@ -233,28 +233,28 @@ impl KubernetesWatcher {
     /// Returns the status handle for the admin API.
     pub(super) fn status(&self) -> KubernetesStatus {
         KubernetesStatus {
-            objects: Arc::clone(&self.objects),
+            state: Arc::clone(&self.objects),
             metrics: Arc::clone(self.handle.metrics()),
         }
     }
 
     /// Records a rejected reload, and translates the resources again if that can avoid its `error`.
     pub(super) fn record_rejection(&self, error: &ReloadError) {
-        if self.objects.blockers.record(error) {
+        if self.objects.reload_blockers.record(error) {
             self.handle.refresh();
         }
     }
 
     /// Translates the resources again if a condition that blocked a reload is gone.
     pub(super) fn recheck_blockers(&self) {
-        if self.objects.blockers.recheck() {
+        if self.objects.reload_blockers.recheck() {
             self.handle.refresh();
         }
     }
 
     /// Gives up the leader lease, so that another node writes to the API server.
     pub(super) fn resign(&self) {
-        self.handle.resign();
+        self.handle.release_lease();
     }
 
     /// Gives up the leader lease, so that another node takes over at once, and stops the controller.

@@ -25,7 +25,7 @@ struct BlockerState {
     ports_in_use: BTreeSet<SocketAddr>,
     lacks_system_roots: bool,
     /// The runtime overrides that conflicted with their rules in the last translation.
-    overrides: Vec<(String, Windows)>,
+    conflicting_overrides: Vec<(String, Windows)>,
 }
 
 impl ReloadBlockers {
@@ -70,7 +70,7 @@ impl ReloadBlockers {
                 .is_some()
         });
         let names = overrides.iter().map(|(name, _)| name.clone()).collect();
-        self.state().overrides = overrides;
+        self.state().conflicting_overrides = overrides;
         names
     }
 
@@ -82,7 +82,7 @@ impl ReloadBlockers {
         state
             .ports_in_use
             .retain(|address| sockets::probe(*address).is_err());
-        state.ports_in_use.len() < before || state.overrides.iter().any(|one| !live.contains(one))
+        state.ports_in_use.len() < before || state.conflicting_overrides.iter().any(|one| !live.contains(one))
     }
 
     fn state(&self) -> MutexGuard<'_, BlockerState> {

@@ -12,7 +12,7 @@ use super::peer_service::PeerSearch;
 use super::pod::Pod;
 
 /// The maximum length of a cluster ID.
-const ID_BYTES_MAX: usize = 64;
+const CLUSTER_ID_BYTES_MAX: usize = 64;
 
 /// The settings that the operator has given. The others are chosen automatically.
 #[derive(Debug, Default)]
@@ -60,7 +60,7 @@ impl ExplicitSettings {
         };
         if !self.keeps_cluster_id {
             // A snapshot loads only under the cluster ID that wrote it.
-            let workload = search.as_ref().and_then(PeerSearch::unconventional_workload);
+            let workload = search.as_ref().and_then(PeerSearch::custom_workload_name);
             let workload = workload.filter(|_| SnapshotFile::from_config(config).is_none());
             config.cluster.id = cluster_id(pod, workload.unwrap_or(conventional));
         }
@@ -108,8 +108,8 @@ async fn choose_gossip_address(config: &mut Config, ip: IpAddr) {
 /// Returns the cluster ID for `name`. It includes the Kubernetes namespace, because pod addresses are reused and different
 /// deployments must not merge.
 fn cluster_id(pod: &Pod, name: &str) -> String {
-    let id = pod.qualified(name);
-    if id.len() <= ID_BYTES_MAX {
+    let id = pod.qualified_name(name);
+    if id.len() <= CLUSTER_ID_BYTES_MAX {
         return id;
     }
     let digest = Sha256::digest(id);
@@ -130,6 +130,6 @@ mod tests {
         assert_eq!(id("staging.svc.cluster.local"), "ratelimit.staging");
         assert_eq!(id("example.com"), "ratelimit");
         let [one, other] = ["a", "b"].map(|last| id(&format!("{}{last}.svc.cluster.local", "n".repeat(62))));
-        assert!(one != other && one.len() == ID_BYTES_MAX, "{one}");
+        assert!(one != other && one.len() == CLUSTER_ID_BYTES_MAX, "{one}");
     }
 }

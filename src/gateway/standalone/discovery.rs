@@ -22,11 +22,11 @@ const CALLS_PER_ROUND: usize = 4;
 const EARLY_ROUNDS: (usize, Duration) = (120, Duration::from_millis(500));
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of rounds for which a replica with another gossip key stays reported, because not every round reaches it.
-const MISMATCH_ROUNDS: u32 = 6;
+const KEY_MISMATCH_ROUNDS: u32 = 6;
 /// A replica that answers discovery for this long without becoming a peer is reported. Exceeds the default drain delay.
-const UNREACHABLE_AFTER: Duration = Duration::from_secs(15);
+const PEER_JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// A replica without peers whose Service is silent for this long is reported. A pod usually becomes ready sooner.
-const NOT_FOUND_AFTER: Duration = Duration::from_secs(20);
+const SERVICE_SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns the replicas behind the first candidate that leads to this deployment.
 pub(super) async fn initial_seeds(service: &Arc<Standalone>, search: Option<&PeerSearch>) -> Vec<SocketAddr> {
@@ -45,7 +45,7 @@ pub(super) async fn initial_seeds(service: &Arc<Standalone>, search: Option<&Pee
 /// The Services that lead to this deployment.
 struct PeerServices {
     search: PeerSearch,
-    verified: Vec<String>,
+    verified_addresses: Vec<String>,
     /// The time of the last accepted reply, or of the start.
     last_reply_at: Instant,
 }
@@ -58,7 +58,7 @@ impl PeerServices {
     fn new(search: PeerSearch) -> Self {
         Self {
             search,
-            verified: Vec::new(),
+            verified_addresses: Vec::new(),
             last_reply_at: Instant::now(),
         }
     }
@@ -67,18 +67,18 @@ impl PeerServices {
     /// if none is found in time.
     async fn poll(&mut self, service: &Arc<Standalone>, cluster: &ClusterHandle) -> Vec<PeerList> {
         let local = cluster.gossip_address();
-        let candidates = match self.verified.is_empty() {
+        let candidates = match self.verified_addresses.is_empty() {
             true => self.search.all_candidates(local.ip()).await,
-            false => self.verified.clone(),
+            false => self.verified_addresses.clone(),
         };
         let mut accepted = Vec::new();
         let calls = peer_service::call_candidates(service, &candidates, CALLS_PER_ROUND);
         for (candidate, replies) in calls.join_all().await {
-            if self.verified.contains(&candidate) {
+            if self.verified_addresses.contains(&candidate) {
                 accepted.extend(replies);
             } else if self.search.accepts(&candidate, &replies, Some(local)) {
                 weir_telemetry::log::info!(service = candidate, "found the peer service");
-                self.verified.push(candidate);
+                self.verified_addresses.push(candidate);
                 accepted.extend(replies);
             }
         }
@@ -86,9 +86,9 @@ impl PeerServices {
         if !accepted.is_empty() {
             self.last_reply_at = now;
         }
-        let is_silent = now - self.last_reply_at >= NOT_FOUND_AFTER;
+        let is_silent = now - self.last_reply_at >= SERVICE_SEARCH_TIMEOUT;
         if is_silent {
-            self.verified.clear();
+            self.verified_addresses.clear();
         }
         let why = match candidates.is_empty() {
             true => "no Service leads to its gRPC listener".to_owned(),
@@ -116,28 +116,28 @@ pub(super) async fn update_seeds(
     {
         tokio::time::sleep(pause).await;
         let replies = services.poll(&service, &cluster).await;
-        let name = services.verified.join(", ");
+        let name = services.verified_addresses.join(", ");
         let found = addresses(&replies);
         seeds.send_if_modified(|seeds| std::mem::replace(seeds, found) != *seeds);
         // During a key rotation, live peers can encrypt with different keys.
-        let (local, live) = (fingerprint(&cluster), live_peers(&cluster));
+        let (local, live) = (key_fingerprint(&cluster), live_peers(&cluster));
         let is_non_member = |reply: &&PeerList| {
             let address = reply.addresses().next();
             address.is_some_and(|address| !live.contains(&address) && address != cluster.gossip_address())
         };
         let non_members = || replies.iter().filter(is_non_member);
         unreachable_for = if non_members().any(|reply| reply.fingerprint == local) {
-            (unreachable_for + pause).min(UNREACHABLE_AFTER)
+            (unreachable_for + pause).min(PEER_JOIN_TIMEOUT)
         } else {
             unreachable_for.saturating_sub(pause)
         };
-        if unreachable_for == UNREACHABLE_AFTER || unreachable_for.is_zero() {
+        if unreachable_for == PEER_JOIN_TIMEOUT || unreachable_for.is_zero() {
             let detail = (!unreachable_for.is_zero()).then(|| format!("found through {name}"));
             service.problems.set(Problem::PeerUnreachable, detail);
         }
         match non_members().find(|reply| reply.fingerprint != local) {
             Some(_) => {
-                rounds_to_report = MISMATCH_ROUNDS;
+                rounds_to_report = KEY_MISMATCH_ROUNDS;
                 let detail = Some(format!("found through {name}"));
                 service.problems.set(Problem::GossipKeyDiffers, detail);
             }
@@ -149,7 +149,7 @@ pub(super) async fn update_seeds(
 
 pub(super) fn peer_list(cluster: &ClusterHandle) -> PeerList {
     let peers = live_peers(cluster).into_iter();
-    PeerList::new(cluster.gossip_address(), peers, fingerprint(cluster))
+    PeerList::new(cluster.gossip_address(), peers, key_fingerprint(cluster))
 }
 
 pub(super) fn live_peers(cluster: &ClusterHandle) -> Vec<SocketAddr> {
@@ -158,7 +158,7 @@ pub(super) fn live_peers(cluster: &ClusterHandle) -> Vec<SocketAddr> {
     peers.map(|member| member.address).collect()
 }
 
-fn fingerprint(cluster: &ClusterHandle) -> String {
+fn key_fingerprint(cluster: &ClusterHandle) -> String {
     cluster.status().sealing_key.clone().unwrap_or_default()
 }
 

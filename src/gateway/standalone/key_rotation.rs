@@ -9,7 +9,7 @@ use weir_ratelimit_service::standalone::Standalone;
 
 /// Kubelets update a mounted Secret within about 90 s of each other. A new key only decrypts for this long, and the
 /// previous key still decrypts for as long again.
-const OVERLAP: Duration = Duration::from_secs(120);
+const KEY_OVERLAP: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The keys in use, oldest first, each with the time at which it was first seen. Pure.
@@ -28,9 +28,9 @@ impl KeyRotation {
         }
         let latest =
             |keys: &[(GossipKey, Duration)], age| keys.iter().rposition(|(_, since)| *since + age <= now);
-        self.0.drain(..latest(&self.0, 2 * OVERLAP).unwrap_or(0));
+        self.0.drain(..latest(&self.0, 2 * KEY_OVERLAP).unwrap_or(0));
         let mut keys: Vec<_> = self.0.iter().map(|(key, _)| key.clone()).collect();
-        keys.swap(0, latest(&self.0, OVERLAP).unwrap_or(0));
+        keys.swap(0, latest(&self.0, KEY_OVERLAP).unwrap_or(0));
         keys
     }
 }

@@ -82,7 +82,7 @@ async fn run(
     let search = explicit
         .apply(&mut config, &service.environment, &sockets, &pod)
         .await;
-    let derived_key = choose_key(&service, &mut config, explicit)?;
+    let derived_key = choose_gossip_key(&service, &mut config, explicit)?;
     let seeds = watch::Sender::new(discovery::initial_seeds(&service, search.as_ref()).await);
     let attachment = StandaloneParts {
         service: Arc::clone(&service),
@@ -120,7 +120,7 @@ async fn run(
 }
 
 /// Derives the gossip key from the TLS key unless one is configured, and returns the derived key.
-fn choose_key(
+fn choose_gossip_key(
     service: &Standalone,
     config: &mut Config,
     explicit: &ExplicitSettings,
@@ -159,7 +159,7 @@ impl Gateway {
         let limiter = Arc::clone(self.node.limiter());
         let on_urgent = Arc::clone(self.node.gossip_waker());
         let node = Arc::clone(&self.parts);
-        let replica = Arc::new(Replica { node, workload });
+        let replica = Arc::new(ReplicaAdapter { node, workload });
         let running = service.listen(sockets, &config, limiter, on_urgent, replica);
         self.ratelimit = Some(running.context("failed to start the rate limit service")?);
         weir_telemetry::output::print(line).context("failed to write to standard output")
@@ -187,12 +187,12 @@ impl Gateway {
 }
 
 /// The adapter through which the rate limit service reads this node's readiness, peers and problems.
-struct Replica {
+struct ReplicaAdapter {
     node: Arc<crate::admin::node::NodeParts>,
     workload: String,
 }
 
-impl weir_ratelimit_service::standalone::Replica for Replica {
+impl weir_ratelimit_service::standalone::Replica for ReplicaAdapter {
     fn is_ready(&self) -> bool {
         self.node.missing().is_empty()
     }

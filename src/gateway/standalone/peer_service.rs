@@ -23,11 +23,11 @@ pub(super) struct PeerSearch {
     /// The Service addresses to try, each as `HOST:PORT`.
     candidates: Vec<String>,
     /// Whether the candidates are accepted without verification.
-    is_verified: bool,
+    skips_verification: bool,
     /// The candidate that is accepted for replies without a workload, which version 0.3.0 sends.
-    conventional: Option<String>,
+    default_service: Option<String>,
     /// Whether the Service with the conventional name may select this pod, which could then have peers of version 0.3.0.
-    may_be_conventional: bool,
+    may_use_default_service: bool,
     /// The pod and its gRPC port, for a search in reverse DNS.
     pod: Option<(Arc<Pod>, u16)>,
 }
@@ -37,7 +37,7 @@ impl PeerSearch {
     pub(super) fn fixed(address: String) -> Self {
         Self {
             candidates: vec![address],
-            is_verified: true,
+            skips_verification: true,
             ..Self::default()
         }
     }
@@ -61,16 +61,16 @@ impl PeerSearch {
         let has_same_name = pod.workload.as_deref() == Some(conventional);
         Self {
             candidates: pod.candidates(conventional, grpc_port),
-            is_verified: false,
-            conventional: pod.address(conventional, grpc_port).filter(|_| has_same_name),
-            may_be_conventional,
+            skips_verification: false,
+            default_service: pod.address(conventional, grpc_port).filter(|_| has_same_name),
+            may_use_default_service: may_be_conventional,
             pod: Some((Arc::clone(pod), grpc_port)),
         }
     }
 
     /// Returns this pod's workload name, unless the pod may be behind the Service with the conventional name.
-    pub(super) fn unconventional_workload(&self) -> Option<&str> {
-        let (pod, _) = self.pod.as_ref().filter(|_| !self.may_be_conventional)?;
+    pub(super) fn custom_workload_name(&self) -> Option<&str> {
+        let (pod, _) = self.pod.as_ref().filter(|_| !self.may_use_default_service)?;
         pod.workload.as_deref()
     }
 
@@ -84,7 +84,7 @@ impl PeerSearch {
         if let Some((pod, grpc_port)) = self.pod.as_ref().filter(|(pod, _)| pod.namespace.is_some()) {
             let resolver = NameServers::new(&[], None).resolver();
             if let Ok(Ok(names)) = timeout(LOOKUP_TIMEOUT, look_up_names(&resolver, local)).await {
-                candidates.extend(pod.services_in(&names, *grpc_port));
+                candidates.extend(pod.services_from_dns(&names, *grpc_port));
             }
         }
         candidates.sort_unstable();
@@ -96,11 +96,11 @@ impl PeerSearch {
     pub(super) fn accepts(&self, candidate: &str, replies: &[PeerList], local: Option<SocketAddr>) -> bool {
         let workload = self.pod.as_ref().map(|(pod, _)| pod.workload_id());
         let is_related = |reply: &PeerList| match reply.workload() {
-            "" => self.conventional.as_deref() == Some(candidate),
+            "" => self.default_service.as_deref() == Some(candidate),
             other => workload.as_deref() == Some(other),
         };
         let is_self = |reply: &PeerList| local.is_some() && reply.addresses().next() == local;
-        let is_accepted = |reply: &PeerList| self.is_verified || is_self(reply) || is_related(reply);
+        let is_accepted = |reply: &PeerList| self.skips_verification || is_self(reply) || is_related(reply);
         replies.iter().any(is_accepted)
     }
 }
@@ -137,7 +137,7 @@ mod tests {
     use super::super::pod::tests::pod;
     use super::*;
 
-    const BOTH: [(&str, &str, u16); 2] = [("ratelimit", "grpc", 8081), ("local", "grpc", 8081)];
+    const BOTH_SERVICES: [(&str, &str, u16); 2] = [("ratelimit", "grpc", 8081), ("local", "grpc", 8081)];
 
     async fn search(pod_name: &str, services: &[(&str, &str, u16)]) -> PeerSearch {
         PeerSearch::automatic(&Arc::new(pod(pod_name, services)), "ratelimit", 8081).await
@@ -150,8 +150,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_service_is_accepted_only_if_it_leads_to_this_replica_or_its_workload() {
-        let (search, local) = (search("local-0", &BOTH).await, "10.0.0.1:7946");
-        assert_eq!(search.unconventional_workload(), Some("local"));
+        let (search, local) = (search("local-0", &BOTH_SERVICES).await, "10.0.0.1:7946");
+        assert_eq!(search.custom_workload_name(), Some("local"));
         let accepts = |replies: &[PeerList]| search.accepts("ratelimit:8081", replies, local.parse().ok());
         for workload in ["ratelimit.edge", "local.other", ""] {
             let other = reply("10.0.0.2:7946", workload);
@@ -167,13 +167,13 @@ mod tests {
     async fn only_the_workload_with_the_conventional_name_accepts_replicas_of_the_previous_release_unverified()
      {
         let previous = [reply("10.0.0.2:7946", "")];
-        let without_grpc = [BOTH[0], ("local", "metrics", 9090)];
+        let without_grpc = [BOTH_SERVICES[0], ("local", "metrics", 9090)];
         for (pod_name, services, is_accepted) in
-            [("ratelimit-0", BOTH, true), ("local-0", without_grpc, false)]
+            [("ratelimit-0", BOTH_SERVICES, true), ("local-0", without_grpc, false)]
         {
             let search = search(pod_name, &services).await;
             // Both keep the cluster ID, so that they can join those replicas.
-            assert_eq!(search.unconventional_workload(), None);
+            assert_eq!(search.custom_workload_name(), None);
             assert_eq!(search.accepts("ratelimit:8081", &previous, None), is_accepted);
             assert!(!search.accepts("limiter:8081", &previous, None));
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// The maximum number of Services to call. A namespace has a few with matching names, and each call opens a connection.
-const CANDIDATES_MAX: usize = 8;
+const SERVICE_CANDIDATES_MAX: usize = 8;
 /// The maximum length of a generated pod name. Kubernetes truncates a longer one before its random suffix.
 const NAME_BYTES_MAX: usize = 63;
 /// The characters of a generated name suffix (`k8s.io/apimachinery/pkg/util/rand`).
@@ -18,7 +18,7 @@ pub(super) struct Pod {
     /// The name of the Deployment, StatefulSet or DaemonSet, if the host name shows it.
     pub(super) workload: Option<String>,
     /// The environment, in which the kubelet lists the ClusterIP Services of the namespace ("service links").
-    variables: BTreeMap<String, String>,
+    environment: BTreeMap<String, String>,
 }
 
 impl Pod {
@@ -40,12 +40,12 @@ impl Pod {
         Self {
             namespace: Some(namespace.to_owned()),
             workload: pod_name.and_then(workload).map(str::to_owned),
-            variables,
+            environment: variables,
         }
     }
 
     /// Returns `name` with the namespace, if there is one.
-    pub(super) fn qualified(&self, name: &str) -> String {
+    pub(super) fn qualified_name(&self, name: &str) -> String {
         match &self.namespace {
             Some(namespace) => format!("{name}.{namespace}"),
             None => name.to_owned(),
@@ -54,14 +54,14 @@ impl Pod {
 
     /// Returns an ID that is unique to this pod's workload, or an empty string if the workload is unknown.
     pub(super) fn workload_id(&self) -> String {
-        let id = self.workload.as_ref().map(|name| self.qualified(name));
+        let id = self.workload.as_ref().map(|name| self.qualified_name(name));
         id.unwrap_or_default()
     }
 
     /// Returns the `HOST:PORT` of each Service that may lead to `grpc_port` of this pod, the likeliest first.
     pub(super) fn candidates(&self, conventional: &str, grpc_port: u16) -> Vec<String> {
         let workload = self.workload.as_deref();
-        let linked = self.variables.keys().filter_map(|variable| {
+        let linked = self.environment.keys().filter_map(|variable| {
             let name = variable.strip_suffix("_SERVICE_HOST")?;
             Some(name.to_ascii_lowercase().replace('_', "-"))
         });
@@ -72,7 +72,7 @@ impl Pod {
         let names = workload.into_iter().chain([conventional]).chain(linked);
         let mut candidates = Vec::new();
         for address in names.filter_map(|name| self.address(name, grpc_port)) {
-            if candidates.len() < CANDIDATES_MAX && !candidates.contains(&address) {
+            if candidates.len() < SERVICE_CANDIDATES_MAX && !candidates.contains(&address) {
                 candidates.push(address);
             }
         }
@@ -80,38 +80,38 @@ impl Pod {
     }
 
     /// Returns the `HOST:PORT` of each Service in `names`, the reverse DNS names of this pod's address.
-    pub(super) fn services_in(&self, names: &[String], grpc_port: u16) -> Vec<String> {
+    pub(super) fn services_from_dns(&self, names: &[String], grpc_port: u16) -> Vec<String> {
         let service = |name: &String| match name.split('.').collect::<Vec<_>>()[..] {
             [_endpoint, service, namespace, "svc", ..] if Some(namespace) == self.namespace.as_deref() => {
                 self.address(service, grpc_port)
             }
             _ => None,
         };
-        names.iter().filter_map(service).take(CANDIDATES_MAX).collect()
+        names.iter().filter_map(service).take(SERVICE_CANDIDATES_MAX).collect()
     }
 
     /// Returns whether the environment lists `service`.
     pub(super) fn has_service_link(&self, service: &str) -> bool {
-        let variable = format!("{}_SERVICE_HOST", link_prefix(service));
-        self.variables.contains_key(&variable)
+        let variable = format!("{}_SERVICE_HOST", service_link_prefix(service));
+        self.environment.contains_key(&variable)
     }
 
     /// Returns the address of `service` for rate limit calls, or `None` if its link shows that it has no such port.
     pub(super) fn address(&self, service: &str, grpc_port: u16) -> Option<String> {
-        let prefix = link_prefix(service);
+        let prefix = service_link_prefix(service);
         let port_variable = format!("{prefix}_PORT_{grpc_port}_TCP");
-        let has_port = self.variables.contains_key(&port_variable);
+        let has_port = self.environment.contains_key(&port_variable);
         if has_port || !self.has_service_link(service) {
             return Some(format!("{service}:{grpc_port}"));
         }
         // The `grpc` port of any other Service may belong to an application, of which this container is a sidecar.
         let named = format!("{prefix}_SERVICE_PORT_GRPC");
-        let (_, port) = self.variables.iter().find(|(name, _)| name.starts_with(&named))?;
+        let (_, port) = self.environment.iter().find(|(name, _)| name.starts_with(&named))?;
         service.contains("limit").then(|| format!("{service}:{port}"))
     }
 }
 
-fn link_prefix(service: &str) -> String {
+fn service_link_prefix(service: &str) -> String {
     service.to_ascii_uppercase().replace('-', "_")
 }
 
@@ -138,7 +138,7 @@ pub(super) mod tests {
     /// A pod in the namespace `edge`. Each of `services` has a name, a port name and a port.
     pub(in crate::standalone) fn pod(name: &str, services: &[(&str, &str, u16)]) -> Pod {
         let links = services.iter().flat_map(|(service, port_name, port)| {
-            let (service, port_name) = (link_prefix(service), link_prefix(port_name));
+            let (service, port_name) = (service_link_prefix(service), service_link_prefix(port_name));
             [
                 (format!("{service}_SERVICE_HOST"), "10.96.0.2".to_owned()),
                 (format!("{service}_SERVICE_PORT_{port_name}"), port.to_string()),
@@ -196,7 +196,7 @@ pub(super) mod tests {
         let candidates = pod("rls-0", &many).candidates("ratelimit", 81);
         assert_eq!(
             (candidates.len(), candidates[0].as_str()),
-            (CANDIDATES_MAX, "rls:81")
+            (SERVICE_CANDIDATES_MAX, "rls:81")
         );
     }
 
@@ -209,6 +209,6 @@ pub(super) mod tests {
             "ip-10-244-1-5.ec2.internal.",
         ];
         let pod = pod("rls-0", &[("metrics", "http", 9090)]);
-        assert_eq!(pod.services_in(&names.map(str::to_owned), 8081), ["quota:8081"]);
+        assert_eq!(pod.services_from_dns(&names.map(str::to_owned), 8081), ["quota:8081"]);
     }
 }

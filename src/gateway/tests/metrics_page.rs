@@ -12,9 +12,9 @@ use weir_telemetry::metrics::{Metric, MetricKind};
 use crate::admin::limit_metrics::LimitStats;
 use crate::admin::occupancy_metrics::Occupancy;
 
-const FILE: &str = "docs/metrics.md";
-const BEGIN: &str = "<!-- metrics -->\n";
-const END: &str = "<!-- end -->";
+const PAGE_PATH: &str = "docs/metrics.md";
+const BEGIN_MARKER: &str = "<!-- metrics -->\n";
+const END_MARKER: &str = "<!-- end -->";
 
 /// The environment variable that makes the test rewrite the page. `scripts/reference` sets it.
 const WRITE_VARIABLE: &str = "WEIR_WRITE_REFERENCE";
@@ -22,15 +22,15 @@ const WRITE_VARIABLE: &str = "WEIR_WRITE_REFERENCE";
 #[test]
 fn the_page_lists_every_metric_as_it_is_exposed() {
     let page = read();
-    let (before, rest) = page.split_once(BEGIN).expect("a mark before the table");
-    let (_, after) = rest.split_once(END).expect("a mark behind the table");
-    let renewed = format!("{before}{BEGIN}{}{END}{after}", table());
+    let (before, rest) = page.split_once(BEGIN_MARKER).expect("a mark before the table");
+    let (_, after) = rest.split_once(END_MARKER).expect("a mark behind the table");
+    let renewed = format!("{before}{BEGIN_MARKER}{}{END_MARKER}{after}", table());
     if std::env::var_os(WRITE_VARIABLE).is_some() {
         std::fs::write(path(), renewed).unwrap();
     } else {
         assert!(
             page == renewed,
-            "{FILE} is out of date: run `./scripts/reference`"
+            "{PAGE_PATH} is out of date: run `./scripts/reference`"
         );
     }
 }
@@ -73,7 +73,7 @@ fn row<S>(metric: &Metric<S>) -> String {
 }
 
 fn path() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(FILE)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(PAGE_PATH)
 }
 
 fn read() -> String {

@@ -68,8 +68,8 @@ fn config(node: &str, upstream: SocketAddr, more: &[&str]) -> Config {
 #[derive(Default)]
 struct Upstream {
     requests: AtomicU64,
-    arrived: Notify,
-    gate: Option<Notify>,
+    request_arrived: Notify,
+    response_gate: Option<Notify>,
 }
 
 impl Upstream {
@@ -94,8 +94,8 @@ impl Upstream {
 
     async fn answer(&self) -> Response<Full<Bytes>> {
         self.requests.fetch_add(1, SeqCst);
-        self.arrived.notify_one();
-        if let Some(gate) = &self.gate {
+        self.request_arrived.notify_one();
+        if let Some(gate) = &self.response_gate {
             gate.notified().await;
         }
         Response::new(Full::from("answered"))
@@ -260,7 +260,7 @@ fn a_mode_set_at_one_gateway_comes_into_force_at_the_other() {
 fn a_stop_shows_at_readiness_and_waits_for_the_request_in_flight() {
     block_on(async {
         let upstream = Arc::new(Upstream {
-            gate: Some(Notify::new()),
+            response_gate: Some(Notify::new()),
             ..Upstream::default()
         });
         let gateway = Gateway::start(config("a", upstream.start().await, &[]))
@@ -268,7 +268,7 @@ fn a_stop_shows_at_readiness_and_waits_for_the_request_in_flight() {
             .unwrap();
         let Addresses { listen, admin, .. } = gateway.addresses().clone();
         let in_flight = tokio::spawn(async move { get_status(listen[0], "/").await });
-        upstream.arrived.notified().await;
+        upstream.request_arrived.notified().await;
         eventually("it is ready", async || {
             get_status(admin, "/readyz").await == StatusCode::OK
         })
@@ -281,7 +281,7 @@ fn a_stop_shows_at_readiness_and_waits_for_the_request_in_flight() {
         .await;
         assert_eq!(get_status(admin, "/livez").await, StatusCode::OK);
         assert!(!stopping.is_finished(), "the stop did not wait for the request");
-        upstream.gate.as_ref().unwrap().notify_one();
+        upstream.response_gate.as_ref().unwrap().notify_one();
         assert_eq!(in_flight.await.unwrap(), StatusCode::OK);
         stopping.await.unwrap();
         let after = Client::new(&admin.to_string()).unwrap().get("/livez").await;

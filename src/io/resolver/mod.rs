@@ -86,7 +86,7 @@ pub async fn look_up(
     name: &str,
     known: &[IpAddr],
 ) -> Result<ResolvedAddresses, ResolveError> {
-    if let Some(addresses) = resolver.fixed_addresses(name) {
+    if let Some(addresses) = resolver.static_addresses(name) {
         return Ok(ResolvedAddresses {
             addresses,
             ttl: Duration::ZERO,
@@ -99,7 +99,7 @@ pub async fn look_up(
             client.lookup(name.clone(), RecordType::A),
             client.lookup(name, RecordType::AAAA)
         );
-        combine(v4, v6, known)
+        merge_lookups(v4, v6, known)
     });
     found.await
 }
@@ -122,7 +122,7 @@ pub async fn look_up_names(resolver: &Resolver, address: IpAddr) -> Result<Vec<S
 }
 
 /// Merges one server's responses to the A and the AAAA query.
-fn combine(
+fn merge_lookups(
     v4: Result<Lookup, NetError>,
     v6: Result<Lookup, NetError>,
     known: &[IpAddr],

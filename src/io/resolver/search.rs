@@ -30,7 +30,7 @@ pub struct Resolver {
 #[derive(Debug)]
 struct Servers {
     clients: Vec<Client>,
-    search: Vec<Name>,
+    search_domains: Vec<Name>,
     ndots: usize,
     attempts: usize,
 }
@@ -65,7 +65,7 @@ impl Resolver {
         flags: CacheBypassFlags,
     ) -> Self {
         let dns = match servers {
-            [] => system.dns.clone(),
+            [] => system.resolv_conf.clone(),
             _ => Ok(ResolvConf {
                 servers: servers.to_vec(),
                 ..ResolvConf::default()
@@ -79,7 +79,7 @@ impl Resolver {
     }
 
     /// Returns the addresses of an IP literal or of a name in `/etc/hosts`. DNS is never asked for those.
-    pub(super) fn fixed_addresses(&self, name: &str) -> Option<Vec<IpAddr>> {
+    pub(super) fn static_addresses(&self, name: &str) -> Option<Vec<IpAddr>> {
         let literal = name.parse().ok().map(|address| vec![address]);
         literal.or_else(|| self.system.hosts.addresses(name).map(<[_]>::to_vec))
     }
@@ -156,7 +156,7 @@ impl Servers {
     fn new(dns: ResolvConf, retry: Option<RetryPolicy>, flags: CacheBypassFlags) -> Result<Self, NetError> {
         let ResolvConf {
             servers,
-            search,
+            search_domains: search,
             mut options,
         } = dns;
         if let Some(RetryPolicy { timeout, attempts }) = retry {
@@ -165,7 +165,7 @@ impl Servers {
         let clients = servers.iter().map(|server| client(*server, &options, flags));
         Ok(Self {
             clients: clients.collect::<Result<_, _>>()?,
-            search,
+            search_domains: search,
             ndots: options.ndots,
             attempts: options.attempts.max(1),
         })
@@ -178,7 +178,7 @@ impl Servers {
         if name.is_fqdn() || name.is_localhost() {
             return vec![absolute];
         }
-        let domains = self.search.iter().filter(|domain| domain.num_labels() > 0);
+        let domains = self.search_domains.iter().filter(|domain| domain.num_labels() > 0);
         let mut names: Vec<_> = domains
             .filter_map(|domain| name.clone().append_domain(domain).ok())
             .collect();

@@ -21,7 +21,7 @@ pub async fn look_up_targets(
     records_max: usize,
     known: &[SrvTarget],
 ) -> Result<Option<SrvTargets>, ResolveError> {
-    if resolver.fixed_addresses(name).is_some() {
+    if resolver.static_addresses(name).is_some() {
         return Ok(None);
     }
     let found = resolver.search(name, |client, name| async move {
@@ -51,7 +51,7 @@ pub async fn look_up_targets(
             .iter()
             .filter(|record| record.name == srv.target);
         let additional = || additional.filter_map(|record| record.data.ip_addr()).collect();
-        let given: Vec<IpAddr> = resolver.fixed_addresses(&host).unwrap_or_else(additional);
+        let given: Vec<IpAddr> = resolver.static_addresses(&host).unwrap_or_else(additional);
         let known = known
             .get(&host)
             .into_iter()
@@ -62,7 +62,7 @@ pub async fn look_up_targets(
         let (port, priority, weight) = (srv.port, srv.priority, srv.weight);
         lookups.spawn(async move {
             let (addresses, ttl, failed) = match given.is_empty() {
-                true => look_up_or_keep(&resolver, &host, known).await,
+                true => look_up_with_fallback(&resolver, &host, known).await,
                 false => (given, Duration::MAX, None),
             };
             let addresses = addresses
@@ -98,7 +98,7 @@ pub async fn look_up_targets(
 }
 
 /// Returns the addresses of `host`, their time to live, and the reason if some are from `known`.
-async fn look_up_or_keep(
+async fn look_up_with_fallback(
     resolver: &Resolver,
     host: &str,
     known: Vec<IpAddr>,

@@ -9,7 +9,7 @@ use hickory_resolver::system_conf::parse_resolv_conf;
 
 use super::hosts::Hosts;
 
-const HOSTS: &str = "/etc/hosts";
+const HOSTS_PATH: &str = "/etc/hosts";
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 const DNS_PORT: u16 = 53;
 
@@ -20,15 +20,15 @@ type FileVersion = Option<(u64, u64, i64, i64)>;
 #[derive(Debug)]
 pub(super) struct SystemConfig {
     pub(super) hosts: Hosts,
-    pub(super) dns: Result<ResolvConf, String>,
-    versions: [FileVersion; 2],
+    pub(super) resolv_conf: Result<ResolvConf, String>,
+    file_versions: [FileVersion; 2],
 }
 
 /// The settings of resolv.conf(5).
 #[derive(Clone, Debug, Default)]
 pub(super) struct ResolvConf {
     pub(super) servers: Vec<SocketAddr>,
-    pub(super) search: Vec<Name>,
+    pub(super) search_domains: Vec<Name>,
     pub(super) options: ResolverOpts,
 }
 
@@ -39,8 +39,8 @@ impl SystemConfig {
         // Taken before the content is read, so that no change is missed.
         let versions = versions();
         Self {
-            versions,
-            ..Self::parse(&text(HOSTS), &text(RESOLV_CONF))
+            file_versions: versions,
+            ..Self::parse(&text(HOSTS_PATH), &text(RESOLV_CONF))
         }
     }
 
@@ -58,7 +58,7 @@ impl SystemConfig {
                     .map(|server| (server.ip, DNS_PORT).into())
                     .collect(),
                 // The domain of the host name is only the default.
-                search: if search.is_empty() {
+                search_domains: if search.is_empty() {
                     Vec::from_iter(domain)
                 } else {
                     search
@@ -68,18 +68,18 @@ impl SystemConfig {
         });
         Self {
             hosts: Hosts::parse(hosts),
-            dns: dns.map_err(|error| format!("{RESOLV_CONF}: {error}")),
-            versions: [None; 2],
+            resolv_conf: dns.map_err(|error| format!("{RESOLV_CONF}: {error}")),
+            file_versions: [None; 2],
         }
     }
 
     pub(super) fn has_changed(&self) -> bool {
-        self.versions != versions()
+        self.file_versions != versions()
     }
 }
 
 fn versions() -> [FileVersion; 2] {
-    [HOSTS, RESOLV_CONF].map(|path| {
+    [HOSTS_PATH, RESOLV_CONF].map(|path| {
         let file = std::fs::metadata(path).ok()?;
         Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))
     })

@@ -18,8 +18,8 @@ enum Reply {
     Silence,
 }
 
-const PRIVATE: &str = "10.0.0.1";
-const PUBLIC: &str = "192.0.2.1";
+const PRIVATE_IP: &str = "10.0.0.1";
+const PUBLIC_IP: &str = "192.0.2.1";
 
 /// Starts a server. Returns its address, and the names of its A queries without repetitions.
 async fn server(
@@ -60,7 +60,7 @@ fn resolver(hosts: &str, options: &str, servers: &[SocketAddr]) -> Resolver {
         hosts,
         &format!("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n{options}\n"),
     );
-    system.dns.as_mut().unwrap().servers = servers.to_vec();
+    system.resolv_conf.as_mut().unwrap().servers = servers.to_vec();
     Resolver::new(&Arc::new(system), &[], None, CacheBypassFlags::default())
 }
 
@@ -83,7 +83,7 @@ async fn the_hosts_file_is_first_and_final() {
     let hosts = "# 10.9.9.9 billing\nbad line\n10.0.0.1 API.test my_app billing # other\n::2 billing\n";
     let resolver = resolver(hosts, "search corp.test", &[dns]);
     for name in ["api.test", "api.test.", "my_app"] {
-        assert_eq!(resolve(&resolver, name).await, PRIVATE, "{name}");
+        assert_eq!(resolve(&resolver, name).await, PRIVATE_IP, "{name}");
     }
     assert_eq!(resolve(&resolver, "billing").await, "10.0.0.1 ::2");
     assert!(asked.lock().unwrap().is_empty());
@@ -94,7 +94,7 @@ async fn the_hosts_file_is_first_and_final() {
         None,
         CacheBypassFlags::default(),
     );
-    assert_eq!(resolve(&without_dns, "my_app").await, PRIVATE);
+    assert_eq!(resolve(&without_dns, "my_app").await, PRIVATE_IP);
     assert!(resolve(&without_dns, "other").await.contains("/etc/resolv.conf"));
 }
 
@@ -102,24 +102,24 @@ async fn the_hosts_file_is_first_and_final() {
 async fn the_next_server_is_asked_only_if_the_first_is_silent_fails_or_refuses() {
     let nothing = ResolveError::NoRecords.to_string();
     for (v4, v6, expected) in [
-        (Address(PRIVATE), Address(PRIVATE), PRIVATE),
-        (Address(PRIVATE), Code(ResponseCode::ServFail), PRIVATE),
+        (Address(PRIVATE_IP), Address(PRIVATE_IP), PRIVATE_IP),
+        (Address(PRIVATE_IP), Code(ResponseCode::ServFail), PRIVATE_IP),
         (
             Code(ResponseCode::NXDomain),
             Code(ResponseCode::NXDomain),
             &nothing,
         ),
-        (Code(ResponseCode::ServFail), Code(ResponseCode::ServFail), PUBLIC),
-        (Code(ResponseCode::Refused), Code(ResponseCode::Refused), PUBLIC),
-        (Silence, Silence, PUBLIC),
+        (Code(ResponseCode::ServFail), Code(ResponseCode::ServFail), PUBLIC_IP),
+        (Code(ResponseCode::Refused), Code(ResponseCode::Refused), PUBLIC_IP),
+        (Silence, Silence, PUBLIC_IP),
     ] {
         let (first, _) = server(move |_, kind| if kind == RecordType::A { v4 } else { v6 }).await;
-        let (second, asked) = server(|_, _| Address(PUBLIC)).await;
+        let (second, asked) = server(|_, _| Address(PUBLIC_IP)).await;
         assert_eq!(
             resolve(&resolver("", "", &[first, second]), "app.test.").await,
             expected
         );
-        assert_eq!(asked.lock().unwrap().is_empty(), expected != PUBLIC);
+        assert_eq!(asked.lock().unwrap().is_empty(), expected != PUBLIC_IP);
     }
 }
 
@@ -143,12 +143,12 @@ async fn search_domains_are_tried_in_order_before_or_after_the_name_itself() {
 async fn a_silent_server_delays_a_search_once() {
     let (silent, asked) = server(|_, _| Silence).await;
     let (working, _) = server(|name, _| match name {
-        "app.c.test." => Address(PRIVATE),
+        "app.c.test." => Address(PRIVATE_IP),
         _ => Code(ResponseCode::NXDomain),
     })
     .await;
     let resolver = resolver("", "search a.test b.test c.test", &[silent, working]);
-    assert_eq!(resolve(&resolver, "app").await, PRIVATE);
+    assert_eq!(resolve(&resolver, "app").await, PRIVATE_IP);
     assert_eq!(*asked.lock().unwrap(), ["app.a.test."]);
 }
 
@@ -156,7 +156,7 @@ async fn a_silent_server_delays_a_search_once() {
 fn without_a_name_server_the_local_host_is_asked() {
     for resolv_conf in ["", "search corp.test", "# nameserver 192.0.2.1"] {
         let servers = super::system::SystemConfig::parse("", resolv_conf)
-            .dns
+            .resolv_conf
             .unwrap()
             .servers;
         assert_eq!(servers, [([127, 0, 0, 1], 53).into()]);

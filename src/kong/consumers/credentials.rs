@@ -5,7 +5,7 @@ use weir_config::Origin;
 use weir_config::document::{Item, Secret};
 use weir_rules::UnixMillis;
 
-use super::groups::{self, blocking_plugin, records_of};
+use super::groups::{self, blocking_plugin, consumer_records};
 use super::jwt_issuers::issuers;
 use crate::input::{Diagnostics, Encoding, Record};
 use crate::model::{Entity, Model};
@@ -43,7 +43,7 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
     }
     for (index, consumer) in model.consumers.iter().enumerate() {
         let record = &consumer.record;
-        let keys = keys(model, consumer, notes);
+        let api_keys = api_keys(model, consumer, notes);
         let passwords = passwords(model, consumer, notes);
         let mut item = Item::section(&record.location.origin);
         item.set("name", consumer.name);
@@ -52,7 +52,7 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
         }
         let groups = groups::consumer_groups(model, index);
         item.put_texts("groups", groups);
-        item.put_nonempty("keys", Item::list(&record.location.origin, keys));
+        item.put_nonempty("keys", Item::list(&record.location.origin, api_keys));
         let mut basic = Item::section(&record.location.origin);
         for (username, hash) in passwords {
             basic.put(username, hash);
@@ -79,10 +79,10 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
 }
 
 /// Returns the hashes of a consumer's API keys, with their expiry.
-fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
+fn api_keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
     let nested = consumer.record.records("keyauth_credentials");
     let mut hashes = Vec::new();
-    for key in nested.iter().chain(records_of(&model.keys, consumer)) {
+    for key in nested.iter().chain(consumer_records(&model.api_keys, consumer)) {
         key.ignore(&["consumer"]);
         let (origin, expires) = (&consumer.record.location.origin, expiry(key));
         match key.text("key") {
@@ -142,7 +142,7 @@ fn expiry(key: &Record<'_>) -> Option<UnixMillis> {
 fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<(&'a str, Item)> {
     let nested = consumer.record.records("basicauth_credentials");
     let mut hashes = Vec::new();
-    for credential in nested.iter().chain(records_of(&model.passwords, consumer)) {
+    for credential in nested.iter().chain(consumer_records(&model.passwords, consumer)) {
         credential.ignore(&["consumer"]);
         let given = ["username", "password"].map(|key| credential.text(key));
         credential.reject_unknown();
@@ -155,7 +155,7 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) 
         let [Some(username), Some(password)] = given else {
             continue;
         };
-        notes.substitutions.conceal(password);
+        notes.substitutions.mark_secret(password);
         let is_hash =
             password.len() == PASSWORD_HASH_CHARS && password.bytes().all(|b| b.is_ascii_hexdigit());
         if model.has_hashed_passwords || is_hash {

@@ -22,7 +22,7 @@ pub(crate) fn consumer_groups(model: &Model<'_>, consumer: usize) -> Vec<String>
     let mut groups: Vec<String> = names.collect();
     let record = &model.consumers[consumer].record;
     let nested = record.records("acls");
-    let top_level = records_of(&model.acls, &model.consumers[consumer]);
+    let top_level = consumer_records(&model.acls, &model.consumers[consumer]);
     let acl_names = nested.iter().chain(top_level).filter_map(|acl| {
         acl.ignore(&["consumer"]);
         let group = acl.text("group");
@@ -39,7 +39,7 @@ pub(crate) fn consumer_groups(model: &Model<'_>, consumer: usize) -> Vec<String>
 pub(crate) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
     let entity = &model.consumers[consumer];
     let named = entity.record.references("groups");
-    let exported = records_of(&model.memberships, entity);
+    let exported = consumer_records(&model.memberships, entity);
     let exported: Vec<_> = exported
         .filter_map(|one| one.reference("consumer_group"))
         .collect();
@@ -53,7 +53,7 @@ pub(crate) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
 }
 
 /// Returns the names of all groups, including those without consumers.
-pub(crate) fn all_names(model: &Model<'_>) -> Vec<String> {
+pub(crate) fn all_group_names(model: &Model<'_>) -> Vec<String> {
     let names = (0..model.groups.len()).map(|group| consumer_group_name(model, group));
     let mut all: Vec<String> = names
         .chain(acl_groups(model).into_iter().map(header_safe_name))
@@ -87,7 +87,7 @@ fn acl_groups<'a>(model: &Model<'a>) -> Vec<&'a str> {
 }
 
 /// Returns the top-level `records` that refer to `consumer`.
-pub(crate) fn records_of<'r, 'a>(
+pub(crate) fn consumer_records<'r, 'a>(
     records: &'r [Record<'a>],
     consumer: &'r Entity<'a>,
 ) -> impl Iterator<Item = &'r Record<'a>> {

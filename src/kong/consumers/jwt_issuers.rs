@@ -2,9 +2,9 @@
 
 use weir_auth::TokenKey;
 use weir_config::document::{Item, Secret};
-use weir_config::shown;
+use weir_config::sanitize_for_message;
 
-use super::groups::records_of;
+use super::groups::consumer_records;
 use crate::input::{Diagnostics, Encoding, Record};
 use crate::model::{Entity, Model};
 
@@ -14,7 +14,7 @@ const BASE64_PREFIX: &str = "base64:";
 /// Translates the JWT credentials of `consumer` into token issuers.
 pub(crate) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
     let nested = consumer.record.records("jwt_secrets");
-    let all = nested.iter().chain(records_of(&model.issuers, consumer));
+    let all = nested.iter().chain(consumer_records(&model.jwt_issuers, consumer));
     all.filter_map(|record| issuer(model, record, notes)).collect()
 }
 
@@ -22,7 +22,7 @@ fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostics) -> Op
     record.ignore(&["consumer"]);
     let algorithm = record.text("algorithm").unwrap_or("HS256");
     let (secret, public_key) = (record.text("secret"), record.text("rsa_public_key"));
-    notes.substitutions.conceal(secret.unwrap_or_default());
+    notes.substitutions.mark_secret(secret.unwrap_or_default());
     let name = record.text("key");
     record.reject_unknown();
     let report_skipped = |key: &str, problem: &str| record.warn(key, problem, "its tokens are rejected");
@@ -49,7 +49,7 @@ fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostics) -> Op
             Ok(true) => None,
             Ok(false) => Some(format!(
                 "algorithm `{}` is not supported with this key",
-                shown(algorithm)
+                sanitize_for_message(algorithm)
             )),
             Err(error) => Some(error.to_string()),
         };

@@ -4,17 +4,17 @@ use std::collections::HashMap;
 
 use crate::input::Diagnostics;
 use crate::model::{AUTH_PLUGINS, Model, Plugin};
-use crate::routes::{Handling, RouteDraft, drafts};
+use crate::routes::{RequestHandling, RouteDraft, drafts};
 use crate::summary::RouteOutline;
 use crate::upstreams::{ServiceTarget, services};
 
 /// The Kong model with its translated services and routes, shared by all conversion steps.
 pub(crate) struct Converter<'m, 'a> {
     pub(super) model: &'m Model<'a>,
-    pub(super) notes: &'m Diagnostics,
+    pub(super) diagnostics: &'m Diagnostics,
     /// The translated services, in the order of the model.
     pub(super) services: Vec<ServiceTarget>,
-    pub(super) drafts: Vec<RouteDraft>,
+    pub(super) route_drafts: Vec<RouteDraft>,
 }
 
 impl<'m, 'a> Converter<'m, 'a> {
@@ -22,36 +22,36 @@ impl<'m, 'a> Converter<'m, 'a> {
         let services = services(model, notes);
         let mut drafts = drafts(model, notes);
         drafts.retain(|draft| {
-            let service = model.routes[draft.route].service;
+            let service = model.routes[draft.kong_route].service;
             !service.is_some_and(|service| matches!(services[service], ServiceTarget::Disabled))
         });
         Self {
             model,
-            notes,
+            diagnostics: notes,
             services,
-            drafts,
+            route_drafts: drafts,
         }
     }
 
     /// Returns a summary entry for each converted Kong route, with the keys that configure it.
-    pub(crate) fn outlines(&self) -> Vec<RouteOutline> {
+    pub(crate) fn route_outlines(&self) -> Vec<RouteOutline> {
         let mut outlines: Vec<RouteOutline> = Vec::new();
         let mut by_route = HashMap::new();
         for draft in self
-            .drafts
+            .route_drafts
             .iter()
-            .filter(|draft| !matches!(draft.handling, Handling::ToHttps(_)))
+            .filter(|draft| !matches!(draft.handling, RequestHandling::RedirectToHttps(_)))
         {
             let closed_by = self.closed_route(draft).map(|closure| closure.remedy);
-            let index = *by_route.entry(draft.route).or_insert(outlines.len());
+            let index = *by_route.entry(draft.kong_route).or_insert(outlines.len());
             match outlines.get_mut(index) {
                 // A route that is closed for some requests is reported as closed.
-                Some(outline) => outline.closed_by = outline.closed_by.take().or(closed_by),
+                Some(outline) => outline.closed_reason = outline.closed_reason.take().or(closed_by),
                 None => {
-                    let places = self.config_keys(draft.route);
+                    let places = self.config_keys(draft.kong_route);
                     outlines.push(RouteOutline {
                         key_paths: places,
-                        closed_by,
+                        closed_reason: closed_by,
                     });
                 }
             }
@@ -62,18 +62,18 @@ impl<'m, 'a> Converter<'m, 'a> {
     /// Returns the key paths of the route at index `route`, and of its service, upstream and plugins.
     fn config_keys(&self, route: usize) -> Vec<String> {
         let model = self.model;
-        let mut keys = vec![model.routes[route].entity.record.location.key.to_string()];
+        let mut keys = vec![model.routes[route].entity.record.location.path.to_string()];
         if let Some(service) = model.routes[route].service {
             let service = &model.services[service];
-            keys.push(service.record.location.key.to_string());
+            keys.push(service.record.location.path.to_string());
             let host = service.record.text("host").unwrap_or_default();
             let upstreams = model.upstreams.iter().filter(|upstream| upstream.name == host);
-            keys.extend(upstreams.map(|upstream| upstream.record.location.key.to_string()));
+            keys.extend(upstreams.map(|upstream| upstream.record.location.path.to_string()));
         }
         keys.extend(
             model
                 .plugins_for(route)
-                .map(|plugin| plugin.location.key.to_string()),
+                .map(|plugin| plugin.location.path.to_string()),
         );
         keys
     }

@@ -18,17 +18,17 @@ impl Converter<'_, '_> {
         document.comment(format!(
             "Converted from the Kong declarative configuration {name}."
         ));
-        if self.drafts.is_empty() {
+        if self.route_drafts.is_empty() {
             let at = Location {
                 origin: origin.clone(),
-                key: "routes".into(),
+                path: "routes".into(),
             };
             let problem = "no route could be converted";
-            self.notes
+            self.diagnostics
                 .warn(&at, problem, "every request gets 404, as in Kong");
         }
-        let consumers = Item::list(origin, consumers(self.model, self.notes));
-        document.put_texts("consumer_groups", groups::all_names(self.model));
+        let consumers = Item::list(origin, consumers(self.model, self.diagnostics));
+        document.put_texts("consumer_groups", groups::all_group_names(self.model));
         document.put_nonempty("consumers", consumers);
         self.put_rules(&mut document, policies);
         let upstreams = self.services.iter().filter_map(ServiceTarget::upstream);
@@ -43,7 +43,7 @@ impl Converter<'_, '_> {
         routing.set("escaped_slashes", "pass");
         document.put("routing", routing);
         let all_routes = self.all_routes(origin);
-        let routes = self.drafts.iter().map(|draft| self.route(draft, &all_routes));
+        let routes = self.route_drafts.iter().map(|draft| self.route(draft, &all_routes));
         let mut routes: Vec<_> = routes.collect();
         if routes.is_empty() {
             routes.push(fallback_route(origin, &all_routes));
@@ -73,7 +73,7 @@ impl Converter<'_, '_> {
         log.set("path", path);
         config.reject_unknown();
         let instead = "Weir logs all requests with different fields, see docs/access-log.md";
-        self.notes.warn_harmless(
+        self.diagnostics.warn_harmless(
             &plugin.location,
             "the `file-log` format is not supported",
             instead,

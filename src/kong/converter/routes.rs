@@ -6,8 +6,8 @@ use weir_config::document::Item;
 use super::context::Converter;
 use super::unsupported::ClosedRoute;
 use crate::model::{AUTH_PLUGINS, lua};
-use crate::plugins::{self, ROUTE_PLUGINS, auth, effective, error_reply, transformers};
-use crate::routes::{Handling, RouteDraft, path_template, strip_rewrite};
+use crate::plugins::{self, ROUTE_PLUGINS, auth, effective_plugins, error_reply, transformers};
+use crate::routes::{RequestHandling, RouteDraft, path_template, strip_rewrite};
 use crate::section::OptionalKeys as _;
 use crate::upstreams::ServiceTarget;
 
@@ -20,7 +20,7 @@ impl<'a> Converter<'_, 'a> {
         let acl = global.iter().copied().find(|plugin| plugin.kind == "acl");
         let mut authenticators = global.clone();
         authenticators.retain(|plugin| AUTH_PLUGINS.contains(&plugin.kind));
-        if let Some(auth) = auth(self.model, &effective(authenticators), acl, self.notes) {
+        if let Some(auth) = auth(self.model, &effective_plugins(authenticators), acl, self.diagnostics) {
             all.put("auth", auth);
         }
         for plugin in global {
@@ -30,7 +30,7 @@ impl<'a> Converter<'_, 'a> {
                 all.put(key, item);
             }
             if plugin.kind == "request-transformer" {
-                let keys = transformers::request(plugin, self.notes).into_iter();
+                let keys = transformers::request(plugin, self.diagnostics).into_iter();
                 keys.filter(|(key, _)| *key != "rewrite")
                     .for_each(|(key, item)| all.put(key, item));
             }
@@ -41,12 +41,12 @@ impl<'a> Converter<'_, 'a> {
     /// Translates one route. `all` is the `all_routes` section, whose settings the route inherits.
     pub(super) fn route(&self, draft: &RouteDraft, all: &Item) -> Item {
         let mut item = draft.to_item();
-        if let Handling::ToHttps(status) = draft.handling {
+        if let RequestHandling::RedirectToHttps(status) = draft.handling {
             put_https_redirect(&mut item, status);
             disable_global_plugins(&mut item, all);
             return item;
         }
-        let redirect = self.model.plugin_for("redirect", draft.route);
+        let redirect = self.model.plugin_for("redirect", draft.kong_route);
         let redirect = redirect.filter(|_| self.closed_route(draft).is_none());
         if let Some(redirect) = redirect.and_then(plugins::redirect) {
             item.put("redirect", redirect);
@@ -55,14 +55,14 @@ impl<'a> Converter<'_, 'a> {
         } else {
             self.put_upstream(draft, all, &mut item);
         }
-        let authenticators = self.auth_plugins(draft.route);
-        let acl = self.model.plugin_for("acl", draft.route);
+        let authenticators = self.auth_plugins(draft.kong_route);
+        let acl = self.model.plugin_for("acl", draft.kong_route);
         let is_global = authenticators.iter().chain(&acl).all(|one| one.scope.is_global());
-        if !is_global && let Some(auth) = auth(self.model, &effective(authenticators), acl, self.notes) {
+        if !is_global && let Some(auth) = auth(self.model, &effective_plugins(authenticators), acl, self.diagnostics) {
             item.put("auth", auth);
         }
         for (kind, key, read) in ROUTE_PLUGINS {
-            let plugin = self.model.plugin_for(kind, draft.route);
+            let plugin = self.model.plugin_for(kind, draft.kong_route);
             let Some(plugin) = plugin.filter(|plugin| !plugin.scope.is_global()) else {
                 continue;
             };
@@ -82,19 +82,19 @@ impl<'a> Converter<'_, 'a> {
             return Some(response);
         }
         // Without authentication, no request belongs to a group.
-        let acl = self.model.plugin_for("acl", draft.route);
-        if let Some(acl) = acl.filter(|_| self.auth_plugins(draft.route).is_empty()) {
+        let acl = self.model.plugin_for("acl", draft.kong_route);
+        if let Some(acl) = acl.filter(|_| self.auth_plugins(draft.kong_route).is_empty()) {
             let problem = "the route has no authentication plugin, so no request belongs to an ACL group";
-            self.notes
+            self.diagnostics
                 .warn(&acl.location, problem, "requests get 401, as in Kong");
             return Some(error_reply(&acl.location.origin, 401, "Unauthorized"));
         }
-        let termination = self.model.plugin_for("request-termination", draft.route);
-        if let Some(response) = termination.and_then(plugins::termination) {
+        let termination = self.model.plugin_for("request-termination", draft.kong_route);
+        if let Some(response) = termination.and_then(plugins::termination_response) {
             return Some(response);
         }
         // These are Kong's error messages.
-        let route = &self.model.routes[draft.route];
+        let route = &self.model.routes[draft.kong_route];
         let message = match route.service.map(|service| &self.services[service]) {
             Some(ServiceTarget::Available(_)) => return None,
             Some(_) => "failure to get a peer from the ring-balancer",
@@ -104,19 +104,19 @@ impl<'a> Converter<'_, 'a> {
     }
 
     fn put_upstream(&self, draft: &RouteDraft, all: &Item, item: &mut Item) {
-        let route = &self.model.routes[draft.route];
+        let route = &self.model.routes[draft.kong_route];
         let upstream = route.service.and_then(|at| self.services[at].upstream());
         let Some(upstream) = upstream else { return };
         item.set("upstream", &upstream.name);
         let record = &route.entity.record;
-        let transformer = self.transformer(draft.route);
+        let transformer = self.transformer(draft.kong_route);
         let mut rewrite = Item::section(&record.location.origin);
-        if let Handling::StripRegex(patterns) = &draft.handling {
+        if let RequestHandling::StripRegex(patterns) = &draft.handling {
             rewrite = strip_rewrite(&record.location, patterns);
         }
-        let mut strips = draft.handling == Handling::StripPrefix;
+        let mut strips = draft.handling == RequestHandling::StripPrefix;
         for (key, changes) in
-            transformer.map_or(Vec::new(), |plugin| transformers::request(plugin, self.notes))
+            transformer.map_or(Vec::new(), |plugin| transformers::request(plugin, self.diagnostics))
         {
             if key != "rewrite" {
                 if transformer.is_some_and(|plugin| !plugin.scope.is_global()) {
@@ -131,14 +131,14 @@ impl<'a> Converter<'_, 'a> {
                 if upstream.has_path_prefix {
                     let problem = "`replace.uri` replaces the whole path in Kong";
                     let instead = "Weir keeps the service path as a prefix";
-                    self.notes.warn(&record.location, problem, instead);
+                    self.diagnostics.warn(&record.location, problem, instead);
                 }
             }
             if let Some(host) = changes.get("host") {
                 rewrite.put("host", host.clone());
             }
         }
-        let template = transformer.and_then(|plugin| path_template(plugin, draft.only_pattern()).ok()?);
+        let template = transformer.and_then(|plugin| path_template(plugin, draft.sole_regex()).ok()?);
         let has_path_template = template.is_some();
         if let Some(template) = template {
             strips = false;
@@ -154,8 +154,8 @@ impl<'a> Converter<'_, 'a> {
                 }
             }
         }
-        let functions = self.model.plugins_for(draft.route);
-        let functions = functions.filter(|plugin| lua::KINDS.contains(&plugin.kind));
+        let functions = self.model.plugins_for(draft.kong_route);
+        let functions = functions.filter(|plugin| lua::LUA_PLUGINS.contains(&plugin.kind));
         let fields: Vec<_> = functions.flat_map(lua::header_names).collect();
         if !fields.is_empty() {
             let own = item.get("request_headers");
@@ -170,7 +170,7 @@ impl<'a> Converter<'_, 'a> {
         let strips_pattern = rewrite.get("regex").is_some() && !has_path_template;
         item.set_flag("forwarded_prefix", strips || strips_pattern);
         let preserves = record.flag("preserve_host", false);
-        if let (Some(host), false, None) = (&upstream.host, preserves, rewrite.get("host")) {
+        if let (Some(host), false, None) = (&upstream.host_header, preserves, rewrite.get("host")) {
             rewrite.set("host", host);
         }
         if !preserves && rewrite.get("host").is_none() {

@@ -9,18 +9,18 @@ use super::context::Converter;
 use crate::model::{AUTH_PLUGINS, LIMIT_PLUGINS, Plugin, Scope};
 use crate::names::UniqueNames;
 use crate::plugins::rate_limiting::{self, PolicyMapping, Rule};
-use crate::routes::{Handling, RouteDraft};
+use crate::routes::{RequestHandling, RouteDraft};
 
 /// The traffic that already has a limit, as ((consumer, group), route name) pairs.
-type Coverage<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
+type LimitedTraffic<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
 
 /// Adds the traffic that `plugins` limit on `drafts` to `covered`. Returns `false` if all of it was already covered. All
 /// `plugins` apply to the same consumers.
-fn add_coverage<'s>(covered: &mut Coverage<'s>, plugins: &[&Plugin<'_>], drafts: &[&'s RouteDraft]) -> bool {
-    let everybody = Scope::default().audience();
+fn add_coverage<'s>(covered: &mut LimitedTraffic<'s>, plugins: &[&Plugin<'_>], drafts: &[&'s RouteDraft]) -> bool {
+    let everybody = Scope::default().consumer_and_group();
     let audience = plugins
         .first()
-        .map_or(everybody, |plugin| plugin.scope.audience());
+        .map_or(everybody, |plugin| plugin.scope.consumer_and_group());
     let is_covered = |draft: &&RouteDraft| {
         [everybody, audience]
             .iter()
@@ -70,7 +70,7 @@ impl<'a> Converter<'_, 'a> {
         let mut shared: Vec<(Rule, Vec<&Plugin<'a>>)> = Vec::new();
         let mut by_namespace = HashMap::new();
         for plugin in plugins {
-            let rule = rate_limiting::rule(model, plugin, names, self.notes);
+            let rule = rate_limiting::rule(model, plugin, names, self.diagnostics);
             let namespace = rule.namespace.as_deref();
             let first = namespace.map(|name| *by_namespace.entry(name.to_owned()).or_insert(shared.len()));
             match first.filter(|index| *index < shared.len()) {
@@ -79,13 +79,13 @@ impl<'a> Converter<'_, 'a> {
                     if other.is_some() {
                         let problem = "Kong shares this counter with other plugins in the same namespace";
                         let instead = "it is counted separately because their settings differ";
-                        self.notes.warn(&plugin.location, problem, instead);
+                        self.diagnostics.warn(&plugin.location, problem, instead);
                     }
                     shared.push((rule, vec![plugin]));
                 }
             }
         }
-        let mut covered = Coverage::new();
+        let mut covered = LimitedTraffic::new();
         shared.retain_mut(|(rule, plugins)| self.put_scope(plugins, &mut covered, &mut rule.item));
         let excludes = competes || shared.iter().any(|(rule, _)| rule.needs_split());
         let rules = shared.into_iter().map(|(rule, _)| rule);
@@ -100,25 +100,25 @@ impl<'a> Converter<'_, 'a> {
     fn applies_to(&self, plugin: &Plugin<'_>, draft: &RouteDraft) -> bool {
         let scope = plugin.scope;
         // This runs for each pair of a plugin and a route, so the cheap checks come first.
-        if scope.route.is_some_and(|route| route != draft.route)
-            || scope.service.is_some() && scope.service != self.model.routes[draft.route].service
-            || matches!(draft.handling, Handling::ToHttps(_))
+        if scope.route.is_some_and(|route| route != draft.kong_route)
+            || scope.service.is_some() && scope.service != self.model.routes[draft.kong_route].service
+            || matches!(draft.handling, RequestHandling::RedirectToHttps(_))
         {
             return false;
         }
         if scope.is_consumer_scoped() {
-            let mut plugins = self.model.plugins_for(draft.route);
+            let mut plugins = self.model.plugins_for(draft.kong_route);
             return plugins.any(|plugin| AUTH_PLUGINS.contains(&plugin.kind));
         }
-        let found = self.model.plugin_for(plugin.kind, draft.route);
+        let found = self.model.plugin_for(plugin.kind, draft.kong_route);
         found.is_some_and(|found| found.location == plugin.location)
     }
 
     /// Sets the scope of the `rule` for `plugins`. Returns `false` if it matches no route, or if more specific limits cover all
     /// of its requests.
-    fn put_scope<'s>(&'s self, plugins: &[&Plugin<'_>], covered: &mut Coverage<'s>, rule: &mut Item) -> bool {
+    fn put_scope<'s>(&'s self, plugins: &[&Plugin<'_>], covered: &mut LimitedTraffic<'s>, rule: &mut Item) -> bool {
         let is_matched = |draft: &&RouteDraft| plugins.iter().any(|plugin| self.applies_to(plugin, draft));
-        let matched: Vec<_> = self.drafts.iter().filter(is_matched).collect();
+        let matched: Vec<_> = self.route_drafts.iter().filter(is_matched).collect();
         let problem = if matched.is_empty() {
             Some("this limit applies to no converted route")
         } else if !add_coverage(covered, plugins, &matched) {
@@ -128,22 +128,22 @@ impl<'a> Converter<'_, 'a> {
         };
         if let Some(problem) = problem {
             for plugin in plugins {
-                self.notes
+                self.diagnostics
                     .warn_harmless(&plugin.location, problem, "the limit is skipped");
             }
             return false;
         }
-        if matched.len() == self.drafts.len() {
+        if matched.len() == self.route_drafts.len() {
             return true;
         }
         let service = match plugins {
             [only] => only.scope.service,
             _ => None,
         };
-        let of_service = |draft: &&RouteDraft| self.model.routes[draft.route].service == service;
+        let of_service = |draft: &&RouteDraft| self.model.routes[draft.kong_route].service == service;
         if let Some(upstream) = service.and_then(|service| self.services[service].upstream())
             && matched.iter().all(|draft| self.direct_response(draft).is_none())
-            && matched.len() == self.drafts.iter().filter(of_service).count()
+            && matched.len() == self.route_drafts.iter().filter(of_service).count()
         {
             rule.set("upstream", &upstream.name);
             return true;

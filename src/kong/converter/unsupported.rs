@@ -3,8 +3,8 @@
 use weir_config::Origin;
 
 use super::context::Converter;
-use crate::model::{LIMIT_PLUGINS, Scope, Support, support};
-use crate::routes::{Handling, RouteDraft, path_template};
+use crate::model::{LIMIT_PLUGINS, Scope, PluginSupport, support};
+use crate::routes::{RequestHandling, RouteDraft, path_template};
 use crate::upstreams::ServiceTarget;
 
 /// The reason why a route returns 503 instead of forwarding, and the remedy.
@@ -38,10 +38,10 @@ fn remedy_for(kind: &str) -> String {
 }
 
 /// Returns the reason if a plugin of this `kind` closes its routes.
-fn closing_reason(kind: &str, part: Support) -> Option<String> {
+fn closing_reason(kind: &str, part: PluginSupport) -> Option<String> {
     Some(match part {
-        Support::AccessControl => format!("the access control plugin `{kind}` is not supported"),
-        Support::Responder => {
+        PluginSupport::AccessControl => format!("the access control plugin `{kind}` is not supported"),
+        PluginSupport::Responder => {
             format!("the plugin `{kind}` responds instead of the service and is not supported")
         }
         _ => return None,
@@ -52,7 +52,7 @@ impl<'m> Converter<'m, '_> {
     /// Returns why the route of `draft` must return 503, if Weir cannot reproduce Kong's behavior for it.
     pub(crate) fn closed_route(&self, draft: &RouteDraft) -> Option<ClosedRoute<'m>> {
         let model = self.model;
-        for plugin in model.plugins_for(draft.route) {
+        for plugin in model.plugins_for(draft.kong_route) {
             if let Some(reason) = closing_reason(plugin.kind, support(plugin)) {
                 let (origin, remedy) = (&plugin.location.origin, remedy_for(plugin.kind));
                 return Some(ClosedRoute {
@@ -62,8 +62,8 @@ impl<'m> Converter<'m, '_> {
                 });
             }
         }
-        if draft.handling == Handling::Closed
-            && let Some(blocker) = model.access_plugin(draft.route)
+        if draft.handling == RequestHandling::Reject
+            && let Some(blocker) = model.access_plugin(draft.kong_route)
         {
             let kind = blocker.kind;
             return Some(ClosedRoute {
@@ -74,8 +74,8 @@ impl<'m> Converter<'m, '_> {
                 ),
             });
         }
-        let transformer = self.transformer(draft.route);
-        let plugin = transformer.filter(|plugin| path_template(plugin, draft.only_pattern()).is_err())?;
+        let transformer = self.transformer(draft.kong_route);
+        let plugin = transformer.filter(|plugin| path_template(plugin, draft.sole_regex()).is_err())?;
         Some(ClosedRoute {
             origin: &plugin.location.origin,
             reason: "the path template is not supported".to_owned(),
@@ -99,13 +99,13 @@ impl<'m> Converter<'m, '_> {
             let unsupported = || format!("the plugin `{kind}` is not supported");
             if let Some(problem) = closing_reason(kind, part) {
                 let instead = format!("its routes return 503; {}", remedy_for(kind));
-                self.notes.warn(at, problem, instead);
+                self.diagnostics.warn(at, problem, instead);
             }
             match part {
-                Support::Harmless => self
-                    .notes
+                PluginSupport::SafeToOmit => self
+                    .diagnostics
                     .warn(at, unsupported(), "requests are forwarded without it"),
-                Support::Observer => {
+                PluginSupport::Observer => {
                     let instead = match kind {
                         "prometheus" => "Weir exposes differently named metrics at /metrics on the admin API",
                         "acme" => "configure certificates on the listener, see docs/tls.md",
@@ -114,11 +114,11 @@ impl<'m> Converter<'m, '_> {
                         }
                         _ => "no data is exported, see docs/access-log.md",
                     };
-                    self.notes.warn_harmless(at, unsupported(), instead);
+                    self.diagnostics.warn_harmless(at, unsupported(), instead);
                 }
-                Support::Converted if plugin.scope.is_consumer_scoped() && !LIMIT_PLUGINS.contains(&kind) => {
+                PluginSupport::Converted if plugin.scope.is_consumer_scoped() && !LIMIT_PLUGINS.contains(&kind) => {
                     let problem = format!("`{kind}` is not supported per consumer");
-                    self.notes.warn(at, problem, "the plugin is skipped");
+                    self.diagnostics.warn(at, problem, "the plugin is skipped");
                 }
                 _ => {}
             }

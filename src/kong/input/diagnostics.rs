@@ -13,7 +13,7 @@ pub(crate) struct Diagnostics {
     errors: ErrorCollector,
     findings: RefCell<Vec<ConfigError>>,
     /// The keys of findings that do not affect requests.
-    harmless: RefCell<HashSet<String>>,
+    harmless_keys: RefCell<HashSet<String>>,
     /// The values that come from variables, if these are to remain references.
     pub(crate) substitutions: Substitutions,
 }
@@ -35,7 +35,7 @@ impl Diagnostics {
     pub(crate) fn warn(&self, at: &Location, problem: impl Into<String>, instead: impl Into<String>) {
         self.findings.borrow_mut().push(ConfigError {
             origin: at.origin.clone(),
-            key: at.key.to_string(),
+            key: at.path.to_string(),
             problem: problem.into(),
             remedy: instead.into(),
         });
@@ -48,7 +48,7 @@ impl Diagnostics {
         problem: impl Into<String>,
         instead: impl Into<String>,
     ) {
-        self.harmless.borrow_mut().insert(at.key.to_string());
+        self.harmless_keys.borrow_mut().insert(at.path.to_string());
         self.warn(at, problem, instead);
     }
 
@@ -64,7 +64,7 @@ impl Diagnostics {
         };
         findings.sort_by(rank);
         findings.dedup();
-        let harmless = self.harmless.into_inner();
+        let harmless = self.harmless_keys.into_inner();
         let affects_requests = findings
             .iter()
             .map(|finding| !harmless.contains(&finding.key))

@@ -15,7 +15,7 @@ mod substitutions;
 pub(crate) use diagnostics::Diagnostics;
 pub(crate) use files::merge_files;
 pub use files::{KONG_FILE_BYTES_MAX, KongFile};
-pub(crate) use placeholders::{forbid_vaults, substitute};
+pub(crate) use placeholders::{forbid_vault_refs, substitute};
 pub(crate) use record::{Defaults, Record};
 pub use substitutions::Variables;
 pub(crate) use substitutions::{Encoding, Substitutions};

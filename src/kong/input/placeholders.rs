@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 
 use regex::{Captures, Regex};
 use weir_config::document::Secret;
-use weir_config::{MapEntry, Node, Origin, Value, parse, shown};
+use weir_config::{MapEntry, Node, Origin, Value, parse, sanitize_for_message};
 
 use super::files::PARSE_LIMITS;
 use super::substitutions::{Substitutions, VariableSpan, Variables};
@@ -65,19 +65,19 @@ pub(crate) fn substitute(root: &mut Node, variables: Variables<'_>) -> Substitut
         let is_alone = first.is_some_and(|found| found.len() == text.len());
         if let Some(list) = parse_list(&expanded).filter(|_| is_alone) {
             node.value = with_origin(&node.origin, list);
-            let spans = spans(text, variables);
+            let variable_spans = variable_spans(text, variables);
             for_each_text(node, &mut |_, element| {
                 let whole = |span: &VariableSpan| VariableSpan {
                     range: 0..element.len(),
                     ..span.clone()
                 };
-                substitutions.record(element, spans.iter().map(whole).collect());
+                substitutions.record(element, variable_spans.iter().map(whole).collect());
             });
             return;
         }
         let expanded = Arc::<str>::from(expanded);
         if !expanded.starts_with(UNRESOLVED_MARKER) {
-            substitutions.record(&expanded, spans(text, variables));
+            substitutions.record(&expanded, variable_spans(text, variables));
         }
         node.value = Value::Scalar(expanded);
     });
@@ -86,7 +86,7 @@ pub(crate) fn substitute(root: &mut Node, variables: Variables<'_>) -> Substitut
 
 /// Marks the vault references in Kubernetes resources as unresolved. Their authors must not read Weir's environment, and the text
 /// of a reference must not become a credential.
-pub(crate) fn forbid_vaults(root: &mut Node) {
+pub(crate) fn forbid_vault_refs(root: &mut Node) {
     for_each_text(root, &mut |node, text| {
         if text.starts_with("{vault://") && text.ends_with('}') {
             node.value = Value::Scalar(format!("{FORBIDDEN_MARKER}{text}").into());
@@ -105,7 +105,7 @@ fn for_each_text(node: &mut Node, visit: &mut dyn FnMut(&mut Node, &Arc<str>)) {
         Value::List(nodes) => nodes.iter_mut().for_each(|node| for_each_text(node, visit)),
         Value::Map(entries) => {
             let is_read =
-                |entry: &&mut MapEntry| !VERBATIM_KEYS.contains(&&*entry.key) || !is_text(&entry.node);
+                |entry: &&mut MapEntry| !VERBATIM_KEYS.contains(&&*entry.key) || !has_no_mapping(&entry.node);
             let read = entries.iter_mut().filter(is_read);
             read.for_each(|entry| for_each_text(&mut entry.node, visit));
         }
@@ -113,9 +113,9 @@ fn for_each_text(node: &mut Node, visit: &mut dyn FnMut(&mut Node, &Arc<str>)) {
 }
 
 /// Returns the position of each variable of `text` in the filled text.
-fn spans(text: &str, variables: Variables<'_>) -> Vec<VariableSpan> {
+fn variable_spans(text: &str, variables: Variables<'_>) -> Vec<VariableSpan> {
     let (mut read, mut written) = (0, 0);
-    let spans = VARIABLE_PATTERN.captures_iter(text).map(|found| {
+    let variable_spans = VARIABLE_PATTERN.captures_iter(text).map(|found| {
         let (name, _) = parse_variable(&found);
         let start = written + (found.get_match().start() - read);
         read = found.get_match().end();
@@ -126,10 +126,10 @@ fn spans(text: &str, variables: Variables<'_>) -> Vec<VariableSpan> {
             variable: name,
             is_vault: found.name("vault").is_some(),
             has_default: found.name("otherwise").is_some(),
-            is_concealed: false.into(),
+            is_secret: false.into(),
         }
     });
-    spans.collect()
+    variable_spans.collect()
 }
 
 /// Parses `text` as a YAML list. `envsubst` runs before YAML parsing, so a variable may contain a list.
@@ -160,10 +160,10 @@ fn with_origin(origin: &Origin, value: Value) -> Value {
 }
 
 /// Returns whether `node` contains no mapping. A mapping under a verbatim key has settings, whose placeholders are replaced.
-fn is_text(node: &Node) -> bool {
+fn has_no_mapping(node: &Node) -> bool {
     match &node.value {
         Value::Map(_) => false,
-        Value::List(nodes) => nodes.iter().all(is_text),
+        Value::List(nodes) => nodes.iter().all(has_no_mapping),
         Value::Null | Value::Scalar(_) => true,
     }
 }
@@ -216,7 +216,7 @@ fn expand(text: &str, variables: Variables<'_>) -> Option<String> {
 /// Returns the problem and the remedy if `text` has an unresolved placeholder.
 pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
     if let Some(reference) = text.strip_prefix(FORBIDDEN_MARKER) {
-        let reference = shown(reference);
+        let reference = sanitize_for_message(reference);
         let problem = format!("the vault reference `{reference}` is not supported in Kubernetes resources");
         return Some((problem, "put the value in a Secret".to_owned()));
     }
@@ -225,7 +225,7 @@ pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
     let mut otherwise = "";
     for found in VARIABLE_PATTERN.captures_iter(text) {
         let (name, remedy) = parse_variable(&found);
-        let (placeholder, name) = (format!("`{}`", shown(&found[0])), format!("`{name}`"));
+        let (placeholder, name) = (format!("`{}`", sanitize_for_message(&found[0])), format!("`{name}`"));
         if !names.contains(&name) {
             placeholders.push(placeholder);
             names.push(name);
@@ -241,7 +241,7 @@ pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
             } else {
                 "render the template first"
             };
-            let problem = format!("unresolved placeholder `{}`", shown(template));
+            let problem = format!("unresolved placeholder `{}`", sanitize_for_message(template));
             (problem, remedy.to_owned())
         }
         [name] => (
@@ -259,7 +259,7 @@ pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
 mod tests {
     use super::*;
 
-    fn known(name: &str) -> Option<String> {
+    fn test_variable(name: &str) -> Option<String> {
         match name {
             "API_KEY" => Some("k1".to_owned()),
             "EMPTY" => Some(String::new()),
@@ -278,7 +278,7 @@ mod tests {
             ("${EMPTY:-8000}${EMPTY-8000}", "8000"),
             ("$EMPTY", ""),
         ] {
-            assert_eq!(expand(text, &known).as_deref(), Some(expected), "{text}");
+            assert_eq!(expand(text, &test_variable).as_deref(), Some(expected), "{text}");
         }
         for text in [
             "plain",
@@ -292,7 +292,7 @@ mod tests {
             "__init__",
             "<b>",
         ] {
-            assert_eq!(expand(text, &known), None, "{text}");
+            assert_eq!(expand(text, &test_variable), None, "{text}");
         }
     }
 
@@ -342,7 +342,7 @@ mod tests {
                 "{text}: {said}; {done}"
             );
         }
-        let left = expand("http://$API_KEY:$PORT/${STAGE}/$PORT", &known).unwrap();
+        let left = expand("http://$API_KEY:$PORT/${STAGE}/$PORT", &test_variable).unwrap();
         let (said, done) = unresolved_error(&left).unwrap();
         assert_eq!(said, "unresolved placeholders `$PORT`, `${STAGE}`");
         assert!(

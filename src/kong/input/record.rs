@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use weir_config::{KeyPath, Location, MapEntry, Node, Value, did_you_mean, shown};
+use weir_config::{KeyPath, Location, MapEntry, Node, Value, did_you_mean, sanitize_for_message};
 
 use super::diagnostics::Diagnostics;
 use super::placeholders::unresolved_error;
@@ -44,7 +44,7 @@ pub(crate) struct Record<'a> {
     /// The fallback values for absent fields.
     defaults: Option<Defaults<'a>>,
     read_keys: RefCell<Vec<&'a str>>,
-    pub(crate) notes: &'a Diagnostics,
+    pub(crate) diagnostics: &'a Diagnostics,
 }
 
 /// The default field values for all records of one kind.
@@ -94,7 +94,7 @@ impl<'a> Record<'a> {
             entries,
             defaults: None,
             read_keys: RefCell::new(METADATA_FIELDS.to_vec()),
-            notes,
+            diagnostics: notes,
         }
     }
 
@@ -126,18 +126,18 @@ impl<'a> Record<'a> {
         let origin = entry.map_or(&self.location.origin, |entry| &entry.key_origin);
         Location {
             origin: origin.clone(),
-            key: self.location.child(key).key,
+            path: self.location.child(key).path,
         }
     }
 
     /// Reports an error in the field `key`.
     pub(crate) fn error(&self, key: &str, problem: impl Into<String>, remedy: impl Into<String>) {
-        self.notes.error(&self.location_of(key), problem, remedy);
+        self.diagnostics.error(&self.location_of(key), problem, remedy);
     }
 
     /// Reports that the field `key` has no equivalent; `instead` describes Weir's behavior.
     pub(crate) fn warn(&self, key: &str, problem: impl Into<String>, instead: impl Into<String>) {
-        self.notes.warn(&self.location_of(key), problem, instead);
+        self.diagnostics.warn(&self.location_of(key), problem, instead);
     }
 
     /// Returns the elements of the list under `key`.
@@ -171,11 +171,11 @@ impl<'a> Record<'a> {
         match &node.value {
             Value::Scalar(text) => match unresolved_error(text) {
                 None => {
-                    self.notes.substitutions.record_read(text, at);
+                    self.diagnostics.substitutions.record_read(text, at);
                     Some(text)
                 }
                 Some((problem, remedy)) => {
-                    self.notes.error(at, problem, remedy);
+                    self.diagnostics.error(at, problem, remedy);
                     None
                 }
             },
@@ -188,7 +188,7 @@ impl<'a> Record<'a> {
                     }
                     _ => "",
                 };
-                self.notes.error(at, problem, remedy);
+                self.diagnostics.error(at, problem, remedy);
                 None
             }
         }
@@ -199,7 +199,7 @@ impl<'a> Record<'a> {
         let text = self.text(key)?;
         let parsed = text.parse().ok();
         if parsed.is_none() {
-            let problem = format!("invalid {type_name} `{}`", shown(text));
+            let problem = format!("invalid {type_name} `{}`", sanitize_for_message(text));
             self.error(key, problem, "");
         }
         parsed
@@ -217,7 +217,7 @@ impl<'a> Record<'a> {
             "true" | "yes" | "on" | "y" => Some(true),
             "false" | "no" | "off" | "n" => Some(false),
             _ => {
-                let problem = format!("invalid value `{}`: expected `true` or `false`", shown(text));
+                let problem = format!("invalid value `{}`: expected `true` or `false`", sanitize_for_message(text));
                 self.error(key, problem, "");
                 None
             }
@@ -240,8 +240,8 @@ impl<'a> Record<'a> {
         let known = nodes.iter().filter_map(|node| match &node.value {
             Value::Scalar(text) if unresolved_error(text).is_some() => {
                 let (problem, remedy) = unresolved_error(text).unwrap_or_default();
-                let at = node.at(self.location.child(key).key);
-                self.notes.warn(&at, problem, format!("{instead}: {remedy}"));
+                let at = node.at(self.location.child(key).path);
+                self.diagnostics.warn(&at, problem, format!("{instead}: {remedy}"));
                 None
             }
             _ => self.scalar(node, &self.location_of(key)),
@@ -251,26 +251,26 @@ impl<'a> Record<'a> {
 
     /// Returns the record under `key`, or an empty one if there is none.
     pub(crate) fn record(&self, key: &'static str) -> Record<'a> {
-        let path = self.location.child(key).key;
+        let path = self.location.child(key).path;
         let Some(node) = self.node(key) else {
             return Record {
                 location: self.location_of(key),
                 entries: &[],
                 defaults: None,
                 read_keys: RefCell::default(),
-                notes: self.notes,
+                diagnostics: self.diagnostics,
             };
         };
         let defaults = self.defaults.as_ref().filter(|_| self.has(key));
         Record {
             defaults: defaults.and_then(|defaults| defaults.child(key)),
-            ..Record::new(node, path, self.notes)
+            ..Record::new(node, path, self.diagnostics)
         }
     }
 
     /// Returns the records in the list under `key`.
     pub(crate) fn records(&self, key: &'static str) -> Vec<Record<'a>> {
-        let path = self.location.child(key).key;
+        let path = self.location.child(key).path;
         let Some(node) = self.node(key) else {
             return Vec::new();
         };
@@ -280,7 +280,7 @@ impl<'a> Record<'a> {
             self.error(key, problem, remedy);
             return Vec::new();
         };
-        let record = |(index, node)| Record::new(node, path.element(index), self.notes);
+        let record = |(index, node)| Record::new(node, path.element(index), self.diagnostics);
         nodes.iter().enumerate().map(record).collect()
     }
 
@@ -317,9 +317,9 @@ impl<'a> Record<'a> {
     /// Returns the names or IDs in the list under `key`, whose elements are scalars or records.
     pub(crate) fn references(&self, key: &'static str) -> Vec<&'a str> {
         let nodes = self.nodes(key);
-        let path = self.location.child(key).key;
+        let path = self.location.child(key).path;
         let reference = |(index, node): (usize, &'a Node)| match &node.value {
-            Value::Map(_) => Record::new(node, path.element(index), self.notes).name(),
+            Value::Map(_) => Record::new(node, path.element(index), self.diagnostics).name(),
             _ => self.scalar(node, &self.location_of(key)),
         };
         nodes.iter().enumerate().filter_map(reference).collect()
@@ -348,8 +348,8 @@ impl<'a> Record<'a> {
             if remedy.is_empty() {
                 remedy = "remove it, it is not a Kong 3.9 field either".to_owned();
             }
-            let problem = format!("unknown field `{}`", shown(&name));
-            self.notes.error(&at, problem, remedy);
+            let problem = format!("unknown field `{}`", sanitize_for_message(&name));
+            self.diagnostics.error(&at, problem, remedy);
         }
     }
 

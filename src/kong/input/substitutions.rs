@@ -20,9 +20,9 @@ pub(crate) struct Substitutions {
     /// The expanded texts, keyed by memory address.
     texts: BTreeMap<usize, ExpandedText>,
     /// The names of the file's variables and of the derived variables.
-    names: RefCell<HashSet<String>>,
+    variable_names: RefCell<HashSet<String>>,
     /// The name of each derived variable, by its source variable and its value.
-    derived: RefCell<HashMap<(String, String), String>>,
+    derived_variables: RefCell<HashMap<(String, String), String>>,
     findings: RefCell<Vec<ConfigError>>,
 }
 
@@ -30,7 +30,7 @@ struct ExpandedText {
     text: Arc<str>,
     spans: Vec<VariableSpan>,
     /// The location of the text, set once the converter has read it.
-    read_at: RefCell<Option<Location>>,
+    location: RefCell<Option<Location>>,
 }
 
 /// The part of a text that replaced one placeholder.
@@ -43,7 +43,7 @@ pub(crate) struct VariableSpan {
     pub(crate) is_vault: bool,
     pub(crate) has_default: bool,
     /// Whether the value is kept out of the output.
-    pub(crate) is_concealed: Cell<bool>,
+    pub(crate) is_secret: Cell<bool>,
 }
 
 /// The form in which a Weir setting holds a literal text.
@@ -86,11 +86,11 @@ impl Encoding {
 impl Substitutions {
     pub(crate) fn record(&mut self, text: &Arc<str>, spans: Vec<VariableSpan>) {
         let names = spans.iter().map(|span| span.variable.clone());
-        self.names.get_mut().extend(names);
+        self.variable_names.get_mut().extend(names);
         let expanded = ExpandedText {
             text: Arc::clone(text),
             spans,
-            read_at: RefCell::default(),
+            location: RefCell::default(),
         };
         self.texts.insert(text.as_ptr().addr(), expanded);
     }
@@ -105,23 +105,23 @@ impl Substitutions {
 
     pub(crate) fn record_read(&self, text: &str, at: &Location) {
         if let Some((expanded, _)) = self.find(text) {
-            expanded.read_at.borrow_mut().get_or_insert_with(|| at.clone());
+            expanded.location.borrow_mut().get_or_insert_with(|| at.clone());
         }
     }
 
     /// Declares that `slice` reaches the output only through [`Self::secret`].
-    pub(crate) fn conceal(&self, slice: &str) {
+    pub(crate) fn mark_secret(&self, slice: &str) {
         if let Some((expanded, range)) = self.find(slice) {
             expanded
                 .spans_in(&range)
-                .for_each(|span| span.is_concealed.set(true));
+                .for_each(|span| span.is_secret.set(true));
         }
     }
 
     /// Returns `slice` in `encoding`, with references to its variables. A reference cannot truncate or encode a value, so a
     /// slice that needs either is read from a new variable, and reported.
     pub(crate) fn secret(&self, slice: &str, encoding: Encoding) -> Secret {
-        self.conceal(slice);
+        self.mark_secret(slice);
         let encoded = encoding.encode(slice);
         let found = self.find(slice);
         let first = found.as_ref().and_then(|(text, at)| text.spans_in(at).next());
@@ -138,7 +138,7 @@ impl Substitutions {
             done = part.end;
         }
         secret.text += &encoding.encode(&expanded.text[done..range.end]);
-        if is_exact && secret.text == encoded && secret.is_writable() {
+        if is_exact && secret.text == encoded && secret.survives_expansion() {
             if encoding == Encoding::Regex {
                 let problem = format!("the output reads `{}` as a regular expression", first.variable);
                 let remedy = "escape any special characters in its value";
@@ -162,11 +162,11 @@ impl Substitutions {
 
     /// Returns the name of a new variable for a `value` that depends on `variable`.
     fn derive_variable(&self, variable: &str, value: &str) -> String {
-        let mut derived = self.derived.borrow_mut();
+        let mut derived = self.derived_variables.borrow_mut();
         let entry = derived.entry((variable.to_owned(), value.to_owned()));
         let name = entry.or_insert_with(|| {
             let (mut name, mut number) = (format!("{variable}_VALUE"), 1);
-            while !self.names.borrow_mut().insert(name.clone()) {
+            while !self.variable_names.borrow_mut().insert(name.clone()) {
                 number += 1;
                 name = format!("{variable}_VALUE_{number}");
             }
@@ -176,10 +176,10 @@ impl Substitutions {
     }
 
     fn report(&self, expanded: &ExpandedText, problem: String, remedy: String) {
-        if let Some(at) = &*expanded.read_at.borrow() {
+        if let Some(at) = &*expanded.location.borrow() {
             self.findings.borrow_mut().push(ConfigError {
                 origin: at.origin.clone(),
-                key: at.key.to_string(),
+                key: at.path.to_string(),
                 problem,
                 remedy,
             });
@@ -187,17 +187,17 @@ impl Substitutions {
     }
 
     /// Returns the spans that the converter has read, each with its text and location.
-    fn read_spans(&self) -> impl Iterator<Item = (&ExpandedText, Location, &VariableSpan)> {
+    fn used_spans(&self) -> impl Iterator<Item = (&ExpandedText, Location, &VariableSpan)> {
         let texts = self.texts.values();
         let spans = texts.flat_map(|expanded| expanded.spans.iter().map(move |span| (expanded, span)));
-        spans.filter_map(|(expanded, span)| Some((expanded, expanded.read_at.borrow().clone()?, span)))
+        spans.filter_map(|(expanded, span)| Some((expanded, expanded.location.borrow().clone()?, span)))
     }
 
     /// Returns the variables whose value the output does not depend on.
     pub(crate) fn optional_variables(&self) -> HashSet<String> {
-        let spans = self.read_spans().map(|(.., span)| span);
+        let spans = self.used_spans().map(|(.., span)| span);
         let (referenced, needed): (Vec<_>, Vec<_>) =
-            spans.partition(|span| span.is_concealed.get() && !span.has_default);
+            spans.partition(|span| span.is_secret.get() && !span.has_default);
         let names = |spans: Vec<&VariableSpan>| -> HashSet<_> {
             spans.iter().map(|span| span.variable.clone()).collect()
         };
@@ -212,7 +212,7 @@ impl Substitutions {
         variables: Variables<'_>,
         on_error: impl Fn(&Location, String, &str),
     ) -> Vec<ConfigError> {
-        for (expanded, at, span) in self.read_spans().filter(|(.., span)| !span.is_concealed.get()) {
+        for (expanded, at, span) in self.used_spans().filter(|(.., span)| !span.is_secret.get()) {
             let name = &span.variable;
             if span.value.is_some() && variables(name).is_none() {
                 on_error(&at, format!("the variable `{name}` is not set"), "set it");

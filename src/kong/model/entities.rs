@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use weir_config::{KeyPath, Node, shown};
+use weir_config::{KeyPath, Node, sanitize_for_message};
 
 use super::plugin::{Plugin, Scope};
 use super::plugin_kinds::{AUTH_PLUGINS, may_deny};
@@ -35,18 +35,18 @@ pub(crate) struct Model<'a> {
     pub(crate) consumers: Vec<Entity<'a>>,
     pub(crate) groups: Vec<Entity<'a>>,
     /// The top-level API keys (`keyauth_credentials`), which are not nested in a consumer.
-    pub(crate) keys: Vec<Record<'a>>,
+    pub(crate) api_keys: Vec<Record<'a>>,
     /// The top-level passwords (`basicauth_credentials`).
     pub(crate) passwords: Vec<Record<'a>>,
     /// The top-level JWT issuers (`jwt_secrets`).
-    pub(crate) issuers: Vec<Record<'a>>,
+    pub(crate) jwt_issuers: Vec<Record<'a>>,
     /// The top-level group assignments for the `acl` plugin.
     pub(crate) acls: Vec<Record<'a>>,
     /// The consumer group memberships, as Kong exports them.
     pub(crate) memberships: Vec<Record<'a>>,
     pub(crate) plugins: Vec<Plugin<'a>>,
     /// The indexes of the plugins that are not scoped to consumers, by their route and service.
-    by_scope: HashMap<(Option<usize>, Option<usize>), Vec<usize>>,
+    plugins_by_scope: HashMap<(Option<usize>, Option<usize>), Vec<usize>>,
     /// Whether any plugin authenticates clients.
     pub(crate) has_authentication: bool,
 }
@@ -126,13 +126,13 @@ impl<'a> Model<'a> {
             targets: Vec::new(),
             consumers: named("consumers", &CONSUMER_KEYS, &["username", "custom_id"]),
             groups: named("consumer_groups", &GROUP_KEYS, &["name"]),
-            keys: root.records("keyauth_credentials"),
+            api_keys: root.records("keyauth_credentials"),
             passwords: root.records("basicauth_credentials"),
-            issuers: root.records("jwt_secrets"),
+            jwt_issuers: root.records("jwt_secrets"),
             acls: root.records("acls"),
             memberships: root.records("consumer_group_consumers"),
             plugins: Vec::new(),
-            by_scope: HashMap::new(),
+            plugins_by_scope: HashMap::new(),
             has_authentication: false,
         };
         model.read_routes(&root, &of_routes);
@@ -220,7 +220,7 @@ impl<'a> Model<'a> {
             self.has_authentication |= AUTH_PLUGINS.contains(kind);
             if !scope.is_consumer_scoped() {
                 let key = (scope.route, scope.service);
-                self.by_scope.entry(key).or_default().push(index);
+                self.plugins_by_scope.entry(key).or_default().push(index);
             }
         }
         self.plugins = plugins;
@@ -230,7 +230,7 @@ impl<'a> Model<'a> {
     fn read_plugin(&self, record: Record<'a>, parent: Scope, shared: &Defaults<'a>) -> Option<Plugin<'a>> {
         let Some(kind) = record.text("name") else {
             let problem = "the plugin has no name";
-            record.notes.error(&record.location, problem, "set `name`");
+            record.diagnostics.error(&record.location, problem, "set `name`");
             return None;
         };
         let route = self.routes.iter().map(|route| &route.entity);
@@ -253,7 +253,7 @@ impl<'a> Model<'a> {
             match shared.child(name) {
                 Some(defaults) => config = config.with_defaults(&defaults),
                 None => {
-                    let problem = format!("`{}` is not defined in `_plugin_configs`", shown(name));
+                    let problem = format!("`{}` is not defined in `_plugin_configs`", sanitize_for_message(name));
                     record.error("_config", problem, "define it, or correct the name");
                 }
             }
@@ -283,7 +283,7 @@ impl<'a> Model<'a> {
             (Some(route), None),
             (Some(route), service),
         ];
-        let found = scopes.iter().filter_map(|scope| self.by_scope.get(scope));
+        let found = scopes.iter().filter_map(|scope| self.plugins_by_scope.get(scope));
         let mut indexes: Vec<usize> = found.flatten().copied().collect();
         indexes.sort_unstable();
         // Without a service, the scopes coincide.
@@ -306,7 +306,7 @@ pub(super) fn resolve_index<'e, 'a: 'e>(
     let reference = record.reference(key)?;
     let found = entities.into_iter().position(|entity| entity.matches(reference));
     if found.is_none() {
-        let problem = format!("unknown {} `{}`", key.replace('_', " "), shown(reference));
+        let problem = format!("unknown {} `{}`", key.replace('_', " "), sanitize_for_message(reference));
         let remedy = "correct the name or add the entity, and merge partial files first";
         record.error(key, problem, remedy);
     }

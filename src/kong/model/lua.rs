@@ -9,7 +9,7 @@ use super::plugin::Plugin;
 use crate::input::Record;
 
 /// The plugins that run Lua functions.
-pub(crate) const KINDS: [&str; 2] = ["pre-function", "post-function"];
+pub(crate) const LUA_PLUGINS: [&str; 2] = ["pre-function", "post-function"];
 
 /// The phases in which a function can run. `functions` is the key from before Kong had several phases.
 const PHASES: [&str; 11] = [
@@ -60,13 +60,13 @@ static RISKY_CODE: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Matches a `require` of a module that only transforms data.
-static SAFE_REQUIRE: LazyLock<Regex> = LazyLock::new(|| {
+static SAFE_REQUIRE_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
     let modules = r"cjson(?:\.safe)?|kong\.tools\.gzip|ngx\.base64|string\.buffer|table\.[a-z]+";
     Regex::new(&format!(r#"(?-u:\b)require *\(? *["'](?:{modules})["']"#)).expect("a valid pattern")
 });
 
 /// Matches a call that sets an `X-` request header, and captures the header name.
-static SET_HEADER: LazyLock<Regex> = LazyLock::new(|| {
+static SET_HEADER_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
     let function = r"(?:service\.request\.(?:set|add)_header|req\.set_header)";
     Regex::new(&format!(r#"{function} *\( *["']([Xx]-[A-Za-z0-9_-]+)["']"#)).expect("a valid pattern")
 });
@@ -77,14 +77,14 @@ pub(crate) fn may_respond(plugin: &Plugin<'_>) -> bool {
     code.is_empty()
         || code
             .iter()
-            .any(|code| RISKY_CODE.is_match(&SAFE_REQUIRE.replace_all(code, "")))
+            .any(|code| RISKY_CODE.is_match(&SAFE_REQUIRE_PATTERN.replace_all(code, "")))
 }
 
 /// Returns the `X-` request headers that the functions of `plugin` set. Upstreams trust them, so clients must not be able to
 /// send them when the functions do not run.
 pub(crate) fn header_names<'a>(plugin: &Plugin<'a>) -> Vec<&'a str> {
     let code = functions(&plugin.config).into_iter();
-    let names = code.flat_map(|code| SET_HEADER.captures_iter(code));
+    let names = code.flat_map(|code| SET_HEADER_PATTERN.captures_iter(code));
     names
         .filter_map(|found| found.get(1).map(|name| name.as_str()))
         .collect()

@@ -36,7 +36,7 @@ impl Scope {
     }
 
     /// Returns the consumer and the group of the scope; both are `None` if it applies to all consumers.
-    pub(crate) fn audience(self) -> (Option<usize>, Option<usize>) {
+    pub(crate) fn consumer_and_group(self) -> (Option<usize>, Option<usize>) {
         (self.consumer, self.group)
     }
 

@@ -11,7 +11,7 @@ pub(crate) const AUTH_PLUGINS: [&str; 3] = ["jwt", "key-auth", "basic-auth"];
 pub const LIMIT_PLUGINS: [&str; 2] = ["rate-limiting", "rate-limiting-advanced"];
 
 /// The plugins that Weir converts and that never deny access.
-const CONVERTED: [&str; 7] = [
+const CONVERTED_PLUGINS: [&str; 7] = [
     "correlation-id",
     "cors",
     "file-log",
@@ -22,7 +22,7 @@ const CONVERTED: [&str; 7] = [
 ];
 
 /// The plugins that only observe traffic.
-pub const OBSERVABILITY: [&str; 14] = [
+pub const OBSERVER_PLUGINS: [&str; 14] = [
     "acme",
     "datadog",
     "http-log",
@@ -40,7 +40,7 @@ pub const OBSERVABILITY: [&str; 14] = [
 ];
 
 /// The plugins that modify traffic but never deny access, so omitting them does not expose a service.
-const HARMLESS: [&str; 10] = [
+const HARMLESS_PLUGINS: [&str; 10] = [
     "canary",
     "exit-transformer",
     "graphql-proxy-cache-advanced",
@@ -55,7 +55,7 @@ const HARMLESS: [&str; 10] = [
 
 /// The plugins that respond to requests themselves or send them elsewhere. Their service may be a placeholder that Kong never
 /// calls.
-const RESPONDING: [&str; 14] = [
+const RESPONDER_PLUGINS: [&str; 14] = [
     "ai-proxy",
     "ai-proxy-advanced",
     "aws-lambda",
@@ -77,13 +77,13 @@ const ACCESS_PLUGINS: [&str; 4] = ["acl", "bot-detection", "ip-restriction", "re
 
 /// Whether Weir converts a plugin and, if not, the effect of omitting it.
 #[derive(Clone, Copy)]
-pub(crate) enum Support {
+pub(crate) enum PluginSupport {
     /// Converted; never denies access.
     Converted,
     /// Converted; can deny access.
-    ConvertedAccess,
+    ConvertedAccessControl,
     /// Not converted; omitting it does not affect access control.
-    Harmless,
+    SafeToOmit,
     /// Not converted; omitting it affects neither clients nor upstreams.
     Observer,
     /// Not converted; in Kong it responds to requests or sends them elsewhere.
@@ -93,16 +93,16 @@ pub(crate) enum Support {
 }
 
 /// Classifies `plugin` by Weir's support for it.
-pub(crate) fn support(plugin: &Plugin<'_>) -> Support {
+pub(crate) fn support(plugin: &Plugin<'_>) -> PluginSupport {
     let kind = plugin.kind;
     match kind {
-        _ if CONVERTED.contains(&kind) || LIMIT_PLUGINS.contains(&kind) => Support::Converted,
-        _ if ACCESS_PLUGINS.contains(&kind) || AUTH_PLUGINS.contains(&kind) => Support::ConvertedAccess,
-        _ if OBSERVABILITY.contains(&kind) => Support::Observer,
-        _ if HARMLESS.contains(&kind) => Support::Harmless,
-        _ if RESPONDING.contains(&kind) => Support::Responder,
-        _ if lua::KINDS.contains(&kind) && !lua::may_respond(plugin) => Support::Harmless,
-        _ => Support::AccessControl,
+        _ if CONVERTED_PLUGINS.contains(&kind) || LIMIT_PLUGINS.contains(&kind) => PluginSupport::Converted,
+        _ if ACCESS_PLUGINS.contains(&kind) || AUTH_PLUGINS.contains(&kind) => PluginSupport::ConvertedAccessControl,
+        _ if OBSERVER_PLUGINS.contains(&kind) => PluginSupport::Observer,
+        _ if HARMLESS_PLUGINS.contains(&kind) => PluginSupport::SafeToOmit,
+        _ if RESPONDER_PLUGINS.contains(&kind) => PluginSupport::Responder,
+        _ if lua::LUA_PLUGINS.contains(&kind) && !lua::may_respond(plugin) => PluginSupport::SafeToOmit,
+        _ => PluginSupport::AccessControl,
     }
 }
 
@@ -110,6 +110,6 @@ pub(crate) fn support(plugin: &Plugin<'_>) -> Support {
 pub(crate) fn may_deny(plugin: &Plugin<'_>) -> bool {
     matches!(
         support(plugin),
-        Support::ConvertedAccess | Support::AccessControl | Support::Responder
+        PluginSupport::ConvertedAccessControl | PluginSupport::AccessControl | PluginSupport::Responder
     )
 }

@@ -1,6 +1,6 @@
 //! The format versions and the fields of Kong's declarative configuration.
 
-use weir_config::shown;
+use weir_config::sanitize_for_message;
 
 use crate::input::Record;
 
@@ -124,7 +124,7 @@ pub(super) fn check_version(root: &Record<'_>, version: Option<&str>) {
     let (problem, remedy) = match version {
         Some(version) if VERSIONS.contains(&version) => return,
         Some(version) => (
-            format!("unsupported format version `{}`", shown(version)),
+            format!("unsupported format version `{}`", sanitize_for_message(version)),
             format!("use one of {}", VERSIONS.join(", ")),
         ),
         None => (

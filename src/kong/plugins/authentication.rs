@@ -1,7 +1,7 @@
 //! Translates `key-auth`, `basic-auth`, `jwt` and `acl` into an `auth` section.
 
 use weir_config::document::Item;
-use weir_config::shown;
+use weir_config::sanitize_for_message;
 
 use crate::consumers::groups::{self, blocking_plugin};
 use crate::input::{Diagnostics, Record};
@@ -10,7 +10,7 @@ use crate::section::OptionalKeys as _;
 
 /// Returns the authentication `plugins` that decide access. Those that allow anonymous clients count only if all do. A client
 /// must satisfy every returned plugin that does not allow anonymous clients.
-pub(crate) fn effective<'m, 'a>(plugins: Vec<&'m Plugin<'a>>) -> Vec<&'m Plugin<'a>> {
+pub(crate) fn effective_plugins<'m, 'a>(plugins: Vec<&'m Plugin<'a>>) -> Vec<&'m Plugin<'a>> {
     let mut strict = plugins.clone();
     strict.retain(|plugin| anonymous_ref(plugin).is_none());
     if strict.is_empty() { plugins } else { strict }
@@ -69,7 +69,7 @@ pub(crate) fn auth(
     item.set_flag("hide_credentials", hides);
     item.set_some("anonymous", anonymous);
     match acl {
-        Some(acl) => put_access(acl, &mut item, notes),
+        Some(acl) => put_acl_groups(acl, &mut item, notes),
         // `acl` also applies to preflight requests.
         None if !runs_on_preflight => item.set("options_pass", true),
         None => {}
@@ -78,7 +78,7 @@ pub(crate) fn auth(
 }
 
 /// Adds the allowed or denied groups of `acl` to `item`.
-fn put_access(acl: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
+fn put_acl_groups(acl: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
     let config = &acl.config;
     let [allow, deny] = acl.access_lists();
     // Groups that do not belong to consumers come from plugins that Weir does not support.
@@ -185,7 +185,7 @@ fn anonymous_name<'a>(model: &Model<'a>, config: &Record<'_>, reference: &str) -
     };
     let name = model.consumers[index].name;
     if let Some(plugin) = blocking_plugin(model, index) {
-        let problem = format!("`{}` may deny access to consumer `{}`", plugin.kind, shown(name));
+        let problem = format!("`{}` may deny access to consumer `{}`", plugin.kind, sanitize_for_message(name));
         config.warn("anonymous", problem, "unauthenticated requests get 401");
         return None;
     }

@@ -12,8 +12,8 @@ mod responses;
 mod route_options;
 pub(crate) mod transformers;
 
-pub(crate) use authentication::{auth, effective};
+pub(crate) use authentication::{auth, effective_plugins};
 pub use rate_limiting::PolicyMapping;
 pub use responses::redirect_to;
-pub(crate) use responses::{error_reply, redirect, termination};
+pub(crate) use responses::{error_reply, redirect, termination_response};
 pub(crate) use route_options::ROUTE_PLUGINS;

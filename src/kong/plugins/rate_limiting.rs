@@ -1,7 +1,7 @@
 //! Translates `rate-limiting` and `rate-limiting-advanced` into rules.
 
 use weir_config::document::Item;
-use weir_config::shown;
+use weir_config::sanitize_for_message;
 
 use crate::consumers::groups;
 use crate::input::Diagnostics;
@@ -53,9 +53,9 @@ pub(crate) fn rule(
     item.set_some("for", scope.consumer.map(consumer).or(scope.group.map(group)));
     let is_advanced = plugin.kind == "rate-limiting-advanced";
     let by = if is_advanced { "identifier" } else { "limit_by" };
-    let path = put_identity(model, plugin, &mut item, by);
+    let path = put_count_by(model, plugin, &mut item, by);
     let mode = if is_advanced {
-        put_advanced(plugin, &mut item, notes)
+        put_advanced_settings(plugin, &mut item, notes)
     } else {
         put_windows(plugin, &mut item, notes);
         config.ignore(&[
@@ -79,7 +79,7 @@ pub(crate) fn rule(
         };
         let policy = config.text("policy").unwrap_or(default);
         if !["local", "cluster", "redis"].contains(&policy) {
-            let problem = format!("unknown policy `{}`", shown(policy));
+            let problem = format!("unknown policy `{}`", sanitize_for_message(policy));
             config.error("policy", problem, "use `local`, `cluster` or `redis`");
         }
         sync_mode(policy)
@@ -127,7 +127,7 @@ fn put_windows(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
             continue;
         };
         let Some(limit) = text.parse().ok().filter(|limit| *limit > 0) else {
-            let problem = format!("invalid limit `{}`", shown(text));
+            let problem = format!("invalid limit `{}`", sanitize_for_message(text));
             config.error(period, problem, "use a positive integer");
             continue;
         };
@@ -153,7 +153,7 @@ fn trim_decimal(number: &str) -> &str {
 }
 
 /// Sets the rule's `by` key. Returns the path that needs a separate rule, for [`Rule::shared_path`].
-fn put_identity(
+fn put_count_by(
     model: &Model<'_>,
     plugin: &Plugin<'_>,
     item: &mut Item,
@@ -178,7 +178,7 @@ fn put_identity(
             format!("header:{}", header.unwrap_or_default())
         }
         other => {
-            let subject = path.map_or(shown(other), |path| format!("{} {}", shown(other), shown(path)));
+            let subject = path.map_or(sanitize_for_message(other), |path| format!("{} {}", sanitize_for_message(other), sanitize_for_message(path)));
             let problem = format!("counting by `{subject}` is not supported");
             config.warn(key, problem, "requests are counted by IP address");
             "ip".to_owned()
@@ -189,7 +189,7 @@ fn put_identity(
 }
 
 /// Adds the settings of `rate-limiting-advanced`, which has limits and window sizes in two lists. Returns the sync mode.
-fn put_advanced(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) -> &'static str {
+fn put_advanced_settings(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) -> &'static str {
     let config = &plugin.config;
     let (limits, sizes) = (config.texts("limit"), config.texts("window_size"));
     if limits.len() != sizes.len() || limits.is_empty() {

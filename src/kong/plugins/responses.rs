@@ -1,12 +1,12 @@
 //! Translates `redirect` and `request-termination`, the plugins that respond instead of the service.
 
 use weir_config::document::Item;
-use weir_config::{Origin, shown};
+use weir_config::{Origin, sanitize_for_message};
 
 use crate::model::Plugin;
 
 /// The content type of Kong's own responses.
-const JSON_TYPE: &str = "application/json; charset=utf-8";
+const JSON_CONTENT_TYPE: &str = "application/json; charset=utf-8";
 
 /// Converts the `redirect` plugin. Returns `None` if its location is missing or not a URL.
 pub(crate) fn redirect(plugin: &Plugin<'_>) -> Option<Item> {
@@ -45,14 +45,14 @@ pub fn redirect_to(location: &str, status: impl ToString, keeps_path: bool, orig
 }
 
 /// Converts `request-termination` to a fixed response. Returns `None` if it depends on a trigger.
-pub(crate) fn termination(plugin: &Plugin<'_>) -> Option<Item> {
+pub(crate) fn termination_response(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let status = config.parse::<u16>("status_code", "status").unwrap_or(503);
     let (message, body) = (config.text("message"), config.text("body"));
     let content_type = config.text("content_type");
     for key in ["trigger", "echo_trigger"] {
         if let Some(trigger) = config.text(key) {
-            let problem = format!("termination on trigger `{}` is not supported", shown(trigger));
+            let problem = format!("termination on trigger `{}` is not supported", sanitize_for_message(trigger));
             let instead = "all requests are forwarded, add a separate route to match the trigger";
             config.warn(key, problem, instead);
             return None;
@@ -77,7 +77,7 @@ pub(crate) fn termination(plugin: &Plugin<'_>) -> Option<Item> {
     match (body, message) {
         (Some(body), _) => {
             item.set("body", body);
-            item.set("content_type", content_type.unwrap_or(JSON_TYPE));
+            item.set("content_type", content_type.unwrap_or(JSON_CONTENT_TYPE));
         }
         (None, Some(message)) => return Some(error_reply(&config.location.origin, status, message)),
         (None, None) => {}
@@ -90,6 +90,6 @@ pub(crate) fn error_reply(origin: &Origin, status: u16, message: &str) -> Item {
     let mut response = Item::section(origin);
     response.set("status", status);
     response.set("body", serde_json::json!({ "message": message }));
-    response.set("content_type", JSON_TYPE);
+    response.set("content_type", JSON_CONTENT_TYPE);
     response
 }

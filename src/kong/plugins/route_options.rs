@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use weir_config::document::Item;
-use weir_config::{AgentPattern, Origin, header_change_error, shown};
+use weir_config::{AgentPattern, Origin, header_change_error, sanitize_for_message};
 
 use super::transformers;
 use crate::model::Plugin;
@@ -32,7 +32,7 @@ fn user_agents(plugin: &Plugin<'_>) -> Option<Item> {
             .into_iter()
             .partition(|pattern| AgentPattern::try_new(pattern).is_ok());
         for pattern in unknown {
-            let problem = format!("unsupported regular expression `{}`", shown(pattern));
+            let problem = format!("unsupported regular expression `{}`", sanitize_for_message(pattern));
             config.warn(key, problem, "the pattern is skipped");
         }
         item.put_texts(key, known);
@@ -56,7 +56,7 @@ fn correlation_id(plugin: &Plugin<'_>) -> Option<Item> {
         "uuid" => "uuid",
         "uuid#counter" => "counter",
         other => {
-            let problem = format!("unsupported ID generator `{}`", shown(other));
+            let problem = format!("unsupported ID generator `{}`", sanitize_for_message(other));
             config.warn("generator", problem, "random UUIDs are used");
             "uuid"
         }
@@ -155,7 +155,7 @@ fn ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
     if item.get("allow").is_none() && item.get("deny").is_none() {
         let remedy = "set `allow` or `deny`, or remove the plugin";
         let problem = "the `ip-restriction` plugin has no addresses";
-        config.notes.error(&config.location, problem, remedy);
+        config.diagnostics.error(&config.location, problem, remedy);
     }
     Some(item)
 }

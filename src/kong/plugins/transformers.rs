@@ -4,7 +4,7 @@
 //! result.
 
 use weir_config::document::{Item, Secret};
-use weir_config::{Template, header_change_error, shown};
+use weir_config::{Template, header_change_error, sanitize_for_message};
 
 use crate::input::{Diagnostics, Encoding, Record};
 use crate::model::Plugin;
@@ -38,7 +38,7 @@ struct Change<'a> {
 pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static str, Item)> {
     let config = &plugin.config;
     if let Some(method) = config.text("http_method") {
-        let problem = format!("changing the method to {} is not supported", shown(method));
+        let problem = format!("changing the method to {} is not supported", sanitize_for_message(method));
         config.warn("http_method", problem, "the method is unchanged");
     }
     let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
@@ -56,7 +56,7 @@ pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static
     }
     // `path_template` converts a templated URI.
     rewrite.set_some("path", uri.filter(|uri| !has_template(uri)));
-    let headers = supported(config, headers, notes);
+    let headers = supported_changes(config, headers, notes);
     let headers = section(config, &headers, is_same_header, Direction::Request, notes);
     let query = changes(&parts, "querystring", Direction::Request, notes);
     // Query parameter names are case-sensitive.
@@ -88,10 +88,10 @@ pub(crate) fn remove_headers(mut changes: Item, fields: &[&str]) -> Item {
 
 /// Converts `response-transformer`. As in Kong, the changes also apply to the gateway's own error responses.
 pub(crate) fn response(plugin: &Plugin<'_>) -> Option<Item> {
-    let (config, notes) = (&plugin.config, plugin.config.notes);
+    let (config, notes) = (&plugin.config, plugin.config.diagnostics);
     let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
     let changes = changes(&parts, "headers", Direction::Response, notes);
-    let changes = supported(config, changes, notes);
+    let changes = supported_changes(config, changes, notes);
     let mut item = section(config, &changes, is_same_header, Direction::Response, notes);
     finish(config, &parts, notes);
     if item.is_empty() {
@@ -126,7 +126,7 @@ fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Diagnostics
 }
 
 /// Whether `value` is a template that Weir can evaluate completely.
-fn is_supported(value: &str) -> bool {
+fn is_supported_template(value: &str) -> bool {
     matches!(Template::parse(value), Ok(Some(template)) if !template.has_unparsed_parts())
 }
 
@@ -149,11 +149,11 @@ fn changes<'a>(
             let value = value.trim();
             let is_host = key == "headers" && name.eq_ignore_ascii_case("host");
             if direction == Direction::Request && *kind != "rename" && !(is_host && *kind == "replace") {
-                notes.substitutions.conceal(value);
+                notes.substitutions.mark_secret(value);
             }
             if direction == Direction::Request
                 && has_template(value)
-                && (*kind == "rename" || !is_supported(value))
+                && (*kind == "rename" || !is_supported_template(value))
             {
                 report_template(part, name, notes);
             } else if value.is_empty() && *kind != "remove" {
@@ -167,7 +167,7 @@ fn changes<'a>(
 }
 
 /// Returns the header `changes` that Weir supports, and reports the others.
-fn supported<'a>(config: &Record<'_>, changes: Vec<Change<'a>>, notes: &Diagnostics) -> Vec<Change<'a>> {
+fn supported_changes<'a>(config: &Record<'_>, changes: Vec<Change<'a>>, notes: &Diagnostics) -> Vec<Change<'a>> {
     let is_valid = |change: &Change<'_>| {
         let problem = match change.kind {
             "rename" => {
@@ -184,7 +184,7 @@ fn supported<'a>(config: &Record<'_>, changes: Vec<Change<'a>>, notes: &Diagnost
 }
 
 fn report_template(record: &Record<'_>, name: &str, notes: &Diagnostics) {
-    let problem = format!("unsupported template in the value of `{}`", shown(name));
+    let problem = format!("unsupported template in the value of `{}`", sanitize_for_message(name));
     notes.warn(&record.location, problem, "this transformation is skipped");
 }
 
@@ -211,9 +211,9 @@ fn section(
             continue;
         }
         let same_name: Vec<_> = changes.iter().filter(is_same).collect();
-        let net = combine(&same_name);
+        let net = combine_changes(&same_name);
         if net.is_lossy {
-            let name = shown(change.name);
+            let name = sanitize_for_message(change.name);
             let problem = format!("unsupported combination of transformations for `{name}`");
             notes.warn(&config.location, problem, "only the first is applied");
         }
@@ -250,7 +250,7 @@ struct NetChanges<'a> {
     is_lossy: bool,
 }
 
-fn combine<'a>(same_name: &[&Change<'a>]) -> NetChanges<'a> {
+fn combine_changes<'a>(same_name: &[&Change<'a>]) -> NetChanges<'a> {
     let values = |kind: &str| -> Vec<&'a str> {
         let of_kind = same_name.iter().filter(|change| change.kind == kind);
         of_kind.map(|change| change.value).collect()

@@ -19,9 +19,9 @@ const MATCHES_MAX: usize = 5_000;
 /// requests.
 pub(crate) struct RouteDraft {
     /// The index of the Kong route.
-    pub(crate) route: usize,
+    pub(crate) kong_route: usize,
     pub(crate) name: String,
-    pub(crate) handling: Handling,
+    pub(crate) handling: RequestHandling,
     location: Location,
     matches: Vec<Matcher>,
     priorities: Vec<u16>,
@@ -29,7 +29,7 @@ pub(crate) struct RouteDraft {
 
 /// How a route handles a request and its path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Handling {
+pub(crate) enum RequestHandling {
     /// Forwards the path unchanged.
     KeepPath,
     /// Removes the matched prefix from the path.
@@ -37,9 +37,9 @@ pub(crate) enum Handling {
     /// Removes the part of the path that one of these patterns matches.
     StripRegex(Vec<String>),
     /// Sends the client to HTTPS, with this status.
-    ToHttps(u16),
+    RedirectToHttps(u16),
     /// Rejects the request. Kong's route matches some of these requests, and protects them with a plugin.
-    Closed,
+    Reject,
 }
 
 /// Returns the Weir routes for `model` in file order, with priorities that reproduce Kong's precedence.
@@ -94,9 +94,9 @@ fn split_route(
         .into_iter()
         .partition(|matcher| matches!(matcher.path, Path::Prefix(_)));
     let mut drafts = Vec::new();
-    let mut add = |name: String, handling: Handling, matches: Vec<Matcher>| {
+    let mut add = |name: String, handling: RequestHandling, matches: Vec<Matcher>| {
         drafts.push(RouteDraft {
-            route,
+            kong_route: route,
             name,
             handling,
             location: at.clone(),
@@ -105,7 +105,7 @@ fn split_route(
         });
     };
     if !closed.is_empty() {
-        add(names.unique(&format!("{name}-closed")), Handling::Closed, closed);
+        add(names.unique(&format!("{name}-closed")), RequestHandling::Reject, closed);
     }
     if prefixes.is_empty() && patterns.is_empty() {
         return drafts;
@@ -117,7 +117,7 @@ fn split_route(
         };
         let matches = prefixes.iter().chain(&patterns).map(plain).collect();
         let http_name = names.unique(&format!("{name}-http"));
-        add(http_name, Handling::ToHttps(status.unwrap_or(426)), matches);
+        add(http_name, RequestHandling::RedirectToHttps(status.unwrap_or(426)), matches);
     }
     let transformer = model.plugin_for("request-transformer", route);
     if patterns.len() > 1 && transformer.is_some_and(has_path_template) {
@@ -125,7 +125,7 @@ fn split_route(
         let mut free = prefixes.is_empty().then(|| name.clone());
         for pattern in std::mem::take(&mut patterns) {
             let name = free.take().unwrap_or_else(|| names.unique(&name));
-            add(name, Handling::KeepPath, vec![pattern]);
+            add(name, RequestHandling::KeepPath, vec![pattern]);
         }
         if prefixes.is_empty() {
             return drafts;
@@ -133,18 +133,18 @@ fn split_route(
     }
     let root = Path::Prefix("/".to_owned());
     let prefix_handling = if prefixes.iter().any(|matcher| matcher.path != root) {
-        Handling::StripPrefix
+        RequestHandling::StripPrefix
     } else {
-        Handling::KeepPath
+        RequestHandling::KeepPath
     };
     match (strips, prefixes.is_empty(), patterns.is_empty()) {
-        (false, _, _) => add(name, Handling::KeepPath, [prefixes, patterns].concat()),
+        (false, _, _) => add(name, RequestHandling::KeepPath, [prefixes, patterns].concat()),
         (true, _, true) => add(name, prefix_handling, prefixes),
-        (true, true, false) => add(name, Handling::StripRegex(regexes(&patterns)), patterns),
+        (true, true, false) => add(name, RequestHandling::StripRegex(regexes(&patterns)), patterns),
         (true, false, false) => {
             let regex_name = names.unique(&format!("{name}-regex"));
             add(name, prefix_handling, prefixes);
-            add(regex_name, Handling::StripRegex(regexes(&patterns)), patterns);
+            add(regex_name, RequestHandling::StripRegex(regexes(&patterns)), patterns);
         }
     }
     drafts
@@ -157,7 +157,7 @@ fn regexes(patterns: &[Matcher]) -> Vec<String> {
 
 impl RouteDraft {
     /// Returns the route's regular expression, if that is its only match.
-    pub(crate) fn only_pattern(&self) -> Option<&str> {
+    pub(crate) fn sole_regex(&self) -> Option<&str> {
         match self.matches.as_slice() {
             [matcher] => matcher.path.pattern(),
             _ => None,

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 use weir_config::document::Secret;
-use weir_config::{Location, Pattern, required_prefix, shown};
+use weir_config::{Location, Pattern, required_prefix, sanitize_for_message};
 
 use super::expression::{self, Comparison};
 use super::path_regex::for_encoded_paths;
@@ -16,25 +16,25 @@ use super::priority::{Host, Matcher, Path};
 use crate::input::{Diagnostics, Encoding, Record};
 
 /// The rank bits that put routes with an expression before all others, ordered by their priority.
-const EXPRESSION_BITS: u64 = 0xff << 56;
+const EXPRESSION_RANK_BITS: u64 = 0xff << 56;
 /// The rank bit that puts regex paths before plain paths, ordered by their priority.
-const REGEX_BIT: u64 = 1 << 51;
-const EXACT_HOSTS_BIT: u64 = 1 << 60;
+const REGEX_RANK_BIT: u64 = 1 << 51;
+const EXACT_HOSTS_RANK_BIT: u64 = 1 << 60;
 
 /// The match conditions of a Kong route.
 pub(crate) struct Conditions {
     hosts: Vec<Host>,
     paths: Vec<Path>,
     /// The literal prefixes of the regex paths that Weir cannot match. All requests under them are rejected.
-    closed_paths: Vec<Path>,
+    rejected_paths: Vec<Path>,
     /// Whether some condition is unsupported, so that all requests that meet the others are rejected.
-    is_closed: bool,
+    rejects_all: bool,
     methods: Vec<String>,
     headers: Vec<(String, Secret)>,
     /// Whether the route lists paths. Otherwise it matches all paths, and Kong ranks it below `/`.
     has_paths: bool,
     /// The number of kinds of conditions that the route has.
-    kind_count: u64,
+    condition_count: u64,
     regex_priority: u64,
     /// The rank of a route with an expression, which precedes all other routes.
     expression_rank: Option<u64>,
@@ -93,8 +93,8 @@ impl Conditions {
         let pattern = Path::Regex(String::new());
         let open = self.paths.iter().map(|path| self.matcher(path, path));
         // Closed prefixes replace regular expressions, so they rank like them.
-        let closed = self.closed_paths.iter().map(|path| self.matcher(path, &pattern));
-        if self.is_closed {
+        let closed = self.rejected_paths.iter().map(|path| self.matcher(path, &pattern));
+        if self.rejects_all {
             (Vec::new(), open.chain(closed).collect())
         } else {
             (open.collect(), closed.collect())
@@ -104,14 +104,14 @@ impl Conditions {
     /// Builds the match for `path`, with the rank that the path `ranked_as` would have.
     fn matcher(&self, path: &Path, ranked_as: &Path) -> Matcher {
         let is_plain = |host: &Host| matches!(host, Host::Exact(_));
-        let hosts = u64::from(!self.hosts.is_empty() && self.hosts.iter().all(is_plain)) * EXACT_HOSTS_BIT;
+        let hosts = u64::from(!self.hosts.is_empty() && self.hosts.iter().all(is_plain)) * EXACT_HOSTS_RANK_BIT;
         let headers = (self.headers.len() as u64).min(255) << 52;
         let path_rank = match ranked_as {
-            Path::Regex(_) => REGEX_BIT | (self.regex_priority & 0xffff_ffff) << 19,
+            Path::Regex(_) => REGEX_RANK_BIT | (self.regex_priority & 0xffff_ffff) << 19,
             Path::Prefix(_) if !self.has_paths => 0,
             Path::Prefix(start) => start.len() as u64 & 0x7_ffff,
         };
-        let rank = self.kind_count << 61 | hosts | headers | path_rank;
+        let rank = self.condition_count << 61 | hosts | headers | path_rank;
         Matcher {
             rank: self.expression_rank.unwrap_or(rank),
             hosts: self.hosts.clone(),
@@ -200,7 +200,7 @@ impl MatchReader<'_> {
         let is_known = |(_, pattern): &(String, Secret)| Pattern::try_new(&pattern.text).is_ok();
         let (mut headers, unknown): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_known);
         for (name, _) in &unknown {
-            let problem = format!("unsupported regular expression for header `{}`", shown(name));
+            let problem = format!("unsupported regular expression for header `{}`", sanitize_for_message(name));
             self.report_unsupported(record, "headers", problem);
             is_closed = true;
         }
@@ -217,16 +217,16 @@ impl MatchReader<'_> {
         is_known.then(|| Conditions {
             hosts,
             paths,
-            closed_paths: closed,
-            is_closed,
+            rejected_paths: closed,
+            rejects_all: is_closed,
             methods,
             headers,
             has_paths,
-            kind_count: kinds.into_iter().map(u64::from).sum(),
+            condition_count: kinds.into_iter().map(u64::from).sum(),
             regex_priority: record.parse("regex_priority", "integer").unwrap_or(0),
             expression_rank: expression.map(|_| {
                 let priority = record.parse::<u64>("priority", "integer").unwrap_or(0);
-                EXPRESSION_BITS | priority
+                EXPRESSION_RANK_BITS | priority
             }),
         })
     }
@@ -255,9 +255,9 @@ impl MatchReader<'_> {
                 Some(text.as_str()).filter(|text| self.has_implicit_regex && !text.bytes().all(is_plain));
             let Some(pattern) = marked.or(unmarked) else {
                 if text.starts_with('/') && text.contains(['?', '<', '[', '{', '\\', '|', '^']) {
-                    let problem = format!("invalid path `{}`", shown(text));
+                    let problem = format!("invalid path `{}`", sanitize_for_message(text));
                     let pattern = template_to_regex(text);
-                    let pattern = shown(&pattern);
+                    let pattern = sanitize_for_message(&pattern);
                     let remedy = format!("regular expressions must start with `~`: use `~{pattern}`");
                     self.notes.error(at, problem, remedy);
                     continue;
@@ -270,12 +270,12 @@ impl MatchReader<'_> {
                 push_unique(&mut paths, Path::Regex(pattern.clone()));
                 continue;
             };
-            let problem = format!("unsupported regular expression `{}`: {error}", shown(text));
+            let problem = format!("unsupported regular expression `{}`: {error}", sanitize_for_message(text));
             let instead = if self.is_protected {
-                let beginning = closed_prefix(pattern);
+                let beginning = literal_prefix(pattern);
                 let instead = format!(
                     "the route may be protected by a plugin, so all paths that start with `{}` get 503",
-                    shown(&beginning)
+                    sanitize_for_message(&beginning)
                 );
                 push_unique(&mut closed, Path::Prefix(beginning));
                 instead
@@ -303,7 +303,7 @@ fn push_unique<T: PartialEq>(values: &mut Vec<T>, value: T) {
 }
 
 /// Returns a prefix of all paths that `pattern` matches.
-fn closed_prefix(pattern: &str) -> String {
+fn literal_prefix(pattern: &str) -> String {
     let plain = required_prefix(pattern);
     // The prefix must not end inside a percent-encoded character or in a dot segment.
     let whole = plain.split('%').next().unwrap_or_default().trim_end_matches('.');
@@ -316,7 +316,7 @@ fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
         let text = text.to_ascii_lowercase();
         let is_at_an_end = !text.trim_start_matches('*').trim_end_matches('*').contains('*');
         if !is_at_an_end {
-            let problem = format!("host `{}` has a wildcard in the middle", shown(&text));
+            let problem = format!("host `{}` has a wildcard in the middle", sanitize_for_message(&text));
             let remedy = "put the wildcard at the start or end, as Kong requires";
             notes.error(at, problem, remedy);
         }
@@ -325,7 +325,7 @@ fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
             None => (text.clone(), None),
         };
         if let Some(port) = port {
-            let problem = format!("matching by port ({}) is not supported", shown(port));
+            let problem = format!("matching by port ({}) is not supported", sanitize_for_message(port));
             notes.warn(at, problem, "the route matches the host on any port");
         }
         if let Some(end) = host.strip_prefix('*') {

@@ -37,9 +37,9 @@ pub(crate) fn for_encoded_paths(pattern: &str) -> String {
                 rest = tail;
             }
             '[' => {
-                let end = class_end(after);
+                let end = char_class_end(after);
                 let (class, tail) = after.split_at(end);
-                push_class(&mut output, class);
+                push_char_class(&mut output, class);
                 rest = tail.strip_prefix(']').unwrap_or(tail);
             }
             '<' | '>' | '"' | '`' | ' ' => push_encoded(&mut output, c),
@@ -51,7 +51,7 @@ pub(crate) fn for_encoded_paths(pattern: &str) -> String {
 }
 
 /// Returns the offset of the `]` that closes a character class. `text` follows the `[`, and may start with a literal `]`.
-fn class_end(text: &str) -> usize {
+fn char_class_end(text: &str) -> usize {
     let mut is_escaped = false;
     let start = usize::from(text.starts_with('^'));
     let end = text.char_indices().find(|(at, c)| {
@@ -63,7 +63,7 @@ fn class_end(text: &str) -> usize {
 }
 
 /// Writes a character class. Percent-encoded characters take several bytes, so they become alternatives outside the class.
-fn push_class(output: &mut String, class: &str) {
+fn push_char_class(output: &mut String, class: &str) {
     let is_encoded = |c: &char| !c.is_ascii() || *c == ' ';
     let others: Vec<char> = class.chars().filter(is_encoded).collect();
     let has_space = class.contains("\\s") && !others.contains(&' ');

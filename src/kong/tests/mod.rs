@@ -19,12 +19,12 @@ use weir_config::{Config, HostInfo, RouteAction, RouteConfig};
 use weir_rules::SyncMode;
 
 use super::*;
-use rate_limiting::limits_with;
+use rate_limiting::convert_with_consumers;
 
-const TUTORIAL: &str = include_str!("../../../docs/examples/kong.yml");
-const CONVERTED: &str = include_str!("../../../docs/examples/from-kong.yaml");
-const CONSUMERS: &str = include_str!("consumers.yml");
-const EVERYTHING: &str = include_str!("everything.yml");
+const TUTORIAL_KONG_YAML: &str = include_str!("../../../docs/examples/kong.yml");
+const TUTORIAL_WEIR_YAML: &str = include_str!("../../../docs/examples/from-kong.yaml");
+const CONSUMERS_YAML: &str = include_str!("consumers.yml");
+const ALL_FEATURES_YAML: &str = include_str!("everything.yml");
 
 fn converted(text: &str) -> (Config, Vec<String>) {
     let conversion =
@@ -48,17 +48,17 @@ fn route<'c>(config: &'c Config, name: &str) -> &'c RouteConfig {
 
 #[test]
 fn the_tutorials_file_becomes_the_one_in_the_documents() {
-    let conversion = convert("kong.yml", TUTORIAL, PolicyMapping::Followed).unwrap();
-    assert_eq!(conversion.yaml, CONVERTED, "\n{}", conversion.yaml);
+    let conversion = convert("kong.yml", TUTORIAL_KONG_YAML, PolicyMapping::Followed).unwrap();
+    assert_eq!(conversion.yaml, TUTORIAL_WEIR_YAML, "\n{}", conversion.yaml);
     assert!(conversion.findings.is_empty(), "{:?}", conversion.findings);
 }
 
 #[test]
 fn the_flag_overrides_every_policy() {
-    let conversion = convert("kong.yml", TUTORIAL, PolicyMapping::Replaced).unwrap();
+    let conversion = convert("kong.yml", TUTORIAL_KONG_YAML, PolicyMapping::Replaced).unwrap();
     let config = Config::from_yaml("w.yaml", &format!("node_id: a\n{}", conversion.yaml)).unwrap();
     assert!(config.limits.rules.iter().all(|rule| rule.mode.is_none()));
-    let (config, _) = converted(TUTORIAL);
+    let (config, _) = converted(TUTORIAL_KONG_YAML);
     let modes: Vec<_> = config.limits.rules.iter().map(|rule| rule.mode).collect();
     assert_eq!(modes, [Some(SyncMode::Local), Some(SyncMode::Gossip)]);
 }
@@ -145,7 +145,7 @@ fn servers_are_chosen_by_the_same_keys() {
 
 #[test]
 fn supported_features_are_converted_and_the_rest_is_reported() {
-    let (config, findings) = converted(EVERYTHING);
+    let (config, findings) = converted(ALL_FEATURES_YAML);
     let format = "kong.yml:96:3: plugins[3]: the `file-log` format is not supported; Weir logs all requests with \
          different fields, see docs/access-log.md";
     assert_eq!(findings, [format]);
@@ -215,7 +215,7 @@ fn a_route_protected_by_an_unsupported_plugin_is_closed() {
 
 #[test]
 fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
-    let (config, findings) = converted(CONSUMERS);
+    let (config, findings) = converted(CONSUMERS_YAML);
     let json = config.to_unredacted_json();
     let rules = json["rules"].as_array().unwrap();
     let said = |rule: &serde_json::Value| {
@@ -244,7 +244,7 @@ fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
     assert_eq!(findings.len(), 1, "{findings:?}");
     assert!(findings[0].ends_with("the consumer is skipped, so its credentials are rejected"));
     // As `printf alice-key | sha256sum` has it.
-    let yaml = convert("kong.yml", CONSUMERS, PolicyMapping::Followed)
+    let yaml = convert("kong.yml", CONSUMERS_YAML, PolicyMapping::Followed)
         .unwrap()
         .yaml;
     assert!(yaml.contains(&weir_auth::CredentialHash::of_key(b"alice-key").to_string()));
@@ -254,7 +254,7 @@ fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
 #[test]
 fn a_finding_explains_how_to_get_consumer_ids() {
     let (_, findings) =
-        limits_with("consumers: [{username: ann}, {username: bob}, {id: 3, username: carol}]");
+        convert_with_consumers("consumers: [{username: ann}, {username: bob}, {id: 3, username: carol}]");
     let [finding] = findings.as_slice() else {
         panic!("{findings:?}")
     };
@@ -378,10 +378,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
     #[test]
     fn whatever_a_field_holds_the_file_that_is_written_says_what_a_node_runs(
-        line in 0..EVERYTHING.lines().count(),
+        line in 0..ALL_FEATURES_YAML.lines().count(),
         value in prop_oneof!["[a-z0-9~*:/.\\\\(\\[{}$ -]{0,12}", "-?[0-9]{1,20}", ".{0,6}"],
     ) {
-        let mut lines: Vec<String> = EVERYTHING.lines().map(str::to_owned).collect();
+        let mut lines: Vec<String> = ALL_FEATURES_YAML.lines().map(str::to_owned).collect();
         let changed = lines[line].split_once(": ").map(|(key, _)| format!("{key}: {}", serde_json::json!(value)));
         lines[line] = changed.unwrap_or(value);
         if let Ok(conversion) = convert("kong.yml", &lines.join("\n"), PolicyMapping::Followed) {

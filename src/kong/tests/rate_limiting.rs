@@ -3,7 +3,7 @@
 use super::*;
 
 /// Converts a file with these `consumers` and two services, of which `api` requires authentication.
-pub(super) fn limits_with(consumers: &str) -> (Vec<String>, Vec<String>) {
+pub(super) fn convert_with_consumers(consumers: &str) -> (Vec<String>, Vec<String>) {
     let (config, findings) = converted(&format!(
         "_format_version: '3.0'\nservices:\n- name: api\n  url: http://h\n  routes: [{{name: a, paths: [/a]}}]\n\
          \x20 plugins: [{{name: key-auth}}, {{name: rate-limiting, config: {{minute: 60}}}}]\n\
@@ -30,7 +30,7 @@ fn a_consumers_limit_is_left_out_where_a_nearer_one_takes_all_its_requests() {
         ("consumers: [{id: 1, username", "consumer"),
         ("consumer_groups: [{name", "group"),
     ] {
-        let (rules, findings) = limits_with(&format!("{section}: {}}}]", near("alice")));
+        let (rules, findings) = convert_with_consumers(&format!("{section}: {}}}]", near("alice")));
         assert_eq!(
             rules,
             [format!("{whom}:alice 50/minute"), "- 60/minute".to_owned()]
@@ -50,7 +50,7 @@ fn a_consumers_first_group_by_name_wins() {
         format!("{{name: {name}, plugins: [{{name: rate-limiting, config: {{minute: {limit}}}}}]}}")
     };
     let groups = [group("silver", 20), group("gold", 90)].join(", ");
-    let (rules, findings) = limits_with(&format!(
+    let (rules, findings) = convert_with_consumers(&format!(
         "consumer_groups: [{groups}]\nconsumers: [{{id: 1, username: ann, groups: [{{name: silver}}, {{name: gold}}]}}]"
     ));
     assert_eq!(

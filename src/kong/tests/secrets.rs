@@ -35,7 +35,7 @@ fn resolve(layer: Layer) -> Config {
 }
 
 /// Returns the configuration that `weir run --kong` would use.
-fn run_kong(kong: &Value, environment: &Environment) -> Config {
+fn config_from_kong(kong: &Value, environment: &Environment) -> Config {
     let conversion = convert_all(&sources(kong), PolicyMapping::Followed, &|name| {
         environment.get(name).cloned()
     });
@@ -43,7 +43,7 @@ fn run_kong(kong: &Value, environment: &Environment) -> Config {
 }
 
 /// Returns the configuration that `weir run --config` would use.
-fn run_file(yaml: &str, environment: &Environment) -> Config {
+fn config_from_yaml(yaml: &str, environment: &Environment) -> Config {
     let mut layer = Layer::from_yaml("w.yaml", yaml).unwrap();
     let sources = SecretSources {
         variable: &|name| environment.get(name).map(Into::into),
@@ -80,7 +80,7 @@ fn kong([header, appended, query, key, password, jwt, health, condition]: [&str;
 }
 
 /// Strings that are literals in Kong but resemble Weir's syntax.
-const LITERALS: [&str; 12] = [
+const TRICKY_LITERALS: [&str; 12] = [
     "${file:/etc/passwd}",
     "${env:PRIVATE}",
     "$${env:PRIVATE}",
@@ -95,14 +95,14 @@ const LITERALS: [&str; 12] = [
     "'",
 ];
 
-/// Concatenates `parts`. Each is an index into `LITERALS` or, if larger, selects a kind of placeholder for `variable`.
+/// Concatenates `parts`. Each is an index into `TRICKY_LITERALS` or, if larger, selects a kind of placeholder for `variable`.
 fn text(parts: &[usize], variable: &str) -> String {
     let placeholders = [
         format!("{{vault://env/{}}}", variable.to_lowercase().replace('_', "-")),
         format!("${{{{ env \"{variable}\" }}}}"),
         format!("${{{variable}}}"),
     ];
-    let parts = parts.iter().map(|index| match LITERALS.get(*index) {
+    let parts = parts.iter().map(|index| match TRICKY_LITERALS.get(*index) {
         Some(literal) => *literal,
         None => &placeholders[index % placeholders.len()],
     });
@@ -115,9 +115,9 @@ proptest! {
 
     #[test]
     fn a_converted_file_equals_the_kong_file_and_has_no_secret(
-        parts in prop::array::uniform8(prop::collection::vec(0..LITERALS.len() + 6, 1..4)),
+        parts in prop::array::uniform8(prop::collection::vec(0..TRICKY_LITERALS.len() + 6, 1..4)),
         values in prop::array::uniform8("hush[a-z0-9]{8}"),
-        public in prop::collection::vec(0..LITERALS.len(), 1..4),
+        public in prop::collection::vec(0..TRICKY_LITERALS.len(), 1..4),
         is_set in any::<bool>(),
     ) {
         let names: [_; 8] = std::array::from_fn(|index| format!("DECK_S{index}"));
@@ -133,12 +133,12 @@ proptest! {
         prop_assert!(!output.contains("hush"), "{}", output);
 
         // Sets each derived variable as its finding says.
-        let expected = run_kong(&kong, &secrets);
+        let expected = config_from_kong(&kong, &secrets);
         for (index, name) in names.iter().enumerate() {
             let derived = format!("{name}_VALUE");
             let finding = conversion.findings.iter().find(|finding| finding.problem.contains(&derived));
             let Some(Some(remedy)) = finding.map(|finding| finding.remedy.rsplit(", ").next()) else { continue };
-            let filled = parts[index].iter().map(|part| LITERALS.get(*part).copied().unwrap_or(&secrets[name]));
+            let filled = parts[index].iter().map(|part| TRICKY_LITERALS.get(*part).copied().unwrap_or(&secrets[name]));
             let filled: String = filled.chain(["."]).collect();
             let value = match remedy {
                 "in base64" => base64::Engine::encode(&base64::engine::general_purpose::STANDARD, filled),
@@ -149,15 +149,15 @@ proptest! {
             };
             secrets.insert(derived, value);
         }
-        prop_assert_eq!(run_file(&conversion.yaml, &secrets), expected, "{}", conversion.yaml);
+        prop_assert_eq!(config_from_yaml(&conversion.yaml, &secrets), expected, "{}", conversion.yaml);
     }
 }
 
-const ORDINARY: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+const PLAIN_VALUES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 
 #[test]
 fn references_keep_their_variables_even_if_the_values_are_equal() {
-    let mut values = ORDINARY;
+    let mut values = PLAIN_VALUES;
     values[0] = "Bearer ${{ env \"DECK_A\" }}";
     values[3] = "{vault://env/api-key}";
     values[5] = "$JWT";
@@ -175,7 +175,7 @@ fn references_keep_their_variables_even_if_the_values_are_equal() {
 
 #[test]
 fn a_variable_that_holds_a_whole_header_is_replaced_by_one_for_its_value() {
-    let mut kong = kong(ORDINARY, "x");
+    let mut kong = kong(PLAIN_VALUES, "x");
     for (headers, value) in [
         (json!(["{vault://env/auth}"]), "Authorization:Bearer hush"),
         (json!("$AUTH"), "['Authorization:Bearer hush']"),
@@ -186,26 +186,26 @@ fn a_variable_that_holds_a_whole_header_is_replaced_by_one_for_its_value() {
         assert!(!conversion.yaml.contains("hush"), "{}", conversion.yaml);
         assert!(format!("{:?}", conversion.findings).contains("set `AUTH_VALUE`"));
         let derived = environment(&[("AUTH_VALUE", "Bearer hush")]);
-        assert_eq!(run_file(&conversion.yaml, &derived), run_kong(&kong, &original));
+        assert_eq!(config_from_yaml(&conversion.yaml, &derived), config_from_kong(&kong, &original));
     }
 }
 
 #[test]
 fn a_value_that_must_be_written_is_reported_and_that_of_a_vault_is_refused() {
     let set = environment(&[("V", "hush")]);
-    let errors = exported(&kong(ORDINARY, "{vault://env/v}"), &set)
+    let errors = exported(&kong(PLAIN_VALUES, "{vault://env/v}"), &set)
         .unwrap_err()
         .to_string();
     assert!(
         errors.contains("vault secret `V`") && !errors.contains("hush"),
         "{errors}"
     );
-    exported(&kong(ORDINARY, "${V}"), &Environment::new()).unwrap_err();
+    exported(&kong(PLAIN_VALUES, "${V}"), &Environment::new()).unwrap_err();
 
-    let mut with_default = ORDINARY;
+    let mut with_default = PLAIN_VALUES;
     with_default[5] = "${UNSET:-development}";
     for (kong, written) in [
-        (kong(ORDINARY, "${V}"), "hush"),
+        (kong(PLAIN_VALUES, "${V}"), "hush"),
         (kong(with_default, "x"), "development"),
     ] {
         let conversion = exported(&kong, &set).unwrap();
@@ -239,9 +239,9 @@ fn only_text_that_kong_evaluates_is_evaluated() {
         ("$(headers.a", "$(headers.a"),
         ("(a)$((b)", "(a)$((b)"),
     ] {
-        let mut values = ORDINARY;
+        let mut values = PLAIN_VALUES;
         (values[0], values[5]) = (written, "base64:YQ==");
-        let config = run_kong(&kong(values, written), &Environment::new());
+        let config = config_from_kong(&kong(values, written), &Environment::new());
         let route = &config.to_unredacted_json()["routes"][0];
         let template = Template::parse(route["request_headers"]["default"]["x-a"].as_str().unwrap());
         assert_eq!(template.unwrap().unwrap().work_out(&Request), sent.as_bytes());

@@ -4,7 +4,7 @@ use weir_config::PathChange;
 
 use super::*;
 
-fn with_plugins(plugins: &str) -> (serde_json::Value, Vec<String>) {
+fn convert_with_plugins(plugins: &str) -> (serde_json::Value, Vec<String>) {
     let text = format!(
         "_format_version: '3.0'\nservices: [{{name: s, url: 'http://h', routes: [{{name: r, paths: ['~/u/(?<id>\\d+)'], \
          strip_path: false, plugins: [{plugins}]}}]}}]"
@@ -15,7 +15,7 @@ fn with_plugins(plugins: &str) -> (serde_json::Value, Vec<String>) {
 
 #[test]
 fn kong_templates_become_weir_templates() {
-    let (route, findings) = with_plugins(
+    let (route, findings) = convert_with_plugins(
         "{name: request-transformer, config: {add: {headers: ['X-Id:$(uri_captures.id)', 'X-Day:$(headers.a)$(os.date())'], \
          querystring: ['key:$(headers.apikey)']}}}",
     );
@@ -52,7 +52,7 @@ fn a_path_template_uses_the_captures_of_each_pattern() {
 
 #[test]
 fn advanced_transformers_make_the_changes_that_plain_ones_would() {
-    let (route, findings) = with_plugins(
+    let (route, findings) = convert_with_plugins(
         "{name: request-transformer-advanced, config: {dots_in_keys: true, allow: {body: []}, add: {headers: ['X-A:1']}}}, \
          {name: response-transformer-advanced, config: {add: {headers: ['X-B:2'], if_status: ['500']}, \
          remove: {headers: [X-C], if_status: []}}}",
@@ -67,7 +67,7 @@ fn advanced_transformers_make_the_changes_that_plain_ones_would() {
         findings.len() == 1 && findings[0].contains("that depend on the status"),
         "{findings:?}"
     );
-    let (_, findings) = with_plugins(
+    let (_, findings) = convert_with_plugins(
         "{name: request-transformer-advanced, config: {add: {headers: ['X-A:1']}}}, \
          {name: request-transformer, config: {add: {headers: ['X-B:1']}}}",
     );
@@ -80,7 +80,7 @@ fn advanced_transformers_make_the_changes_that_plain_ones_would() {
 #[test]
 fn clients_cannot_forge_headers_that_a_skipped_function_sets() {
     let function = "local payload = require(\"cjson.safe\").decode(x) kong.service.request.set_header(\"X-Role\", payload.r)";
-    let (route, findings) = with_plugins(&format!(
+    let (route, findings) = convert_with_plugins(&format!(
         "{{name: pre-function, config: {{access: ['{function}']}}}}, \
          {{name: request-transformer, config: {{remove: {{headers: [x-role]}}, add: {{headers: ['X-A:1']}}}}}}"
     ));
@@ -93,7 +93,7 @@ fn clients_cannot_forge_headers_that_a_skipped_function_sets() {
         findings[0].contains("the plugin `pre-function` is not supported"),
         "{findings:?}"
     );
-    let (route, _) = with_plugins(&format!(
+    let (route, _) = convert_with_plugins(&format!(
         "{{name: pre-function, config: {{access: ['{function}']}}}}"
     ));
     assert_eq!(route["request_headers"]["remove"], serde_json::json!(["x-role"]));

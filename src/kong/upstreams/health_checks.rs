@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use weir_config::document::{Item, Secret};
-use weir_config::shown;
+use weir_config::sanitize_for_message;
 
 use super::options::format_millis;
 use crate::input::{Diagnostics, Encoding, Record};
 
 /// Kong's default unhealthy statuses for active checks and, below, for passive checks.
-const ACTIVE_FAILURES: [u16; 8] = [404, 429, 500, 501, 502, 503, 504, 505];
-const PASSIVE_FAILURES: [u16; 3] = [429, 500, 503];
+const ACTIVE_FAILURE_STATUSES: [u16; 8] = [404, 429, 500, 501, 502, 503, 504, 505];
+const PASSIVE_FAILURE_STATUSES: [u16; 3] = [429, 500, 503];
 /// The range of final HTTP response statuses.
-const STATUSES: std::ops::RangeInclusive<u16> = 200..=599;
+const FINAL_STATUSES: std::ops::RangeInclusive<u16> = 200..=599;
 
 /// The keys of Kong's failure thresholds. A value of 0 disables a threshold.
 const THRESHOLD_KEYS: [&str; 3] = ["http_failures", "tcp_failures", "timeouts"];
@@ -36,13 +36,13 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnosti
     let shortest = intervals.into_iter().flatten().min_by(f64::total_cmp);
     let target = active.text("http_path").unwrap_or("/");
     let (path, query) = target.split_at(target.find('?').map_or(target.len(), |mark| mark + 1));
-    notes.substitutions.conceal(query);
+    notes.substitutions.mark_secret(query);
     let timeout = active.parse::<f64>("timeout", "number of seconds");
     let kind = active.text("type").unwrap_or("http");
     let successes = threshold(&healthy, &["successes"]).unwrap_or(2);
     let failures = threshold(&unhealthy, &THRESHOLD_KEYS);
     let checks_statuses = threshold(&unhealthy, &["http_failures"]).is_some() && kind != "tcp";
-    let failed = statuses(&unhealthy, &ACTIVE_FAILURES);
+    let failed = statuses(&unhealthy, &ACTIVE_FAILURE_STATUSES);
     [&healthy, &unhealthy, &active, &checks]
         .iter()
         .for_each(|record| record.reject_unknown());
@@ -53,7 +53,7 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Diagnosti
     if kind == "tcp" {
         let instead = format!(
             "Weir requests `{}` from each server and accepts any response",
-            shown(path)
+            sanitize_for_message(path)
         );
         active.warn("type", "TCP health checks are not supported", instead);
     }
@@ -80,7 +80,7 @@ fn put_ejection(passive: &Record<'_>, item: &mut Item) {
     let (healthy, unhealthy) = (passive.record("healthy"), passive.record("unhealthy"));
     healthy.ignore(&["http_statuses", "successes"]);
     let failures = threshold(&unhealthy, &THRESHOLD_KEYS).unwrap_or(0);
-    let statuses = statuses(&unhealthy, &PASSIVE_FAILURES);
+    let statuses = statuses(&unhealthy, &PASSIVE_FAILURE_STATUSES);
     passive.ignore(&["type"]);
     [&healthy, &unhealthy, passive]
         .iter()
@@ -111,9 +111,9 @@ fn statuses(unhealthy: &Record<'_>, default: &[u16]) -> BTreeSet<u16> {
 /// Returns all statuses except `failed`, as ranges. A status that Kong does not count as a failure is healthy.
 fn healthy_ranges(failed: &BTreeSet<u16>) -> Vec<String> {
     let mut ranges = Vec::new();
-    let mut first = *STATUSES.start();
-    let ends = failed.iter().copied().filter(|status| STATUSES.contains(status));
-    for end in ends.chain([STATUSES.end() + 1]) {
+    let mut first = *FINAL_STATUSES.start();
+    let ends = failed.iter().copied().filter(|status| FINAL_STATUSES.contains(status));
+    for end in ends.chain([FINAL_STATUSES.end() + 1]) {
         match end - first {
             0 => {}
             1 => ranges.push(first.to_string()),
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn a_check_passes_unless_its_status_counts_against_the_server() {
         let of = |failed: &[u16]| healthy_ranges(&failed.iter().copied().collect());
-        assert_eq!(of(&ACTIVE_FAILURES), ["200-403", "405-428", "430-499", "506-599"]);
+        assert_eq!(of(&ACTIVE_FAILURE_STATUSES), ["200-403", "405-428", "430-499", "506-599"]);
         assert_eq!(of(&[200, 202, 599, 999]), ["201", "203-598"]);
         assert_eq!(of(&[]), ["200-599"]);
     }

@@ -1,12 +1,12 @@
 //! Translates the timeouts, retries, TLS settings and load balancing of a service.
 
 use weir_config::document::Item;
-use weir_config::shown;
+use weir_config::sanitize_for_message;
 
 use crate::input::{Diagnostics, Record};
 
 /// Kong's default timeout, in milliseconds.
-const TIMEOUT_MS: u64 = 60_000;
+const DEFAULT_TIMEOUT_MS: u64 = 60_000;
 
 /// Weir's maximum connect timeout, in milliseconds.
 const CONNECT_TIMEOUT_MAX: u64 = 300_000;
@@ -19,7 +19,7 @@ pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Diagnos
     let read = |key: &'static str, max: u64| {
         let millis = record
             .parse::<u64>(key, "number of milliseconds")
-            .unwrap_or(TIMEOUT_MS);
+            .unwrap_or(DEFAULT_TIMEOUT_MS);
         if millis > max {
             let problem = format!("the timeout of {millis} ms exceeds the maximum");
             record.warn(key, problem, format!("{max} ms is used"));
@@ -29,13 +29,13 @@ pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Diagnos
     let connect = read("connect_timeout", CONNECT_TIMEOUT_MAX);
     let response = read("read_timeout", READ_TIMEOUT_MAX);
     item.set("connect_timeout", format_millis(connect));
-    if response != TIMEOUT_MS {
+    if response != DEFAULT_TIMEOUT_MS {
         item.set("response_timeout", format_millis(response));
         item.set("idle_timeout", format_millis(response));
     }
     let instead = "set `total_timeout` to limit slow writes to the upstream";
     if let Some(text) = record.text("write_timeout").filter(|text| *text != "60000") {
-        let problem = format!("a write timeout (`{}`) is not supported", shown(text));
+        let problem = format!("a write timeout (`{}`) is not supported", sanitize_for_message(text));
         notes.warn_harmless(&record.location_of("write_timeout"), problem, instead);
     }
 }
@@ -123,7 +123,7 @@ pub(super) fn put_balance(record: &Record<'_>, item: &mut Item) {
         };
         // Hashing by IP address still keeps a client on one server.
         let name = name.unwrap_or_else(|| {
-            let problem = format!("hashing by `{}` is not supported", shown(by));
+            let problem = format!("hashing by `{}` is not supported", sanitize_for_message(by));
             record.warn(key, problem, "the client IP address is used");
             "ip".to_owned()
         });

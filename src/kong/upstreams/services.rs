@@ -1,7 +1,7 @@
 //! Translates each service into an upstream. If the service names a Kong upstream, it gets the targets of that upstream.
 
 use weir_config::document::Item;
-use weir_config::shown;
+use weir_config::sanitize_for_message;
 
 use super::health_checks::put_health;
 use super::options::{put_balance, put_retries, put_timeouts, put_tls};
@@ -10,7 +10,7 @@ use crate::model::{Entity, Model};
 use crate::names::UniqueNames;
 
 /// The default port of a target.
-const TARGET_PORT: u16 = 8000;
+const DEFAULT_TARGET_PORT: u16 = 8000;
 
 const WEIGHT_MAX: u64 = 100;
 
@@ -29,7 +29,7 @@ pub(crate) struct Upstream {
     pub(crate) name: String,
     pub(crate) item: Item,
     /// The `Host` header to send instead of the server's name.
-    pub(crate) host: Option<String>,
+    pub(crate) host_header: Option<String>,
     /// Whether the service has a path that is prepended to request paths.
     pub(crate) has_path_prefix: bool,
 }
@@ -120,7 +120,7 @@ fn upstream(
     Some(Upstream {
         name,
         item,
-        host,
+        host_header: host,
         has_path_prefix: !address.path.trim_end_matches('/').is_empty(),
     })
 }
@@ -132,7 +132,7 @@ fn protocol<'a>(record: &Record<'a>, notes: &Diagnostics) -> Option<&'a str> {
     if matches!(protocol, "http" | "https" | "grpc" | "grpcs" | "ws" | "wss") {
         return Some(protocol);
     }
-    let problem = format!("unsupported protocol `{}`", shown(protocol));
+    let problem = format!("unsupported protocol `{}`", sanitize_for_message(protocol));
     notes.warn(&record.location, problem, "HTTP requests to the service get 503");
     None
 }
@@ -198,7 +198,7 @@ fn parse_url<'a>(
     let port = port.and_then(|text| {
         let port = text.parse::<u16>().ok().filter(|port| *port > 0);
         if port.is_none() {
-            let problem = format!("invalid port `{}`", shown(text));
+            let problem = format!("invalid port `{}`", sanitize_for_message(text));
             notes.error(&at, problem, "use a number from 1 to 65535");
         }
         port
@@ -246,7 +246,7 @@ fn targets(
         let authority = if has_port {
             target.to_owned()
         } else {
-            format!("{target}:{TARGET_PORT}")
+            format!("{target}:{DEFAULT_TARGET_PORT}")
         };
         if weight > 0 {
             targets.push((url(address, &authority), weight));

@@ -31,7 +31,7 @@ pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name,
 pub(crate) fn service_port(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
     service.port.number.or_else(|| {
         let name = Name::new(namespace, &*service.name);
-        if objects.is_assumed(Kind::Service, &name) && !service.port.name.is_empty() {
+        if objects.is_assumed_valid(Kind::Service, &name) && !service.port.name.is_empty() {
             return Some(80);
         }
         let ports = objects.parse::<Service>(Kind::Service, &name)?.spec.ports;

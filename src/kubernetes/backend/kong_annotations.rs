@@ -11,9 +11,9 @@ use weir_config::document::Item;
 use super::timeouts::{DEFAULT_TIMEOUT, TIMEOUT_MAX};
 use super::tls_policy::BackendTls;
 use crate::document::section_of;
-use crate::resources::{Keychain, Kind, Name, Problem, Reference, split_list, unsupported, with_prefix};
+use crate::resources::{CertificateLoader, Kind, Name, Problem, Reference, split_list, unsupported, prefixed_annotations};
 
-pub(crate) const PREFIX: &str = "konghq.com/";
+pub(crate) const ANNOTATION_PREFIX: &str = "konghq.com/";
 
 /// The maximum `connect_timeout` of an upstream, in milliseconds.
 const CONNECT_TIMEOUT_MS_MAX: u64 = 5 * 60 * 1000;
@@ -26,7 +26,7 @@ pub(crate) struct ServiceSettings {
     pub(crate) is_http2: bool,
     pub(crate) tls: Option<BackendTls>,
     /// The prefix for every request path, without a trailing slash.
-    pub(crate) path: String,
+    pub(crate) path_prefix: String,
     pub(crate) host: Option<String>,
     connect_timeout_ms: Option<u64>,
     read_timeout_ms: Option<u64>,
@@ -40,9 +40,9 @@ impl ServiceSettings {
     pub(crate) fn read(
         service: &Name,
         annotations: &BTreeMap<String, String>,
-        keychain: Keychain<'_>,
+        keychain: CertificateLoader<'_>,
     ) -> Result<Option<Box<Self>>, Problem> {
-        let kong = with_prefix(annotations, PREFIX);
+        let kong = prefixed_annotations(annotations, ANNOTATION_PREFIX);
         let mut settings = Self::default();
         for (key, value) in &kong {
             settings.apply(key, value);
@@ -56,7 +56,7 @@ impl ServiceSettings {
             "https" | "wss" | "grpcs" => settings.tls = Some(tls(service, annotations, keychain)?),
             _ => {
                 let message =
-                    format!("`{PREFIX}protocol: {protocol}` of Service `{service}` is not supported");
+                    format!("`{ANNOTATION_PREFIX}protocol: {protocol}` of Service `{service}` is not supported");
                 return Err(Problem::new("UnsupportedProtocol", message));
             }
         }
@@ -65,10 +65,10 @@ impl ServiceSettings {
 
     fn apply(&mut self, key: &str, value: &str) {
         match key {
-            "path" if value.starts_with('/') => value.trim_end_matches('/').clone_into(&mut self.path),
+            "path" if value.starts_with('/') => value.trim_end_matches('/').clone_into(&mut self.path_prefix),
             "host-header" => self.host = Some(value.to_owned()),
-            "connect-timeout" => self.connect_timeout_ms = self.number(key, value, 1, CONNECT_TIMEOUT_MS_MAX),
-            "read-timeout" => self.read_timeout_ms = self.number(key, value, 1, READ_TIMEOUT_MS_MAX),
+            "connect-timeout" => self.connect_timeout_ms = self.parse_number(key, value, 1, CONNECT_TIMEOUT_MS_MAX),
+            "read-timeout" => self.read_timeout_ms = self.parse_number(key, value, 1, READ_TIMEOUT_MS_MAX),
             // One timeout covers both directions, so its default must not undercut this one. `read-timeout` is read first.
             "write-timeout"
                 if self.read_timeout_ms.is_none()
@@ -76,9 +76,9 @@ impl ServiceSettings {
                         .parse()
                         .is_ok_and(|millis| Duration::from_millis(millis) > DEFAULT_TIMEOUT) =>
             {
-                self.read_timeout_ms = self.number(key, value, 1, READ_TIMEOUT_MS_MAX);
+                self.read_timeout_ms = self.parse_number(key, value, 1, READ_TIMEOUT_MS_MAX);
             }
-            "retries" => self.retries = self.number(key, value, 0, RETRIES_MAX),
+            "retries" => self.retries = self.parse_number(key, value, 0, RETRIES_MAX),
             "plugins"
             | "tags"
             | "protocol"
@@ -88,20 +88,20 @@ impl ServiceSettings {
             | "ca-certificates-configmaps" => {}
             "path" => self
                 .notes
-                .push(format!("`{PREFIX}path` must start with `/`; it is ignored")),
+                .push(format!("`{ANNOTATION_PREFIX}path` must start with `/`; it is ignored")),
             _ => self
                 .notes
-                .push(format!("`{PREFIX}{key}` is not supported; it is ignored")),
+                .push(format!("`{ANNOTATION_PREFIX}{key}` is not supported; it is ignored")),
         }
     }
 
-    fn number(&mut self, key: &str, value: &str, min: u64, max: u64) -> Option<u64> {
+    fn parse_number(&mut self, key: &str, value: &str, min: u64, max: u64) -> Option<u64> {
         let written = value.parse::<u64>().ok();
         let number = written.map(|number| number.clamp(min, max));
         if number.is_none() || number != written {
             let effect = number.map_or("it is ignored".to_owned(), |number| format!("using {number}"));
             self.notes.push(format!(
-                "`{PREFIX}{key}` must be an integer from {min} to {max}; {effect}"
+                "`{ANNOTATION_PREFIX}{key}` must be an integer from {min} to {max}; {effect}"
             ));
         }
         number
@@ -129,11 +129,11 @@ impl ServiceSettings {
 }
 
 /// Returns the client and CA certificates that a Service's `annotations` reference, each as annotation, kind and name.
-pub(crate) fn references(
+pub(crate) fn certificate_refs(
     annotations: &BTreeMap<String, String>,
 ) -> impl Iterator<Item = (&'static str, Kind, &str)> {
     let keys = [
-        (CLIENT_CERT, Kind::Secret),
+        (CLIENT_CERT_ANNOTATION, Kind::Secret),
         ("konghq.com/ca-certificates-secrets", Kind::Secret),
         ("konghq.com/ca-certificates-configmaps", Kind::ConfigMap),
     ];
@@ -143,17 +143,17 @@ pub(crate) fn references(
     })
 }
 
-const CLIENT_CERT: &str = "konghq.com/client-cert";
+const CLIENT_CERT_ANNOTATION: &str = "konghq.com/client-cert";
 
 /// Reads the TLS settings of `service`. As in Kong, the backend's certificate is verified only with `tls-verify`.
 fn tls(
     service: &Name,
     annotations: &BTreeMap<String, String>,
-    keychain: Keychain<'_>,
+    keychain: CertificateLoader<'_>,
 ) -> Result<BackendTls, Problem> {
     let get = |key: &str| {
         annotations
-            .get(&format!("{PREFIX}{key}"))
+            .get(&format!("{ANNOTATION_PREFIX}{key}"))
             .map(|value| value.trim())
     };
     let mut tls = BackendTls::insecure(service);
@@ -161,12 +161,12 @@ fn tls(
     if let Some(host) = get("host-header").and_then(|host| host.split(':').next()) {
         host.clone_into(&mut tls.server_name);
     }
-    for (key, kind, name) in references(annotations) {
+    for (key, kind, name) in certificate_refs(annotations) {
         let reference = Reference::named(name);
         let target = reference.target(&service.namespace);
         let invalid =
             |problem: Problem| unsupported(format!("`{key}` of Service `{service}`: {}", problem.message));
-        if key == CLIENT_CERT {
+        if key == CLIENT_CERT_ANNOTATION {
             tls.client_cert = Some(keychain.named_certificate(&target).map_err(invalid)?);
         } else if !tls.is_insecure {
             let pem = match kind {

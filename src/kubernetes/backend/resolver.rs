@@ -7,13 +7,13 @@ use super::tls_policy::{BackendTls, TlsPolicies};
 use super::upstream::{Upstream, UpstreamOptions};
 use crate::resources::spec::core::{Service, ServicePort};
 use crate::resources::spec::route::BackendRef;
-use crate::resources::{Hostname, Keychain, Kind, Name, Problem};
+use crate::resources::{Hostname, CertificateLoader, Kind, Name, Problem};
 
 /// Resolves the backend references of routes.
 #[derive(Clone, Copy)]
 pub(crate) struct Resolver<'o> {
-    pub(crate) keychain: Keychain<'o>,
-    pub(crate) policies: &'o TlsPolicies<'o>,
+    pub(crate) keychain: CertificateLoader<'o>,
+    pub(crate) tls_policies: &'o TlsPolicies<'o>,
     pub(crate) allows_external_names: bool,
     /// Whether the caller uses TLS even without a BackendTLSPolicy.
     pub(crate) expects_tls: bool,
@@ -36,7 +36,7 @@ impl Resolver<'_> {
                 format!("backend `{name}` has kind {kind} in group `{group}`; only Services are supported");
             return Err(Problem::new("InvalidKind", message));
         }
-        let Keychain { objects, grants } = self.keychain;
+        let CertificateLoader { objects, grants } = self.keychain;
         if !grants.permits((from, namespace), Kind::Service, &name) {
             let from = from.resource().kind;
             let message = format!(
@@ -46,7 +46,7 @@ impl Resolver<'_> {
         }
         let missing = |message| Problem::new("BackendNotFound", message);
         let service = objects.parse::<Service>(Kind::Service, &name);
-        let is_assumed = objects.is_assumed(Kind::Service, &name);
+        let is_assumed = objects.is_assumed_valid(Kind::Service, &name);
         let service = service.or_else(|| is_assumed.then(Service::default));
         let service = service.ok_or_else(|| missing(format!("Service `{name}` not found")))?;
         let is_external = service.spec.r#type == "ExternalName";
@@ -67,7 +67,7 @@ impl Resolver<'_> {
         let annotated = kong.as_ref().and_then(|settings| settings.tls.as_ref());
         // A BackendTLSPolicy decides how the backend is verified, but cannot specify a client certificate.
         let tls = self
-            .policies
+            .tls_policies
             .tls(&name, &service_port.name)?
             .map(|tls| BackendTls {
                 client_cert: annotated.and_then(|annotated| annotated.client_cert.clone()),
@@ -86,9 +86,9 @@ impl Resolver<'_> {
             external_name,
             is_http2,
             tls,
-            kong,
-            tuning: UpstreamOptions {
-                transport: is_plain.then(|| "plain".to_owned()),
+            kong_settings: kong,
+            options: UpstreamOptions {
+                tls_label: is_plain.then(|| "plain".to_owned()),
                 ..UpstreamOptions::default()
             },
             listener_tls: None,

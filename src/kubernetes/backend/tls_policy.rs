@@ -6,7 +6,7 @@ use weir_config::Origin;
 use weir_config::document::Item;
 
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget};
-use crate::resources::{Certificate, Hostname, Keychain, Kind, Name, Object, Problem};
+use crate::resources::{Certificate, Hostname, CertificateLoader, Kind, Name, Object, Problem};
 
 /// The TLS settings for connections to a backend.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,7 +73,7 @@ pub(crate) struct TlsPolicy<'o> {
     pub(crate) object: Object<'o, BackendTlsPolicySpec>,
     tls: Result<BackendTls, Problem>,
     /// The problem with a reference that cannot be resolved.
-    pub(crate) unresolved: Option<Problem>,
+    pub(crate) unresolved_ref: Option<Problem>,
     /// The conflict with an older policy for the same target.
     conflict: Option<Problem>,
 }
@@ -86,7 +86,7 @@ impl TlsPolicy<'_> {
 }
 
 impl<'o> TlsPolicies<'o> {
-    pub(crate) fn read(keychain: Keychain<'o>, notes: &mut Vec<String>) -> Self {
+    pub(crate) fn read(keychain: CertificateLoader<'o>, notes: &mut Vec<String>) -> Self {
         let mut objects = keychain
             .objects
             .parse_all::<BackendTlsPolicySpec>(Kind::BackendTlsPolicy, notes);
@@ -111,7 +111,7 @@ impl<'o> TlsPolicies<'o> {
             let mut unresolved = None;
             policies.push(TlsPolicy {
                 tls: backend_tls(&object, keychain, &mut unresolved),
-                unresolved,
+                unresolved_ref: unresolved,
                 conflict,
                 object,
             });
@@ -146,7 +146,7 @@ pub(crate) fn is_service(target: &PolicyTarget) -> bool {
 
 fn backend_tls(
     object: &Object<'_, BackendTlsPolicySpec>,
-    keychain: Keychain<'_>,
+    keychain: CertificateLoader<'_>,
     unresolved: &mut Option<Problem>,
 ) -> Result<BackendTls, Problem> {
     let invalid = |message: String| Err(Problem::new("Invalid", message));

@@ -16,8 +16,8 @@ pub(crate) struct Upstream {
     pub(crate) is_http2: bool,
     pub(crate) tls: Option<BackendTls>,
     /// The settings from Kong's annotations on the Service.
-    pub(crate) kong: Option<Box<ServiceSettings>>,
-    pub(crate) tuning: UpstreamOptions,
+    pub(crate) kong_settings: Option<Box<ServiceSettings>>,
+    pub(crate) options: UpstreamOptions,
     /// The TLS settings that apply only to requests from an HTTPS listener.
     pub(crate) listener_tls: Option<Box<BackendTls>>,
 }
@@ -26,9 +26,9 @@ pub(crate) struct Upstream {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UpstreamOptions {
     /// A label for the TLS settings, if they differ from the Service's. It becomes part of the upstream's name.
-    pub(crate) transport: Option<String>,
-    pub(crate) connect_seconds: Option<u32>,
-    pub(crate) idle_seconds: Option<u32>,
+    pub(crate) tls_label: Option<String>,
+    pub(crate) connect_timeout_secs: Option<u32>,
+    pub(crate) idle_timeout_secs: Option<u32>,
     /// The key of `balance: hash:KEY`.
     pub(crate) hash_by: Option<String>,
     /// The Gateway whose client certificate is presented. Gateways must not share such connections.
@@ -37,11 +37,11 @@ pub(crate) struct UpstreamOptions {
 
 impl UpstreamOptions {
     /// Returns the suffix of the upstream's name; empty for the defaults.
-    fn suffix(&self) -> String {
+    fn name_suffix(&self) -> String {
         let parts = [
-            self.transport.as_ref().map(|transport| format!("_{transport}")),
-            self.connect_seconds.map(|seconds| format!("_connect{seconds}")),
-            self.idle_seconds.map(|seconds| format!("_idle{seconds}")),
+            self.tls_label.as_ref().map(|transport| format!("_{transport}")),
+            self.connect_timeout_secs.map(|seconds| format!("_connect{seconds}")),
+            self.idle_timeout_secs.map(|seconds| format!("_idle{seconds}")),
             self.hash_by
                 .as_ref()
                 .map(|key| format!("_hash-{}", key.replace(':', "-"))),
@@ -54,8 +54,8 @@ impl UpstreamOptions {
 
     fn apply_to(&self, upstream: &mut Item) {
         for (key, seconds) in [
-            ("connect_timeout", self.connect_seconds),
-            ("idle_timeout", self.idle_seconds),
+            ("connect_timeout", self.connect_timeout_secs),
+            ("idle_timeout", self.idle_timeout_secs),
         ] {
             if let Some(seconds) = seconds {
                 upstream.set(key, format!("{seconds}s"));
@@ -71,7 +71,7 @@ impl Upstream {
     /// Returns the upstream's name. Kubernetes names have no underscores, so it is unambiguous.
     pub(crate) fn name(&self) -> String {
         let protocol = if self.is_http2 { "_h2" } else { "" };
-        format!("{}{protocol}{}", self.counter_key(), self.tuning.suffix())
+        format!("{}{protocol}{}", self.counter_key(), self.options.name_suffix())
     }
 
     /// Returns the key for `by: upstream`, which does not depend on connection settings.
@@ -86,7 +86,7 @@ impl Upstream {
             return;
         }
         let client = tls.client_cert.as_ref().map(|client| &client.cert);
-        self.tuning.transport = Some(match tls == BackendTls::insecure(&self.service) {
+        self.options.tls_label = Some(match tls == BackendTls::insecure(&self.service) {
             true => "tls".to_owned(),
             false => with_hash(
                 "tls",
@@ -105,7 +105,7 @@ impl Upstream {
     pub(crate) fn set_client_cert(&mut self, certificate: &Certificate, gateway: &Name) {
         if let Some(tls) = self.tls.as_mut().filter(|tls| tls.client_cert.is_none()) {
             tls.client_cert = Some(certificate.clone());
-            self.tuning.gateway = Some(gateway.clone());
+            self.options.gateway = Some(gateway.clone());
         }
     }
 
@@ -132,10 +132,10 @@ impl Upstream {
             }
             item.put("tls", tls.to_item(&origin));
         }
-        if let Some(settings) = &self.kong {
+        if let Some(settings) = &self.kong_settings {
             settings.apply_to(&mut item);
         }
-        self.tuning.apply_to(&mut item);
+        self.options.apply_to(&mut item);
         item
     }
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use weir_config::Config;
 
 use crate::backend::parse_target;
-use crate::ingress::{IS_DEFAULT, REPLACEABLE};
+use crate::ingress::{DEFAULT_CLASS_ANNOTATION, REPLACEABLE_CONTROLLERS};
 use crate::options::{CLASS_ANNOTATION, KONG_CONTROLLER, Options};
 use crate::resources::{Kind, Name, Objects, WEIR_GROUP};
 
@@ -29,7 +29,7 @@ pub(crate) fn add_classes(objects: &mut Objects, options: &Options) -> Vec<Strin
         .filter(|class| !has_classes || class.as_deref() == Some("weir"))
     {
         let name = class.as_deref().unwrap_or("nginx");
-        let Some((_, controller)) = REPLACEABLE
+        let Some((_, controller)) = REPLACEABLE_CONTROLLERS
             .into_iter()
             .chain([("weir", &*options.controller)])
             .find(|(word, _)| name.contains(word))
@@ -37,7 +37,7 @@ pub(crate) fn add_classes(objects: &mut Objects, options: &Options) -> Vec<Strin
             continue;
         };
         let is_default = ingress_classes.contains(&None) && name == "nginx";
-        let object = json!({"metadata": {"annotations": {IS_DEFAULT: is_default.to_string()}}, "spec": {"controller": controller}});
+        let object = json!({"metadata": {"annotations": {DEFAULT_CLASS_ANNOTATION: is_default.to_string()}}, "spec": {"controller": controller}});
         add_if_missing(objects, Kind::IngressClass, name, object);
         if class.is_none() {
             assumptions.push("`nginx` is the default IngressClass".to_owned());

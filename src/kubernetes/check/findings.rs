@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::assumptions;
 use super::report::{CheckResult, CheckedObject};
 use crate::ingress::{IngressReview, NGINX_PREFIX};
-use crate::report::ADVISORY;
-use crate::resources::{Kind, Name, ObjectKey, Objects, invalid_prefix};
+use crate::report::ADVISORY_REASON;
+use crate::resources::{Kind, Name, ObjectKey, Objects, parse_error_prefix};
 use crate::translate::{RouteOutcomes, Translation};
 
-const NO_REQUESTS: &str = "it gets no requests: other routes with the same hosts and matches take precedence, or its listener is not served";
+const NO_REQUESTS_MESSAGE: &str = "it gets no requests: other routes with the same hosts and matches take precedence, or its listener is not served";
 
 /// The translation's result by object.
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub(super) struct Findings<'a> {
     accepted: BTreeSet<(Kind, &'a Name)>,
     /// The Ingresses of Weir's classes.
     ingresses: BTreeMap<&'a Name, IngressReview>,
-    outcomes: RouteOutcomes,
+    route_outcomes: RouteOutcomes,
     /// The translation's notes that are not yet attributed to an object.
     pub(super) notes: BTreeSet<&'a str>,
 }
@@ -32,7 +32,7 @@ impl<'a> Findings<'a> {
         ingresses: BTreeMap<&'a Name, IngressReview>,
     ) -> Self {
         let mut findings = Self {
-            outcomes,
+            route_outcomes: outcomes,
             ingresses,
             accepted: translation
                 .statuses
@@ -44,7 +44,7 @@ impl<'a> Findings<'a> {
         };
         for event in &translation.events {
             let list = match &*event.reason {
-                ADVISORY => &mut findings.advice,
+                ADVISORY_REASON => &mut findings.advice,
                 _ => &mut findings.problems,
             };
             list.entry((event.kind, &event.name))
@@ -77,12 +77,12 @@ impl<'a> Findings<'a> {
         let ingress = self.ingresses.get(name).filter(|_| kind == Kind::Ingress);
         let needs_routes =
             matches!(kind, Kind::HttpRoute | Kind::GrpcRoute) || ingress.is_some_and(|one| one.needs_routes);
-        let differences = ingress.iter().flat_map(|one| &one.differences);
+        let differences = ingress.iter().flat_map(|one| &one.nginx_differences);
         let differences = differences.map(|text| (*text).to_owned()).collect();
-        let mut shadowed = ingress.map(|one| one.shadowed.clone()).unwrap_or_default();
+        let mut shadowed = ingress.map(|one| one.shadowed_paths.clone()).unwrap_or_default();
         // For a protected Ingress, Events already report the shadowed paths.
         shadowed.retain(|text| !reasons.iter().any(|reason| reason.starts_with(text)));
-        let outcome = self.outcomes.take(key);
+        let outcome = self.route_outcomes.take(key);
         let result = if let Some(error) = self.take_parse_error(key) {
             reasons.push(format!("invalid object: {error}"));
             CheckResult::Closed
@@ -90,14 +90,14 @@ impl<'a> Findings<'a> {
             reasons.push(reason);
             result
         } else if outcome.has_errors {
-            let mut causes = outcome.causes;
+            let mut causes = outcome.error_causes;
             causes.retain(|cause| !reasons.contains(cause));
             reasons.extend(causes);
             CheckResult::Closed
         } else if needs_routes && !outcome.has_routes {
             reasons.append(&mut shadowed);
             if outcome.is_accepted {
-                reasons.push(NO_REQUESTS.to_owned());
+                reasons.push(NO_REQUESTS_MESSAGE.to_owned());
             } else if reasons.is_empty() {
                 reasons.push("it has no rule that can be served; see the warnings".to_owned());
             }
@@ -120,7 +120,7 @@ impl<'a> Findings<'a> {
     }
 
     fn take_parse_error(&mut self, (kind, name): &ObjectKey) -> Option<&'a str> {
-        let prefix = invalid_prefix(*kind, name);
+        let prefix = parse_error_prefix(*kind, name);
         let note = *self.notes.iter().find(|note| note.starts_with(&prefix))?;
         self.notes.remove(note);
         note.strip_prefix(&prefix)

@@ -39,7 +39,7 @@ pub(crate) struct Document {
 pub(crate) struct Input {
     pub(crate) documents: Vec<Document>,
     /// The number of Kubernetes objects of any kind in the file.
-    pub(crate) count: usize,
+    pub(crate) object_count: usize,
     /// The errors that prevent parts of the file from being checked.
     pub(crate) errors: Vec<String>,
     pub(crate) warnings: Vec<String>,
@@ -75,7 +75,7 @@ impl Input {
     fn add(&mut self, parsed: ParsedDocument) {
         let mut objects = Vec::new();
         flatten(parsed.values.into(), None, &mut objects);
-        self.count += objects.len();
+        self.object_count += objects.len();
         // The items of a list have no known lines.
         let mut subject = (objects.len() == 1).then(String::new);
         for object in objects {
@@ -91,7 +91,7 @@ impl Input {
         }
         let subject = subject.unwrap_or_default();
         self.warnings
-            .extend(parsed.duplicate.map(|text| format!("{subject}{text}")));
+            .extend(parsed.duplicate_key_warning.map(|text| format!("{subject}{text}")));
     }
 }
 

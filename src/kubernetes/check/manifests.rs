@@ -11,7 +11,7 @@ use crate::resources::{Kind, Name, ObjectKey, Objects};
 use crate::translate::translate_with_outcomes;
 
 /// A placeholder that sorts after every real `creationTimestamp`.
-const NOT_YET_CREATED: &str = "9999-12-31T23:59:59Z";
+const LATEST_TIMESTAMP: &str = "9999-12-31T23:59:59Z";
 
 /// Manifests from any number of files.
 #[derive(Debug, Default)]
@@ -19,9 +19,9 @@ pub struct Manifests {
     objects: Objects,
     sources: BTreeMap<ObjectKey, String>,
     /// Objects that Weir cannot read.
-    unsupported: Vec<CheckedObject>,
+    unsupported_objects: Vec<CheckedObject>,
     warnings: Vec<String>,
-    count: usize,
+    object_count: usize,
 }
 
 impl Manifests {
@@ -32,7 +32,7 @@ impl Manifests {
     pub fn add(&mut self, source: &str, text: &str) -> Result<(), Vec<String>> {
         let input = input::read(text);
         let located = |message: &String| format!("{source}: {message}");
-        self.count += input.count;
+        self.object_count += input.object_count;
         self.warnings.extend(input.warnings.iter().map(located));
         for document in input.documents {
             let name = document.name;
@@ -55,7 +55,7 @@ impl Manifests {
                     }
                     self.objects.insert(kind, name, object);
                 }
-                Err(reason) => self.unsupported.push(CheckedObject {
+                Err(reason) => self.unsupported_objects.push(CheckedObject {
                     kind: document.kind,
                     name: name.to_string(),
                     source: source.to_owned(),
@@ -75,13 +75,13 @@ impl Manifests {
     /// Returns the `creationTimestamp` for a manifest without one: that of the object it replaces, or else the latest possible.
     fn creation_time(&self, kind: Kind, name: &Name) -> String {
         let replaced = self.objects.metadata(kind, name);
-        replaced.map_or_else(|| NOT_YET_CREATED.to_owned(), |one| one.creation_timestamp)
+        replaced.map_or_else(|| LATEST_TIMESTAMP.to_owned(), |one| one.creation_timestamp)
     }
 
     /// Whether no Kubernetes object of any kind was found.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.count == 0
+        self.object_count == 0
     }
 
     /// Reports how a controller with `options` would serve the objects.
@@ -109,7 +109,7 @@ impl Manifests {
         let mut findings = Findings::new(&translation, outcomes, ingresses);
         let evaluate = |(key, source): (&ObjectKey, &String)| findings.evaluate(key, source, &self.objects);
         let mut objects: Vec<_> = self.sources.iter().filter_map(evaluate).collect();
-        objects.append(&mut self.unsupported);
+        objects.append(&mut self.unsupported_objects);
         self.warnings
             .extend(findings.notes.into_iter().map(str::to_owned));
         ManifestReport {
@@ -120,7 +120,7 @@ impl Manifests {
                 translation.configuration.as_ref(),
             ),
             assumptions,
-            differences: differences::common()
+            differences: differences::common_differences()
                 .filter(|_| has_nginx)
                 .map(str::to_owned)
                 .collect(),

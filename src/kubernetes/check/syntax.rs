@@ -7,7 +7,7 @@ use weir_config::yaml::{Bounds, Budget, serde_options};
 use super::input::MANIFEST_BYTES_MAX;
 
 /// The size limits for parsing. Real manifests have more than 16 bytes per value.
-const BOUNDS: Bounds = Bounds {
+const PARSE_LIMITS: Bounds = Bounds {
     bytes: MANIFEST_BYTES_MAX,
     nodes: MANIFEST_BYTES_MAX / 16,
 };
@@ -18,7 +18,7 @@ pub(crate) struct ParsedDocument {
     pub(crate) line: Option<u64>,
     pub(crate) values: Vec<Value>,
     /// A warning about the document's first duplicate key.
-    pub(crate) duplicate: Option<String>,
+    pub(crate) duplicate_key_warning: Option<String>,
 }
 
 /// Parses each document of `text`, and yields its values or its syntax error.
@@ -28,10 +28,10 @@ pub(crate) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<ParsedDocument
         return Box::new(std::iter::once(Ok(ParsedDocument {
             line: None,
             values,
-            duplicate: None,
+            duplicate_key_warning: None,
         })));
     }
-    let mut budget = Budget::new(BOUNDS);
+    let mut budget = Budget::new(PARSE_LIMITS);
     Box::new(split(text).into_iter().map(move |(first_line, text)| {
         let checked = budget.check(text);
         checked.map_err(|(exceeded, line)| format!("{exceeded} at line {}", first_line + line as u64 - 1))?;
@@ -83,7 +83,7 @@ fn parse_document(first_line: u64, text: &str) -> Result<ParsedDocument, String>
     Ok(ParsedDocument {
         line: Some(first_line),
         values,
-        duplicate,
+        duplicate_key_warning: duplicate,
     })
 }
 

@@ -20,7 +20,7 @@ pub(crate) struct RuleContext<'c> {
     pub(crate) kind: Kind,
     pub(crate) route: &'c Name,
     pub(crate) origin: &'c Origin,
-    pub(crate) backends: Resolver<'c>,
+    pub(crate) resolver: Resolver<'c>,
 }
 
 impl Action {
@@ -44,7 +44,7 @@ impl Action {
         for (index, filter) in filters.iter().enumerate() {
             let is_repeated = filters[..index].iter().any(|other| other.r#type == filter.r#type);
             if is_repeated && !matches!(&*filter.r#type, "RequestMirror" | "ExtensionRef") {
-                return Err(incompatible(format!(
+                return Err(incompatible_filters(format!(
                     "filter {} is specified more than once",
                     filter.r#type
                 )));
@@ -56,13 +56,13 @@ impl Action {
                 format!("a rule supports at most {BACKENDS_MAX} backends and {MIRRORS_MAX} mirrors");
             return Err(unsupported(message));
         }
-        let has = |key| action.filters.forward.iter().any(|(known, _)| *known == key);
+        let has = |key| action.filters.forward_settings.iter().any(|(known, _)| *known == key);
         if action.filters.redirect.is_some() && has("rewrite") {
             let message = "RequestRedirect and URLRewrite cannot be combined; remove one of them";
-            return Err(incompatible(message.to_owned()));
+            return Err(incompatible_filters(message.to_owned()));
         }
         let timeouts = filters::timeouts(timeouts, context.origin)?;
-        action.filters.forward.extend(timeouts);
+        action.filters.forward_settings.extend(timeouts);
         Ok(action)
     }
 
@@ -81,21 +81,21 @@ impl Action {
                 return Err(unsupported(message));
             }
             let changes = filters::header_changes(spec, origin);
-            filters.forward.push(("request_headers", changes));
+            filters.forward_settings.push(("request_headers", changes));
         } else if let ("ResponseHeaderModifier", Some(spec)) =
             (&*filter.r#type, &filter.response_header_modifier)
         {
             let changes = filters::header_changes(spec, origin);
-            filters.common.push(("response_headers", changes));
+            filters.common_settings.push(("response_headers", changes));
         } else if let ("RequestRedirect", Some(spec)) = (&*filter.r#type, &filter.request_redirect) {
             filters.redirect = Some(filters::redirect(spec, origin)?);
         } else if let ("URLRewrite", Some(spec)) = (&*filter.r#type, &filter.url_rewrite) {
             let rewrite = filters::rewrite(spec, origin)?;
             if !rewrite.is_empty() {
-                filters.forward.push(("rewrite", rewrite));
+                filters.forward_settings.push(("rewrite", rewrite));
             }
         } else if let ("CORS", Some(spec)) = (&*filter.r#type, &filter.cors) {
-            filters.common.push(("cors", filters::cors(spec, origin)));
+            filters.common_settings.push(("cors", filters::cors(spec, origin)));
         } else if let ("RequestMirror", Some(spec)) = (&*filter.r#type, &filter.request_mirror) {
             let share = filters::mirror_fraction(spec)?;
             let upstream = context.upstream(&spec.backend_ref, unresolved);
@@ -117,14 +117,14 @@ impl Action {
 }
 
 impl RuleContext<'_> {
-    /// Returns the status for a request without a backend. gRPC clients map 503 to `UNAVAILABLE`.
+    /// Returns the status for a request without a backend. gRPC clients map 503 to `UNAVAILABLE_STATUS`.
     pub(crate) fn error_status(self) -> u16 {
         if self.kind == Kind::GrpcRoute { 503 } else { 500 }
     }
 
     fn upstream(self, reference: &BackendRef, unresolved: &mut Vec<Problem>) -> Option<Upstream> {
         let from = (self.kind, &*self.route.namespace);
-        let upstream = self.backends.upstream(reference, from);
+        let upstream = self.resolver.upstream(reference, from);
         upstream.map_err(|problem| unresolved.push(problem)).ok()
     }
 }
@@ -135,7 +135,7 @@ fn backend_headers(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, 
         return Ok(None);
     };
     if filters.len() > 1 {
-        return Err(incompatible(format!(
+        return Err(incompatible_filters(format!(
             "a backendRef supports only one filter, of type RequestHeaderModifier; found several, including {}",
             filter.r#type
         )));
@@ -148,6 +148,6 @@ fn backend_headers(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, 
     }
 }
 
-fn incompatible(message: String) -> Problem {
+fn incompatible_filters(message: String) -> Problem {
     Problem::new("IncompatibleFilters", message)
 }

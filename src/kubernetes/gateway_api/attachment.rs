@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::gateways::Gateway;
 use super::listeners::Listener;
 use crate::resources::spec::route::ParentRef;
-use crate::resources::{GATEWAY_API, Hostname, Kind, Name, Objects, Problem};
+use crate::resources::{GATEWAY_API_GROUP, Hostname, Kind, Name, Objects, Problem};
 use crate::route_model::Route;
 
 /// Identifies a listener by the index of its Gateway and its own index in that Gateway.
@@ -16,9 +16,9 @@ pub(crate) type ListenerId = (usize, usize);
 pub(crate) struct Attachment {
     pub(crate) parent: ParentRef,
     /// The index of the Gateway.
-    pub(crate) gateway: usize,
+    pub(crate) gateway_index: usize,
     /// The indexes of the listeners that accept the route, or the reason why none does.
-    pub(crate) select_listeners: Result<Vec<usize>, Problem>,
+    pub(crate) listeners: Result<Vec<usize>, Problem>,
 }
 
 /// Attaches each of `routes`, which are in order of precedence, to its parents among `gateways`. Returns the attachments of
@@ -30,7 +30,7 @@ pub(crate) fn attach_routes(
 ) -> Vec<Vec<Attachment>> {
     let mut parents = BTreeMap::new();
     for (position, gateway) in gateways.iter().enumerate() {
-        for set in (0..gateway.sets.len()).map(Some).chain([None]) {
+        for set in (0..gateway.listener_sets.len()).map(Some).chain([None]) {
             let (kind, name) = gateway.owner(set);
             parents.insert((kind.resource().kind, name.clone()), (position, set));
         }
@@ -41,13 +41,13 @@ pub(crate) fn attach_routes(
         for parent in &route.parents {
             let namespace = parent.namespace.as_deref().unwrap_or(&route.name.namespace);
             let position = parents.get(&(&*parent.kind, Name::new(namespace, &*parent.name)));
-            let Some(&(position, set)) = position.filter(|_| parent.group == GATEWAY_API) else {
+            let Some(&(position, set)) = position.filter(|_| parent.group == GATEWAY_API_GROUP) else {
                 continue;
             };
             attachments.push(Attachment {
                 parent: parent.clone(),
-                gateway: position,
-                select_listeners: select_listeners(
+                gateway_index: position,
+                listeners: select_listeners(
                     route,
                     parent,
                     (position, &gateways[position], set),
@@ -79,32 +79,32 @@ fn select_listeners(
         section.is_none_or(|section| *section == listener.name)
             && parent.port.is_none_or(|port| port == listener.port)
     });
-    require_any(&remaining, "NoMatchingParent", || {
+    require_nonempty(&remaining, "NoMatchingParent", || {
         format!(
             "{} `{name}` has no listener that matches the sectionName and port",
             parent.kind
         )
     })?;
     remaining.retain(|(_, listener)| {
-        listener.route_kinds.contains(&route.kind) && listener.namespaces.allows(namespace, name, objects)
+        listener.route_kinds.contains(&route.kind) && listener.allowed_namespaces.allows(namespace, name, objects)
     });
-    require_any(&remaining, "NotAllowedByListeners", || {
+    require_nonempty(&remaining, "NotAllowedByListeners", || {
         format!("no listener allows {kind} resources from namespace `{namespace}`")
     })?;
     remaining.retain(|(_, listener)| !common_hosts(route, listener).is_empty());
-    require_any(&remaining, "NoMatchingListenerHostname", || {
+    require_nonempty(&remaining, "NoMatchingListenerHostname", || {
         "no listener hostname matches the route's hostnames".to_owned()
     })?;
     remaining.retain(|(index, listener)| {
         !hosts.conflicts(route.kind, (position, *index), &common_hosts(route, listener))
     });
-    require_any(&remaining, "HostnameConflict", || {
+    require_nonempty(&remaining, "HostnameConflict", || {
         format!("the hostnames of this {kind} conflict with an older route of a different kind")
     })?;
     Ok(remaining.into_iter().map(|(index, _)| index).collect())
 }
 
-fn require_any<T>(
+fn require_nonempty<T>(
     remaining: &[T],
     reason: &'static str,
     message: impl Fn() -> String,
@@ -130,9 +130,9 @@ struct HostClaims(BTreeMap<(ListenerId, Kind), BTreeSet<Hostname>>);
 impl HostClaims {
     fn record(&mut self, route: &Route<'_>, attachments: &[Attachment], gateways: &[Gateway<'_>]) {
         for attachment in attachments {
-            for index in attachment.select_listeners.iter().flatten() {
-                let listener = &gateways[attachment.gateway].listeners[*index];
-                let hosts = self.0.entry(((attachment.gateway, *index), route.kind));
+            for index in attachment.listeners.iter().flatten() {
+                let listener = &gateways[attachment.gateway_index].listeners[*index];
+                let hosts = self.0.entry(((attachment.gateway_index, *index), route.kind));
                 hosts.or_default().extend(common_hosts(route, listener));
             }
         }
@@ -171,7 +171,7 @@ pub(crate) fn route_counts(
 
 /// Returns the listeners of the Gateway with the index `gateway` that accept a route with these `attachments`.
 pub(crate) fn attached_listeners(attachments: &[Attachment], gateway: usize) -> BTreeSet<usize> {
-    let here = attachments.iter().filter(|one| one.gateway == gateway);
-    let listeners = here.flat_map(|one| one.select_listeners.iter().flatten());
+    let here = attachments.iter().filter(|one| one.gateway_index == gateway);
+    let listeners = here.flat_map(|one| one.listeners.iter().flatten());
     listeners.copied().collect()
 }

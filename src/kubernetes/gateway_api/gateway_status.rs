@@ -9,7 +9,7 @@ use super::services::ServiceState;
 use crate::options::Options;
 use crate::report::{Condition, Status, merge_conditions, updated_status};
 use crate::resources::spec::gateway::GatewayClassSpec;
-use crate::resources::{GATEWAY_API, Kind, Object, Problem, array_items};
+use crate::resources::{GATEWAY_API_GROUP, Kind, Object, Problem, array_items};
 
 /// The supported Gateway API features, sorted. The conformance suite tests all of them. `GatewayInfrastructure` is omitted: it
 /// requires generated resources to be in the Gateway's namespace, where no Service could select Weir's pods.
@@ -54,7 +54,7 @@ const FEATURES: [&str; 35] = [
 /// The maximum number of addresses in the status of a Gateway.
 const ADDRESSES_MAX: usize = 16;
 
-const ATTACHED_SETS: &str = "attachedListenerSets";
+const ATTACHED_SETS_FIELD: &str = "attachedListenerSets";
 
 /// Returns the status of a `GatewayClass` that Weir manages.
 pub(crate) fn class_status(class: &Object<'_, GatewayClassSpec>, options: &Options) -> Status<Value> {
@@ -88,7 +88,7 @@ pub(crate) fn gateway_statuses(
             let mut listeners = array_items(&current["listeners"]);
             let old = listeners.find(|old| old["name"] == *listener.name);
             let old = old.map_or(&Value::Null, |old| &old["conditions"]);
-            let kind = |kind: &Kind| json!({"group": GATEWAY_API, "kind": kind.resource().kind});
+            let kind = |kind: &Kind| json!({"group": GATEWAY_API_GROUP, "kind": kind.resource().kind});
             json!({
                 "name": listener.name,
                 "supportedKinds": listener.route_kinds.iter().map(kind).collect::<Value>(),
@@ -100,9 +100,9 @@ pub(crate) fn gateway_statuses(
     };
     let mut statuses = Vec::new();
     let mut accepted_sets = 0;
-    for (index, ListenerSet { object, .. }) in gateway.sets.iter().enumerate() {
+    for (index, ListenerSet { object, .. }) in gateway.listener_sets.iter().enumerate() {
         let (current, generation) = (object.status.to_value(), object.metadata.generation);
-        let (conditions, is_accepted) = set_conditions(gateway, index, service);
+        let (conditions, is_accepted) = listener_set_conditions(gateway, index, service);
         accepted_sets += usize::from(is_accepted);
         let new = json!({
             "conditions": merge_conditions(&current["conditions"], conditions, generation, options),
@@ -128,22 +128,22 @@ pub(crate) fn gateway_statuses(
         "addresses": addresses,
     });
     // Older CRDs prune this field, so the status would be written again and again.
-    if gateway.object.spec.allowed_listeners.is_some() || !current[ATTACHED_SETS].is_null() {
-        new[ATTACHED_SETS] = accepted_sets.into();
+    if gateway.object.spec.allowed_listeners.is_some() || !current[ATTACHED_SETS_FIELD].is_null() {
+        new[ATTACHED_SETS_FIELD] = accepted_sets.into();
     }
     statuses.push(updated_status(Kind::Gateway, (name, metadata), current, new));
     statuses
 }
 
 /// Returns the conditions of the `ListenerSet` at `index` in `gateway`, and whether it is accepted.
-fn set_conditions(gateway: &Gateway<'_>, index: usize, service: &ServiceState) -> (Vec<Condition>, bool) {
+fn listener_set_conditions(gateway: &Gateway<'_>, index: usize, service: &ServiceState) -> (Vec<Condition>, bool) {
     let listeners = gateway.listeners_of(Some(index)).map(|(_, listener)| listener);
     let (served, rejected): (Vec<_>, Vec<_>) = listeners.partition(|listener| is_served(listener, service));
     let invalid = invalid_listeners(&rejected);
-    let rejection = gateway.sets[index].rejection.as_ref();
+    let rejection = gateway.listener_sets[index].rejection.as_ref();
     let rejection = rejection.or(Some(&invalid).filter(|_| served.is_empty()));
     let accepted = match rejection {
-        None if !rejected.is_empty() => Condition::true_with("Accepted", invalid.clone()),
+        None if !rejected.is_empty() => Condition::new_true("Accepted", invalid.clone()),
         rejection => Condition::new("Accepted", rejection),
     };
     let conditions = vec![accepted, Condition::new("Programmed", rejection)];
@@ -168,10 +168,10 @@ fn gateway_conditions(gateway: &Gateway<'_>, service: &ServiceState, addresses: 
     let accepted = match &gateway.problem {
         Some(problem) => Condition::new("Accepted", Some(problem)),
         None if rejected.len() == listeners.len() => Condition::new("Accepted", Some(&invalid())),
-        None if !rejected.is_empty() => Condition::true_with("Accepted", invalid()),
+        None if !rejected.is_empty() => Condition::new_true("Accepted", invalid()),
         None => Condition::new("Accepted", None),
     };
-    let unresolved = listeners.iter().find(|listener| listener.unresolved.is_some());
+    let unresolved = listeners.iter().find(|listener| listener.unresolved_ref.is_some());
     let unresolved = unresolved.map(|listener| {
         let message = format!("listener `{}` has an unresolved reference", listener.name);
         Problem::new("ListenersNotResolved", message)
@@ -208,22 +208,22 @@ fn listener_conditions(listener: &Listener, service: &ServiceState) -> Vec<Condi
     let accepted = problem.or(unavailable.as_ref());
     let invalid = Problem::new("Invalid", "the listener is invalid; see its other conditions");
     // The conformance suite expects the conflict as the reason, but only in a ListenerSet.
-    let conflict = listener.conflict.as_ref().filter(|_| listener.set.is_some());
+    let conflict = listener.conflict.as_ref().filter(|_| listener.set_index.is_some());
     let unserved = Some(&invalid).filter(|_| !is_served(listener, service));
     let mut conditions = vec![
         Condition::new("Accepted", accepted),
         Condition::new("Programmed", conflict.or(unserved)),
-        Condition::new("ResolvedRefs", listener.unresolved.as_ref()),
+        Condition::new("ResolvedRefs", listener.unresolved_ref.as_ref()),
         match &listener.conflict {
-            Some(conflict) => Condition::true_with("Conflicted", conflict.clone()),
-            None => Condition::false_with("Conflicted", "NoConflicts"),
+            Some(conflict) => Condition::new_true("Conflicted", conflict.clone()),
+            None => Condition::new_false("Conflicted", "NoConflicts"),
         },
     ];
-    if listener.has_overlap && listener.protocol == Some(Protocol::Https) {
+    if listener.has_host_overlap && listener.protocol == Some(Protocol::Https) {
         let message =
             "the hostname overlaps with another listener, so clients may reuse a connection for both";
         let problem = Problem::new("OverlappingHostnames", message);
-        conditions.push(Condition::true_with("OverlappingTLSConfig", problem));
+        conditions.push(Condition::new_true("OverlappingTLSConfig", problem));
     }
     conditions
 }

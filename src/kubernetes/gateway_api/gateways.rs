@@ -6,7 +6,7 @@ use super::listener_sets::{self, ListenerSet};
 use super::listeners::{Listener, Namespaces, Protocol, listeners, mark_conflicts, mark_overlaps};
 use crate::options::Options;
 use crate::resources::spec::gateway::{GatewayClassSpec, GatewaySpec};
-use crate::resources::{Certificate, Keychain, Kind, Name, Object, Objects, Problem};
+use crate::resources::{Certificate, CertificateLoader, Kind, Name, Object, Objects, Problem};
 
 /// A Gateway whose class Weir manages.
 #[derive(Debug)]
@@ -16,7 +16,7 @@ pub(crate) struct Gateway<'o> {
     pub(crate) controller: String,
     /// The Gateway's own listeners, followed by those of its `sets`.
     pub(crate) listeners: Vec<Listener>,
-    pub(crate) sets: Vec<ListenerSet<'o>>,
+    pub(crate) listener_sets: Vec<ListenerSet<'o>>,
     /// The certificate that the Gateway presents to TLS backends, if it specifies one.
     pub(crate) client_certificate: Option<Result<Certificate, Problem>>,
     /// The reason why the Gateway is not accepted, apart from problems of its listeners.
@@ -40,7 +40,7 @@ pub(crate) fn classes<'o>(
 
 /// Reads and validates the Gateways of `classes`, oldest first.
 pub(crate) fn read<'o>(
-    keychain: Keychain<'o>,
+    keychain: CertificateLoader<'o>,
     classes: &[Object<'_, GatewayClassSpec>],
     notes: &mut Vec<String>,
 ) -> Vec<Gateway<'o>> {
@@ -56,7 +56,7 @@ pub(crate) fn read<'o>(
         let class = classes.iter().find(|class| class.name.name == name);
         class.map_or_else(String::new, |class| class.spec.controller_name.clone())
     };
-    let mut sets = listener_sets::by_parent(keychain.objects, notes);
+    let mut sets = listener_sets::sets_by_parent(keychain.objects, notes);
     managed
         .map(|object| {
             let owner = (Kind::Gateway, object.name);
@@ -72,7 +72,7 @@ pub(crate) fn read<'o>(
                     keychain.certificate_for(reference, from, "InvalidClientCertificateRef")
                 }),
                 listeners,
-                sets: Vec::new(),
+                listener_sets: Vec::new(),
                 object,
             };
             listener_sets::attach(&mut gateway, sets, keychain, notes);
@@ -110,7 +110,7 @@ impl<'o> Gateway<'o> {
             protocol: Some(protocol),
             route_kinds: vec![Kind::Ingress],
             certificates,
-            namespaces: Namespaces::All,
+            allowed_namespaces: Namespaces::All,
             ..Listener::default()
         };
         let mut listeners = vec![listener("http", 80, Protocol::Http, Vec::new())];
@@ -124,7 +124,7 @@ impl<'o> Gateway<'o> {
             object: Object::new(name, GatewaySpec::default()),
             controller: String::new(),
             listeners,
-            sets: Vec::new(),
+            listener_sets: Vec::new(),
             client_certificate: None,
             problem: None,
         }
@@ -135,13 +135,13 @@ impl<'o> Gateway<'o> {
         self.listeners
             .iter()
             .enumerate()
-            .filter(move |(_, one)| one.set == set)
+            .filter(move |(_, one)| one.set_index == set)
     }
 
     /// Returns the kind and name of the `ListenerSet` with index `set`, or of the Gateway for `None`.
     pub(crate) fn owner(&self, set: Option<usize>) -> (Kind, &'o Name) {
         set.map_or((Kind::Gateway, self.object.name), |set| {
-            (Kind::ListenerSet, self.sets[set].object.name)
+            (Kind::ListenerSet, self.listener_sets[set].object.name)
         })
     }
 }

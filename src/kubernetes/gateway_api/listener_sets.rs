@@ -10,7 +10,7 @@ use weir_config::maxima;
 use super::gateways::Gateway;
 use super::listeners::{Listener, Namespaces, listeners};
 use crate::resources::spec::gateway::{GatewaySpec, ListenerSetSpec};
-use crate::resources::{GATEWAY_API, Keychain, Kind, Lenient, Name, Object, Objects, Problem};
+use crate::resources::{GATEWAY_API_GROUP, CertificateLoader, Kind, Lenient, Name, Object, Objects, Problem};
 
 /// The maximum number of listeners of a Gateway, including those of its sets. Comparing their hostnames takes quadratic time.
 const LISTENERS_MAX: usize = 1_000;
@@ -26,20 +26,20 @@ pub(crate) struct ListenerSet<'o> {
 /// All sets by the name of their parent, in order of precedence.
 pub(crate) type SetsByParent<'o> = BTreeMap<Name, Vec<Object<'o, ListenerSetSpec>>>;
 
-pub(crate) fn by_parent<'o>(objects: &'o Objects, notes: &mut Vec<String>) -> SetsByParent<'o> {
+pub(crate) fn sets_by_parent<'o>(objects: &'o Objects, notes: &mut Vec<String>) -> SetsByParent<'o> {
     let mut sets = objects.parse_all::<ListenerSetSpec>(Kind::ListenerSet, notes);
     sets.sort_by_cached_key(|set| (set.metadata.creation_timestamp.clone(), set.name.to_string()));
-    let mut by_parent = SetsByParent::new();
+    let mut sets_by_parent = SetsByParent::new();
     for set in sets {
         let parent = &set.spec.parent_ref;
-        if matches!(&*parent.group, "" | GATEWAY_API)
+        if matches!(&*parent.group, "" | GATEWAY_API_GROUP)
             && parent.kind.as_deref().is_none_or(|kind| kind == "Gateway")
         {
             let parent = parent.target(&set.name.namespace);
-            by_parent.entry(parent).or_default().push(set);
+            sets_by_parent.entry(parent).or_default().push(set);
         }
     }
-    by_parent
+    sets_by_parent
 }
 
 /// Whether `gateway` allows sets from `namespace`. By default it allows none.
@@ -54,7 +54,7 @@ pub(crate) fn is_allowed(gateway: &Object<'_, GatewaySpec>, namespace: &str, obj
 pub(crate) fn attach<'o>(
     gateway: &mut Gateway<'o>,
     sets: Vec<Object<'o, ListenerSetSpec>>,
-    keychain: Keychain<'_>,
+    keychain: CertificateLoader<'_>,
     notes: &mut Vec<String>,
 ) {
     for object in sets {
@@ -62,9 +62,9 @@ pub(crate) fn attach<'o>(
         if rejection.is_none() {
             let owner = (Kind::ListenerSet, object.name);
             for mut listener in listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes) {
-                listener.set = Some(gateway.sets.len());
+                listener.set_index = Some(gateway.listener_sets.len());
                 listener.conflict = conflict(&listener, &object.spec, &gateway.listeners);
-                if exceeds_certificates(&listener, &gateway.listeners) {
+                if exceeds_certificate_limit(&listener, &gateway.listeners) {
                     let message = format!(
                         "a Gateway port supports at most {} certificates",
                         maxima::CERTIFICATES
@@ -74,7 +74,7 @@ pub(crate) fn attach<'o>(
                 gateway.listeners.push(listener);
             }
         }
-        gateway.sets.push(ListenerSet { object, rejection });
+        gateway.listener_sets.push(ListenerSet { object, rejection });
     }
 }
 
@@ -110,7 +110,7 @@ fn conflict(listener: &Listener, set: &ListenerSetSpec, earlier: &[Listener]) ->
     }
     // A listener keeps its hostname while its certificate is missing, so that no later set can take it over.
     let holds_port = |other: &&Listener| {
-        other.port == port && other.protocol.is_some() && (other.set.is_none() || other.conflict.is_none())
+        other.port == port && other.protocol.is_some() && (other.set_index.is_none() || other.conflict.is_none())
     };
     let mut others = earlier.iter().filter(holds_port);
     if others.clone().any(|other| other.protocol != listener.protocol) {
@@ -123,7 +123,7 @@ fn conflict(listener: &Listener, set: &ListenerSetSpec, earlier: &[Listener]) ->
     })
 }
 
-fn exceeds_certificates(listener: &Listener, earlier: &[Listener]) -> bool {
+fn exceeds_certificate_limit(listener: &Listener, earlier: &[Listener]) -> bool {
     let served = earlier
         .iter()
         .filter(|other| other.port == listener.port && other.is_programmed());

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::resources::spec::gateway::{self, ClientValidation, GatewaySpec, LabelSelector};
 use crate::resources::{
-    Certificate, GATEWAY_API, Hostname, Keychain, Kind, Lenient, Name, Object, Objects, Problem, origin,
+    Certificate, GATEWAY_API_GROUP, Hostname, CertificateLoader, Kind, Lenient, Name, Object, Objects, Problem, origin,
     unsupported,
 };
 
@@ -19,7 +19,7 @@ const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 pub(crate) struct Listener {
     pub(crate) name: String,
     /// The index of the listener's `ListenerSet` in the Gateway; `None` for the Gateway's own listeners.
-    pub(crate) set: Option<usize>,
+    pub(crate) set_index: Option<usize>,
     pub(crate) port: u16,
     /// The protocol, or `None` if Weir does not support it.
     pub(crate) protocol: Option<Protocol>,
@@ -32,13 +32,13 @@ pub(crate) struct Listener {
     /// The reason why the listener is not accepted.
     pub(crate) rejection: Option<Problem>,
     /// The problem with a reference that cannot be resolved.
-    pub(crate) unresolved: Option<Problem>,
+    pub(crate) unresolved_ref: Option<Problem>,
     /// The protocol or hostname conflict with another listener on the same port.
     pub(crate) conflict: Option<Problem>,
     /// Whether the hostname overlaps that of another HTTPS listener on the port, so that clients may reuse a connection for
     /// both.
-    pub(crate) has_overlap: bool,
-    pub(crate) namespaces: Namespaces,
+    pub(crate) has_host_overlap: bool,
+    pub(crate) allowed_namespaces: Namespaces,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,7 +63,7 @@ pub(crate) fn listeners(
     specs: &[Lenient<gateway::Listener>],
     owner: (Kind, &Name),
     gateway: &Object<'_, GatewaySpec>,
-    keychain: Keychain<'_>,
+    keychain: CertificateLoader<'_>,
     notes: &mut Vec<String>,
 ) -> Vec<Listener> {
     let mut listeners = Vec::new();
@@ -85,7 +85,7 @@ fn listener(
     spec: &gateway::Listener,
     owner: (Kind, &str),
     parent: &Object<'_, GatewaySpec>,
-    keychain: Keychain<'_>,
+    keychain: CertificateLoader<'_>,
 ) -> Listener {
     let protocol = match spec.protocol.as_str() {
         "HTTP" => Some(Protocol::Http),
@@ -112,7 +112,7 @@ fn listener(
         hostname: hostname.unwrap_or_default(),
         route_kinds: kinds,
         rejection,
-        namespaces: Namespaces::read(&spec.allowed_routes.namespaces, "Same"),
+        allowed_namespaces: Namespaces::read(&spec.allowed_routes.namespaces, "Same"),
         ..Listener::default()
     };
     if protocol == Some(Protocol::Https) {
@@ -129,7 +129,7 @@ fn listener(
             }
         }
     }
-    listener.unresolved = unresolved;
+    listener.unresolved_ref = unresolved;
     listener
 }
 
@@ -144,8 +144,8 @@ fn kinds(named: &[gateway::GroupKind], protocol: Option<Protocol>) -> (Vec<Kind>
     let mut kinds = Vec::new();
     let mut problem = None;
     for one in named {
-        let group = one.group.as_deref().unwrap_or(GATEWAY_API);
-        let is_named = |kind: &Kind| group == GATEWAY_API && kind.resource().kind == one.kind;
+        let group = one.group.as_deref().unwrap_or(GATEWAY_API_GROUP);
+        let is_named = |kind: &Kind| group == GATEWAY_API_GROUP && kind.resource().kind == one.kind;
         match ROUTE_KINDS.into_iter().find(is_named) {
             Some(kind) => kinds.push(kind),
             None => {
@@ -163,7 +163,7 @@ fn kinds(named: &[gateway::GroupKind], protocol: Option<Protocol>) -> (Vec<Kind>
 fn certificates(
     tls: &gateway::ListenerTls,
     owner: (Kind, &str),
-    keychain: Keychain<'_>,
+    keychain: CertificateLoader<'_>,
     unresolved: &mut Option<Problem>,
 ) -> Vec<Certificate> {
     if tls.certificate_refs.is_empty() {
@@ -196,7 +196,7 @@ fn client_validation(spec: &GatewaySpec, port: u16) -> Option<&ClientValidation>
 fn client_ca(
     validation: &ClientValidation,
     namespace: &str,
-    keychain: Keychain<'_>,
+    keychain: CertificateLoader<'_>,
     unresolved: &mut Option<Problem>,
 ) -> Result<String, Problem> {
     let mode = validation.mode.as_deref().unwrap_or("AllowValidOnly");
@@ -241,7 +241,7 @@ pub(super) fn mark_overlaps(listeners: &mut [Listener]) {
     for index in 0..listeners.len() {
         let listener = &listeners[index];
         let mut others = listeners.iter().enumerate().filter(|(other, _)| *other != index);
-        listeners[index].has_overlap = is_secure(listener)
+        listeners[index].has_host_overlap = is_secure(listener)
             && others.any(|(_, other)| {
                 is_secure(other)
                     && other.port == listener.port

@@ -31,5 +31,5 @@ pub(crate) use gateway_status::{class_status, gateway_statuses};
 pub(crate) use gateways::{Gateway, INGRESS_GATEWAY};
 pub(crate) use listeners::Listener;
 pub(crate) use route_status::route_status;
-pub(crate) use services::{NGINX_SETTINGS, ServiceState};
+pub(crate) use services::{NGINX_SETTINGS_ANNOTATION, ServiceState};
 pub(crate) use tenancy::{HostOwners, Tenancy};

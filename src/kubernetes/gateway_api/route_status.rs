@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::attachment::Attachment;
 use super::gateways::Gateway;
 use crate::options::Options;
-use crate::report::{Condition, Status, StatusEntry, shared_status};
+use crate::report::{Condition, Status, StatusEntry, multi_controller_status};
 use crate::resources::unsupported;
 use crate::route_model::Route;
 
@@ -17,21 +17,21 @@ pub(crate) fn route_status(
     options: &Options,
 ) -> Option<Status<Value>> {
     let conditions = |attachment: &Attachment| {
-        let rejection = attachment.select_listeners.as_ref().err().or(route.rejection());
+        let rejection = attachment.listeners.as_ref().err().or(route.rejection());
         let mut conditions = vec![
             Condition::new("Accepted", rejection),
-            Condition::new("ResolvedRefs", route.unresolved.as_ref()),
+            Condition::new("ResolvedRefs", route.unresolved_ref.as_ref()),
         ];
         conditions.extend(partially_invalid(route).filter(|_| rejection.is_none()));
         conditions
     };
     let entries = attachments.iter().map(|attachment| StatusEntry {
-        controller: gateways[attachment.gateway].controller.clone(),
+        controller: gateways[attachment.gateway_index].controller.clone(),
         reference: json!(attachment.parent),
         conditions: conditions(attachment),
     });
     let current = route.status.to_value();
-    shared_status(
+    multi_controller_status(
         route.kind,
         (route.name, &route.metadata),
         current,
@@ -50,5 +50,5 @@ fn partially_invalid(route: &Route<'_>) -> Option<Condition> {
         .map(|(label, problem)| format!("Dropped Rule {label}: {}", problem.message))
         .collect();
     let message = messages.join("; ");
-    (!messages.is_empty()).then(|| Condition::true_with("PartiallyInvalid", unsupported(message)))
+    (!messages.is_empty()).then(|| Condition::new_true("PartiallyInvalid", unsupported(message)))
 }

@@ -65,7 +65,7 @@ fn route<'o, R: Default + Clone>(
         kind,
         route: object.name,
         origin: &origin,
-        backends,
+        resolver: backends,
     };
     let written = object
         .spec
@@ -107,7 +107,7 @@ fn route<'o, R: Default + Clone>(
         hostnames,
         host_ranks: BTreeMap::new(),
         rules,
-        unresolved: unresolved.into_iter().next(),
+        unresolved_ref: unresolved.into_iter().next(),
         services,
         warnings: Vec::new(),
     };

@@ -10,7 +10,7 @@ use super::gateways::{Gateway, INGRESS_GATEWAY};
 use crate::options::Options;
 use crate::report::UnenforcedSet;
 use crate::resources::spec::core::{LoadBalancerIngress, Service};
-use crate::resources::{Kind, Name, ObjectKey, Objects, fit_label, matches_wildcard, with_hash};
+use crate::resources::{Kind, Name, ObjectKey, Objects, shorten_to_label, matches_wildcard, with_hash};
 
 /// The pod ports available to Gateways: above Weir's own ports, and below Linux's ephemeral range.
 const POD_PORTS: RangeInclusive<u16> = 10_000..=32_767;
@@ -19,7 +19,7 @@ const POD_PORTS: RangeInclusive<u16> = 10_000..=32_767;
 const GATEWAY_ANNOTATION: &str = "weir-gateway.github.io/gateway";
 
 /// The annotation on the Service of the Ingresses that stores the last settings from the ConfigMap of ingress-nginx.
-pub(crate) const NGINX_SETTINGS: &str = "weir-gateway.github.io/nginx-settings";
+pub(crate) const NGINX_SETTINGS_ANNOTATION: &str = "weir-gateway.github.io/nginx-settings";
 
 /// The state of a Gateway's Service.
 #[derive(Debug, Default)]
@@ -118,7 +118,7 @@ fn gateway_ports(gateway: &Gateway<'_>) -> BTreeSet<u16> {
 }
 
 /// Reports the Gateways whose Service sends clients to a port that this pod cannot use, until the leader moves the port.
-pub(crate) fn report_blocked(
+pub(crate) fn report_blocked_ports(
     gateways: &[Gateway<'_>],
     states: &[ServiceState],
     options: &Options,
@@ -148,16 +148,16 @@ pub(crate) fn service(
     let name = gateway.object.name;
     let infrastructure = &gateway.object.spec.infrastructure;
     let mut labels = infrastructure.labels.clone();
-    labels.retain(|key, _| may_set(key, options));
-    let gateway_name = fit_label(name.name.trim_end_matches('_'));
+    labels.retain(|key, _| is_allowed_metadata_key(key, options));
+    let gateway_name = shorten_to_label(name.name.trim_end_matches('_'));
     labels.insert("gateway.networking.k8s.io/gateway-name".to_owned(), gateway_name);
     labels.extend(options.service_labels());
     let mut annotations = options.service_annotations.clone();
     if !options.is_trial {
         let requested = infrastructure.annotations.clone().into_iter();
-        annotations.extend(requested.filter(|(key, _)| may_set(key, options)));
+        annotations.extend(requested.filter(|(key, _)| is_allowed_metadata_key(key, options)));
     }
-    annotations.extend(nginx_settings.map(|text| (NGINX_SETTINGS.to_owned(), text.to_owned())));
+    annotations.extend(nginx_settings.map(|text| (NGINX_SETTINGS_ANNOTATION.to_owned(), text.to_owned())));
     annotations.insert(GATEWAY_ANNOTATION.to_owned(), name.to_string());
     let mut spec = options.service_spec.clone();
     spec.entry("type").or_insert_with(|| "LoadBalancer".into());
@@ -182,7 +182,7 @@ pub(crate) fn service(
 }
 
 /// Whether a Gateway may set the annotation or label `key` on its Service.
-fn may_set(key: &str, options: &Options) -> bool {
+fn is_allowed_metadata_key(key: &str, options: &Options) -> bool {
     if options.gateway_keys.is_empty() {
         return !options.service_annotations.contains_key(key);
     }
@@ -191,13 +191,13 @@ fn may_set(key: &str, options: &Options) -> bool {
 }
 
 /// A message about the annotations and labels of `gateway` that its Service does not get.
-pub(crate) fn ignored_keys(gateway: &Gateway<'_>, options: &Options) -> Option<(ObjectKey, String)> {
+pub(crate) fn ignored_metadata_warning(gateway: &Gateway<'_>, options: &Options) -> Option<(ObjectKey, String)> {
     let infrastructure = &gateway.object.spec.infrastructure;
     let annotations = infrastructure.annotations.iter();
     let annotations = annotations.filter(|(key, value)| options.service_annotations.get(*key) != Some(value));
     let keys = annotations.chain(&infrastructure.labels).map(|(key, _)| key);
     let ignored: Vec<_> = keys
-        .filter(|key| !may_set(key, options))
+        .filter(|key| !is_allowed_metadata_key(key, options))
         .map(|key| format!("`{key}`"))
         .collect();
     let message = format!(

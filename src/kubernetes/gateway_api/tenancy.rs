@@ -11,7 +11,7 @@ use crate::route_model::Route;
 /// The operator's rules for hosts that objects of several namespaces use.
 pub(crate) struct Tenancy {
     shared_hosts: Vec<Hostname>,
-    pub(crate) is_exclusive: bool,
+    pub(crate) has_exclusive_hosts: bool,
 }
 
 impl Tenancy {
@@ -19,7 +19,7 @@ impl Tenancy {
         let read = |text: &String| Hostname::parse(text).or((text == "*").then_some(Hostname::Any));
         Self {
             shared_hosts: options.shared_hosts.iter().filter_map(read).collect(),
-            is_exclusive: options.has_exclusive_hosts,
+            has_exclusive_hosts: options.has_exclusive_hosts,
         }
     }
 
@@ -49,7 +49,7 @@ pub(crate) struct HostOwners<'n>(BTreeMap<Hostname, &'n str>);
 impl<'n> HostOwners<'n> {
     /// Returns the owner of `host`, or else of the nearest wildcard that covers it, if that is a tenant other than `tenant`.
     pub(crate) fn other_owner(&self, host: &Hostname, tenant: &str) -> Option<&'n str> {
-        let wildcards = host.wildcards();
+        let wildcards = host.covering_wildcards();
         let owner = std::iter::once(host)
             .chain(&wildcards)
             .find_map(|one| self.0.get(one));
@@ -80,11 +80,11 @@ pub(crate) fn reserve_hosts(
         for written in std::mem::take(&mut route.hostnames) {
             let mut hosts = Vec::new();
             for attachment in attachments {
-                let listeners = attachment.select_listeners.iter().flatten();
-                let listeners = listeners.map(|index| &gateways[attachment.gateway].listeners[*index]);
+                let listeners = attachment.listeners.iter().flatten();
+                let listeners = listeners.map(|index| &gateways[attachment.gateway_index].listeners[*index]);
                 let served = listeners.filter_map(|listener| written.intersection(&listener.hostname));
                 hosts.extend(
-                    served.map(|host| (attachment.gateway, host.clone(), tenancy.tenant(host, namespace))),
+                    served.map(|host| (attachment.gateway_index, host.clone(), tenancy.tenant(host, namespace))),
                 );
             }
             let conflict = hosts.iter().find_map(|(gateway, host, tenant)| {

@@ -9,8 +9,8 @@ use super::gateways::{Gateway, INGRESS_GATEWAY};
 use super::services::ingress_service;
 use crate::backend::{TlsPolicies, TlsPolicy, is_service};
 use crate::options::Options;
-use crate::report::{ANCESTORS_MAX, Condition, Status, StatusEntry, shared_status};
-use crate::resources::{GATEWAY_API, Kind, Name};
+use crate::report::{ANCESTORS_MAX, Condition, Status, StatusEntry, multi_controller_status};
+use crate::resources::{GATEWAY_API_GROUP, Kind, Name};
 use crate::route_model::Route;
 
 /// Returns the status of `policy`, with an entry for each of `gateways`, or `None` if it has and had no such entry.
@@ -24,12 +24,12 @@ fn policy_status<'g>(
         // The Gateway of the Ingresses is not a Kubernetes object, so their Service represents it.
         let (group, kind, name, controller) = match name.name == INGRESS_GATEWAY {
             true => ("", "Service", &ingress_service(options), &options.controller),
-            false => (GATEWAY_API, "Gateway", name, &gateway.controller),
+            false => (GATEWAY_API_GROUP, "Gateway", name, &gateway.controller),
         };
         let ancestor = json!({"group": group, "kind": kind, "namespace": name.namespace, "name": name.name});
         let conditions = vec![
             Condition::new("Accepted", policy.rejection()),
-            Condition::new("ResolvedRefs", policy.unresolved.as_ref()),
+            Condition::new("ResolvedRefs", policy.unresolved_ref.as_ref()),
         ];
         StatusEntry {
             controller: controller.clone(),
@@ -39,7 +39,7 @@ fn policy_status<'g>(
     });
     let object = (policy.object.name, &policy.object.metadata);
     let current = policy.object.status.to_value();
-    shared_status(Kind::BackendTlsPolicy, object, current, entries, options)
+    multi_controller_status(Kind::BackendTlsPolicy, object, current, entries, options)
 }
 
 impl TlsPolicies<'_> {
@@ -53,8 +53,8 @@ impl TlsPolicies<'_> {
     ) -> Vec<Status<Value>> {
         let mut ancestors = BTreeMap::<&Name, BTreeSet<usize>>::new();
         for (route, attachments) in routes.iter().zip(attachments) {
-            let indexes = attachments.iter().filter(|one| one.select_listeners.is_ok());
-            let indexes: Vec<usize> = indexes.map(|attachment| attachment.gateway).collect();
+            let indexes = attachments.iter().filter(|one| one.listeners.is_ok());
+            let indexes: Vec<usize> = indexes.map(|attachment| attachment.gateway_index).collect();
             for service in &route.services {
                 ancestors.entry(service).or_default().extend(&indexes);
             }

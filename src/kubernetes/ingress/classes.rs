@@ -7,24 +7,24 @@ use crate::resources::spec::ingress::IngressClassSpec;
 use crate::resources::{Kind, Objects};
 
 /// The default class and the controller name of each replaceable controller. The class name applies even without an IngressClass.
-pub(crate) const REPLACEABLE: [(&str, &str); 2] = [
+pub(crate) const REPLACEABLE_CONTROLLERS: [(&str, &str); 2] = [
     ("kong", "ingress-controllers.konghq.com/kong"),
     ("nginx", "k8s.io/ingress-nginx"),
 ];
 
 /// The annotation that marks the default IngressClass.
-pub(crate) const IS_DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
+pub(crate) const DEFAULT_CLASS_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
 
 /// The adopted IngressClasses, each with the controller whose behavior applies.
 pub(super) struct Classes {
     by_name: BTreeMap<String, &'static str>,
     /// The controller for Ingresses without a class.
-    default: Option<&'static str>,
+    default_controller: Option<&'static str>,
 }
 
 impl Classes {
     pub(super) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
-        let others = REPLACEABLE
+        let others = REPLACEABLE_CONTROLLERS
             .into_iter()
             .filter(|(name, _)| options.take_over.contains(*name));
         let others: Vec<_> = others.collect();
@@ -44,18 +44,18 @@ impl Classes {
             match adopted {
                 Some((name, _)) => {
                     by_name.insert(class.name.name.clone(), name);
-                    let is_default = class.metadata.annotations.get(IS_DEFAULT);
+                    let is_default = class.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION);
                     default = default.or(is_default.filter(|value| *value == "true").map(|_| *name));
                 }
                 // A class with this name belongs to an unrelated controller.
                 None => drop(by_name.remove(&class.name.name)),
             }
         }
-        Self { by_name, default }
+        Self { by_name, default_controller: default }
     }
 
     /// Returns the controller whose behavior applies to `class`, or `None` if Weir does not adopt it.
     pub(super) fn controller(&self, class: Option<&str>) -> Option<&'static str> {
-        class.map_or(self.default, |class| self.by_name.get(class).copied())
+        class.map_or(self.default_controller, |class| self.by_name.get(class).copied())
     }
 }

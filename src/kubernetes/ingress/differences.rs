@@ -27,7 +27,7 @@ const fn row(scope: AppliesTo, text: &'static str) -> Difference {
 }
 
 #[rustfmt::skip]
-const TABLE: &[Difference] = &[
+const DIFFERENCES: &[Difference] = &[
     row(All, "Weir's own error responses have other bodies, and 403 for a denied address or 404 for an unknown host takes precedence over 413"),
     row(All, "responses get `Via`, and Weir does not set `X-Original-Forwarded-For` or `X-Original-Forwarded-Host`"),
     row(All, "a client's `X-Request-ID` is kept only if it comes from a trusted proxy"),
@@ -38,7 +38,7 @@ const TABLE: &[Difference] = &[
 
     row(Paths("A host without `tls`", lacks_certificate),
         "HTTPS gets no self-signed fallback certificate, and port 443 is closed if no host has a certificate; set `kubernetes.default_certificate`"),
-    row(Paths("A redirect to HTTPS", |ingress, of, _| redirects(ingress, of) && !has_flag(ingress, "preserve-trailing-slash")),
+    row(Paths("A redirect to HTTPS", |ingress, of, _| redirects_to_https(ingress, of) && !has_flag(ingress, "preserve-trailing-slash")),
         "redirects to HTTPS keep a trailing slash"),
     row(Paths("HSTS", |ingress, of, options| ingress.options.hsts.is_some() && !of.host.has_tls && options.default_certificate.is_some()),
         "hosts without `tls` get no HSTS header"),
@@ -54,15 +54,15 @@ const TABLE: &[Difference] = &[
         "limits hold for the whole cluster instead of each controller pod, and return 429 instead of 503"),
     row(Paths("`affinity`", |ingress, _, _| ingress.options.cookie.is_some()),
         "existing sessions can change pods once, at the move"),
-    row(Paths("`rewrite-target` with groups", |ingress, of, _| of.path.and_then(|path| ingress.options.target_for(path)).is_some_and(|target| target.contains('$'))),
+    row(Paths("`rewrite-target` with groups", |ingress, of, _| of.path.and_then(|path| ingress.options.rewrite_target_for(path)).is_some_and(|target| target.contains('$'))),
         "rewritten paths keep the client's percent-encoding and repeated slashes; nginx normalizes them"),
-    row(Paths("A regex with `\\b` or `\\B`", |_, of, _| of.host.has_patterns && of.path.is_some_and(|one| one.path.contains(r"\b") || one.path.contains(r"\B"))),
+    row(Paths("A regex with `\\b` or `\\B`", |_, of, _| of.host.has_regex_paths && of.path.is_some_and(|one| one.path.contains(r"\b") || one.path.contains(r"\B"))),
         "a percent-encoded character before a word boundary counts as a word character, so `.*\\badmin` does not match `%20admin`; a protected path ignores such boundaries instead, and also matches `sysadmin`"),
-    row(Paths("A regex with `.`", |_, of, _| of.host.has_patterns && of.path.is_some_and(|one| one.path.contains('.'))),
+    row(Paths("A regex with `.`", |_, of, _| of.host.has_regex_paths && of.path.is_some_and(|one| one.path.contains('.'))),
         "`.` also matches an encoded line feed (`%0A`)"),
     row(Paths("A path with `%`", |_, of, _| of.path.is_some_and(|one| one.path.contains('%'))),
         "`/a%20b` matches the request `/a%20b`; nginx matches only `/a%2520b`, which a protected path also covers"),
-    row(Paths("A literal path with more than three reserved characters", |_, of, _| !of.host.has_patterns && of.path.is_some_and(|one| has_too_many_encodings(&one.path))),
+    row(Paths("A literal path with more than three reserved characters", |_, of, _| !of.host.has_regex_paths && of.path.is_some_and(|one| has_too_many_encodings(&one.path))),
         "percent-encoded reserved characters, such as `%40` for `@`, do not match the path; if it is protected, they get 400"),
 ];
 
@@ -70,8 +70,8 @@ fn lacks_certificate(ingress: &Ingress<'_>, path: &PathEntry<'_>, options: &Opti
     !path.host.has_tls && options.default_certificate.is_none() && !ingress.is_passthrough(path)
 }
 
-fn redirects(ingress: &Ingress<'_>, path: &PathEntry<'_>) -> bool {
-    ingress.options.https_status.is_some() && (ingress.options.is_https_forced || path.host.has_tls)
+fn redirects_to_https(ingress: &Ingress<'_>, path: &PathEntry<'_>) -> bool {
+    ingress.options.https_redirect_status.is_some() && (ingress.options.is_https_forced || path.host.has_tls)
 }
 
 fn has_flag(ingress: &Ingress<'_>, flag: &str) -> bool {
@@ -82,8 +82,8 @@ fn has_flag(ingress: &Ingress<'_>, flag: &str) -> bool {
 }
 
 /// Returns the differences that apply to all Ingresses of ingress-nginx.
-pub(crate) fn common() -> impl Iterator<Item = &'static str> {
-    TABLE
+pub(crate) fn common_differences() -> impl Iterator<Item = &'static str> {
+    DIFFERENCES
         .iter()
         .filter(|row| matches!(row.scope, All))
         .map(|row| row.text)
@@ -99,7 +99,7 @@ pub(crate) fn for_ingress(
         All => false,
         Paths(_, test) => paths.iter().any(|path| test(ingress, path, options)),
     };
-    TABLE.iter().filter(applies).map(|row| row.text).collect()
+    DIFFERENCES.iter().filter(applies).map(|row| row.text).collect()
 }
 
 #[cfg(test)]
@@ -112,8 +112,8 @@ mod tests {
             All => format!("| All | {} |\n", row.text),
             Paths(description, _) => format!("| {description} | {} |\n", row.text),
         };
-        let rows: String = TABLE.iter().map(line).collect();
+        let rows: String = DIFFERENCES.iter().map(line).collect();
         let table = format!("| Affects | Difference |\n|---|---|\n{rows}");
-        crate::tests::assert_generated("src/kubernetes/ingress/differences.rs", &table);
+        crate::tests::assert_docs_table("src/kubernetes/ingress/differences.rs", &table);
     }
 }

@@ -32,17 +32,17 @@ pub(crate) struct Hosts<'i> {
 #[derive(Default)]
 pub(crate) struct HostSettings<'i> {
     /// The age rank of the host's oldest Ingress, and of its oldest one with TLS. Lower is older.
-    age: Option<usize>,
-    tls_age: Option<usize>,
+    age_rank: Option<usize>,
+    tls_age_rank: Option<usize>,
     tenant: &'i str,
     /// The oldest Ingress of another namespace that used the host first.
     pub(crate) older_ingress: Option<&'i Name>,
     /// Whether a namespace that used the host earlier has `tls` for it.
     pub(crate) older_has_tls: bool,
     /// The Ingress of an earlier namespace that gets the host's TLS connections by passthrough.
-    pub(crate) passthrough_by: Option<&'i Name>,
+    pub(crate) passthrough_owner: Option<&'i Name>,
     /// Whether all paths of the host are regular expressions.
-    pub(crate) has_patterns: bool,
+    pub(crate) has_regex_paths: bool,
     pub(crate) has_tls: bool,
     /// Whether some paths of the host may redirect to HTTPS.
     pub(crate) may_redirect: bool,
@@ -54,13 +54,13 @@ pub(crate) struct HostSettings<'i> {
     pub(crate) passthrough: Passthrough<'i>,
     /// The host's paths as written, with their lengths, which order regular expressions.
     paths: BTreeSet<(usize, &'i str)>,
-    /// The oldest Ingress with each path, by [`owner_key`].
-    owners: BTreeMap<(&'i str, bool), (&'i Ingress<'i>, &'i IngressPath)>,
-    default_owner: Option<&'i Name>,
+    /// The oldest Ingress with each path, by [`path_owner_key`].
+    path_owners: BTreeMap<(&'i str, bool), (&'i Ingress<'i>, &'i IngressPath)>,
+    default_backend_owner: Option<&'i Name>,
     /// The oldest Ingress, whose annotations apply to requests that match no path.
-    oldest: Option<&'i Name>,
+    oldest_ingress: Option<&'i Name>,
     /// Whether a path, a default backend or another group handles all otherwise unmatched requests.
-    is_covered: bool,
+    has_catch_all: bool,
     /// The oldest canary Ingress and its path entry, by path and path type.
     canaries: BTreeMap<(&'i str, &'i str), (&'i Ingress<'i>, &'i IngressPath)>,
 }
@@ -78,13 +78,13 @@ impl<'i> Hosts<'i> {
                 host.add(ingress, &rule.host, &rule.http.paths);
             }
             if ingress.object.spec.default_backend.is_some() {
-                for (_, name) in ingress.default_hosts() {
+                for (_, name) in ingress.default_backend_hosts() {
                     hosts.entry(ingress, name).add(ingress, name, &[]);
                 }
             }
         }
         hosts.inherit_wildcard_tls();
-        hosts.share_protection(ingresses);
+        hosts.share_access_controls(ingresses);
         hosts.drop_taken_aliases();
         for (name, groups) in hosts.by_name.iter_mut().filter(|(_, groups)| groups.len() > 1) {
             inherit_from_older(name, groups);
@@ -98,7 +98,7 @@ impl<'i> Hosts<'i> {
     pub(crate) fn cancels_redirect(&self, ingress: &Ingress<'_>, name: &str) -> bool {
         let tenant = self.tenancy.tenant_by_name(name, &ingress.object.name.namespace);
         let mut hosts = self.by_name.get(name).into_iter().flat_map(BTreeMap::values);
-        hosts.any(|host| host.tenant == tenant || host.age.is_some_and(|age| age < ingress.order))
+        hosts.any(|host| host.tenant == tenant || host.age_rank.is_some_and(|age| age < ingress.age_rank))
     }
 
     /// Returns the settings of the host `name` for the group of `ingress`.
@@ -134,7 +134,7 @@ impl<'i> Hosts<'i> {
             };
             for (group, host) in groups {
                 let applies = |(other, wildcard): (&MergeGroup<'_>, &HostSettings<'_>)| {
-                    let is_trusted = host.tenant.is_empty() || wildcard.tls_age < host.age;
+                    let is_trusted = host.tenant.is_empty() || wildcard.tls_age_rank < host.age_rank;
                     wildcard.has_tls && (other == group || (group.is_nginx && other.is_nginx && is_trusted))
                 };
                 covered.extend(wildcards.iter().any(applies).then_some((*name, *group)));
@@ -149,7 +149,7 @@ impl<'i> Hosts<'i> {
     }
 
     /// Keeps access controls effective on hosts where one tenant has Ingresses of several groups.
-    fn share_protection(&mut self, ingresses: &'i [Ingress<'i>]) {
+    fn share_access_controls(&mut self, ingresses: &'i [Ingress<'i>]) {
         for ingress in ingresses {
             let namespace = &*ingress.object.name.namespace;
             for rule in &ingress.object.spec.rules {
@@ -175,12 +175,12 @@ impl<'i> Hosts<'i> {
                 if let (true, Some(nginx), Some(other)) =
                     (local.is_nginx, groups.get(&keys[0]), groups.get(&keys[1]))
                 {
-                    let has_patterns = nginx.has_patterns || other.has_patterns;
+                    let has_patterns = nginx.has_regex_paths || other.has_regex_paths;
                     let closed = nginx.closed_reason.clone();
                     let closed = closed.or_else(|| other.closed_reason.clone());
                     for key in keys {
                         groups.entry(key).and_modify(|host| {
-                            host.has_patterns = has_patterns;
+                            host.has_regex_paths = has_patterns;
                             host.closed_reason.clone_from(&closed);
                         });
                     }
@@ -194,13 +194,13 @@ impl<'i> Hosts<'i> {
     fn drop_taken_aliases(&mut self) {
         let mut users = BTreeMap::<Hostname, Vec<_>>::new();
         for (name, groups) in &self.by_name {
-            let claims = groups.values().map(|host| (host.tenant, host.age));
+            let claims = groups.values().map(|host| (host.tenant, host.age_rank));
             let hostname = Hostname::parse(name).unwrap_or(Hostname::Any);
             users.entry(hostname).or_default().extend(claims);
         }
         for host in self.by_name.values_mut().flat_map(BTreeMap::values_mut) {
             let takes = |(tenant, age): &(&str, Option<usize>)| {
-                tenant.is_empty() || *tenant == host.tenant || (age.is_some() && *age < host.age)
+                tenant.is_empty() || *tenant == host.tenant || (age.is_some() && *age < host.age_rank)
             };
             host.aliases
                 .retain(|alias| !users.get(alias).is_some_and(|users| users.iter().any(takes)));
@@ -211,27 +211,27 @@ impl<'i> Hosts<'i> {
 /// Copies the settings of each namespace to the namespaces that started to use the host `name` later.
 fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
     let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
-    for (group, host) in groups.iter_mut().filter(|(_, host)| host.age.is_some()) {
+    for (group, host) in groups.iter_mut().filter(|(_, host)| host.age_rank.is_some()) {
         let hosts = by_tenant.entry(host.tenant).or_default();
         hosts.push((group.is_nginx, host));
     }
     let mut tenants: Vec<_> = by_tenant.into_values().collect();
-    tenants.sort_by_key(|hosts| hosts.iter().map(|(_, host)| host.age).min());
+    tenants.sort_by_key(|hosts| hosts.iter().map(|(_, host)| host.age_rank).min());
     let mut older = HostSettings::<'i>::default();
     for mut hosts in tenants {
         for (is_nginx, host) in &mut hosts {
-            (host.older_ingress, host.older_has_tls, host.passthrough_by) =
-                (older.older_ingress, older.older_has_tls, older.passthrough_by);
-            host.passthrough.prior_owner = older.older_ingress;
+            (host.older_ingress, host.older_has_tls, host.passthrough_owner) =
+                (older.older_ingress, older.older_has_tls, older.passthrough_owner);
+            host.passthrough.older_host_owner = older.older_ingress;
             if *is_nginx {
                 host.inherit(&older);
             }
         }
         for (is_nginx, host) in hosts {
-            older.older_ingress = older.older_ingress.or(host.oldest);
+            older.older_ingress = older.older_ingress.or(host.oldest_ingress);
             older.older_has_tls |= host.has_tls;
             let relay = host.passthrough.owner(name).ok().flatten();
-            older.passthrough_by = older.passthrough_by.or(relay);
+            older.passthrough_owner = older.passthrough_owner.or(relay);
             if is_nginx {
                 older.inherit(host);
             }
@@ -243,16 +243,16 @@ fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
 fn assign_unmatched_requests(groups: &mut Groups<'_>) {
     let has_other_class = groups
         .iter()
-        .any(|(group, host)| host.age.is_some() && host.older_ingress.is_none() && !group.is_nginx);
+        .any(|(group, host)| host.age_rank.is_some() && host.older_ingress.is_none() && !group.is_nginx);
     for host in groups.values_mut() {
-        host.is_covered |= has_other_class || host.older_ingress.is_some();
+        host.has_catch_all |= has_other_class || host.older_ingress.is_some();
     }
 }
 
 impl<'i> HostSettings<'i> {
     fn add(&mut self, ingress: &'i Ingress<'i>, name: &str, paths: &'i [IngressPath]) {
         let options = &ingress.options;
-        if let Some(annotation) = &options.host_closed_by {
+        if let Some(annotation) = &options.host_closing_annotation {
             let owner = ingress.object.name;
             let reason =
                 || format!("`{annotation}` of Ingress `{owner}` may restrict access to the whole host");
@@ -265,27 +265,27 @@ impl<'i> HostSettings<'i> {
             }
             return;
         }
-        self.age.get_or_insert(ingress.order);
+        self.age_rank.get_or_insert(ingress.age_rank);
         for path in paths {
-            self.owners.entry(owner_key(path)).or_insert((ingress, path));
+            self.path_owners.entry(path_owner_key(path)).or_insert((ingress, path));
         }
         if ingress.object.spec.default_backend.is_some() {
-            self.default_owner.get_or_insert(ingress.object.name);
+            self.default_backend_owner.get_or_insert(ingress.object.name);
         }
-        self.oldest = self.oldest.or(Some(ingress.object.name));
+        self.oldest_ingress = self.oldest_ingress.or(Some(ingress.object.name));
         self.app_root = self.app_root.or(options.app_root.as_ref());
         self.paths
             .extend(paths.iter().map(|one| (one.path.len(), &*one.path)));
-        self.is_covered |= ingress.object.spec.default_backend.is_some()
+        self.has_catch_all |= ingress.object.spec.default_backend.is_some()
             || paths.iter().any(|one| is_root(one) && one.path_type != "Exact");
         self.passthrough.add(ingress, paths);
-        self.has_patterns |=
-            options.uses_regex || paths.iter().any(|path| options.target_for(path).is_some());
+        self.has_regex_paths |=
+            options.uses_regex || paths.iter().any(|path| options.rewrite_target_for(path).is_some());
         self.has_tls |= ingress.has_tls_for(name);
-        self.tls_age = self.tls_age.or(self.has_tls.then_some(ingress.order));
+        self.tls_age_rank = self.tls_age_rank.or(self.has_tls.then_some(ingress.age_rank));
         self.may_redirect |= self.has_tls || options.is_https_forced;
         if self.aliases.is_empty() {
-            self.aliases.clone_from(&options.aliases);
+            self.aliases.clone_from(&options.host_aliases);
         }
     }
 
@@ -297,14 +297,14 @@ impl<'i> HostSettings<'i> {
         path: Option<&'i IngressPath>,
     ) -> Option<&'i Name> {
         let owner = match path {
-            Some(path) => self.owners.get(&owner_key(path)).and_then(|(owner, owner_path)| {
+            Some(path) => self.path_owners.get(&path_owner_key(path)).and_then(|(owner, owner_path)| {
                 // In other classes, the route table resolves equal paths, which may differ in their conditions.
                 let would_expose = owner_path.path_type != path.path_type && owner.may_restrict_access();
                 (ingress.options.is_nginx || would_expose).then_some(owner.object.name)
             }),
             None => {
-                let root = self.owners.get(&("/", false)).map(|(owner, _)| owner.object.name);
-                root.or(self.default_owner).filter(|_| ingress.options.is_nginx)
+                let root = self.path_owners.get(&("/", false)).map(|(owner, _)| owner.object.name);
+                root.or(self.default_backend_owner).filter(|_| ingress.options.is_nginx)
             }
         };
         owner.filter(|owner| *owner != ingress.object.name)
@@ -312,7 +312,7 @@ impl<'i> HostSettings<'i> {
 
     /// Merges the host-wide settings of `other` into these.
     fn inherit(&mut self, other: &Self) {
-        self.has_patterns |= other.has_patterns;
+        self.has_regex_paths |= other.has_regex_paths;
         self.has_tls |= other.has_tls;
         self.may_redirect |= other.may_redirect;
         self.closed_reason = self.closed_reason.take().or_else(|| other.closed_reason.clone());
@@ -326,8 +326,8 @@ impl<'i> HostSettings<'i> {
     /// ranks higher. Returns whether any other path ranks between the two.
     pub(crate) fn needs_slash_variant(&self, ingress: &Ingress<'_>, one: &IngressPath) -> bool {
         let (options, path) = (&ingress.options, &*one.path);
-        let is_plain = one.path_type == "Prefix" && !options.uses_regex && options.target_for(one).is_none();
-        if !(options.is_nginx && self.has_patterns && is_plain) || path.ends_with('/') {
+        let is_plain = one.path_type == "Prefix" && !options.uses_regex && options.rewrite_target_for(one).is_none();
+        if !(options.is_nginx && self.has_regex_paths && is_plain) || path.ends_with('/') {
             return false;
         }
         let longer = format!("{path}/");
@@ -337,7 +337,7 @@ impl<'i> HostSettings<'i> {
 
     /// Returns the host's paths, each with the Ingress that owns it.
     pub(crate) fn owned_paths(&self) -> impl Iterator<Item = (&'i Ingress<'i>, &'i IngressPath)> {
-        self.owners.values().copied()
+        self.path_owners.values().copied()
     }
 
     pub(crate) fn has_path(&self, path: &str) -> bool {
@@ -347,7 +347,7 @@ impl<'i> HostSettings<'i> {
     /// Whether `ingress` must answer the requests that match no path. nginx never passes them on to a wildcard or catch-all host.
     pub(crate) fn is_fallback(&self, ingress: &Ingress<'_>, name: &str) -> bool {
         let is_needed = !name.is_empty() || self.app_root.is_some() || ingress.options.redirect.is_some();
-        ingress.options.is_nginx && is_needed && !self.is_covered && self.oldest == Some(ingress.object.name)
+        ingress.options.is_nginx && is_needed && !self.has_catch_all && self.oldest_ingress == Some(ingress.object.name)
     }
 
     /// Returns the canary Ingress for `path`, with its entry for that path.
@@ -358,7 +358,7 @@ impl<'i> HostSettings<'i> {
 
 /// Returns the text of `path` and whether it is exact. The types Prefix and ImplementationSpecific compete for the same
 /// requests.
-fn owner_key(path: &IngressPath) -> (&str, bool) {
+fn path_owner_key(path: &IngressPath) -> (&str, bool) {
     let text = if is_root(path) { "/" } else { &path.path };
     (text, path.path_type == "Exact")
 }

@@ -21,10 +21,10 @@ use crate::options::{CLASS_ANNOTATION, Options};
 use crate::report::{Diagnostics, Status, Warnings};
 use crate::resources::spec::ingress::IngressSpec;
 use crate::resources::spec::route::ParentRef;
-use crate::resources::{GATEWAY_API, Hostname, Kind, Name, ObjectKey, Objects, origin};
+use crate::resources::{GATEWAY_API_GROUP, Hostname, Kind, Name, ObjectKey, Objects, origin};
 use crate::route_model::{Route, validate_rules};
 
-const SLASH_WARNING: &str = "with `routing.escaped_slashes: pass`, a request with `%2F` can match another path of the host and \
+const ESCAPED_SLASH_WARNING: &str = "with `routing.escaped_slashes: pass`, a request with `%2F` can match another path of the host and \
                                bypass the access control of this Ingress; use `check` or `refuse`";
 
 /// All Ingresses of Weir's classes, oldest first.
@@ -55,7 +55,7 @@ impl<'o> Ingresses<'o> {
             let origin = origin(Kind::Ingress, object.name);
             let mut settings = IngressOptions {
                 // Kong redirects only if an annotation requests it.
-                https_status: Some(308).filter(|_| controller != "kong"),
+                https_redirect_status: Some(308).filter(|_| controller != "kong"),
                 is_kong: controller == "kong",
                 is_nginx: controller == "nginx",
                 ..IngressOptions::default()
@@ -68,7 +68,7 @@ impl<'o> Ingresses<'o> {
             nginx::read(annotations, defaults, source, objects, &mut settings);
             kong::read(annotations, &mut settings);
             if options.passes_escaped_slashes && settings.is_protected() {
-                settings.unenforced.push(SLASH_WARNING.to_owned());
+                settings.unenforced.push(ESCAPED_SLASH_WARNING.to_owned());
             }
             let key = (Kind::Ingress, object.name.clone());
             settings.has_restricting_plugins = restrictions.is_restricted(&key, annotations);
@@ -81,7 +81,7 @@ impl<'o> Ingresses<'o> {
                 object,
                 origin,
                 options: settings,
-                order: 0,
+                age_rank: 0,
             });
         }
         all.sort_by_cached_key(|one| {
@@ -91,7 +91,7 @@ impl<'o> Ingresses<'o> {
             (created, reversed, one.object.name)
         });
         for (age, ingress) in all.iter_mut().enumerate() {
-            ingress.order = age;
+            ingress.age_rank = age;
         }
         Self {
             all,
@@ -135,7 +135,7 @@ impl<'o> Ingresses<'o> {
         diagnostics: &mut Diagnostics,
     ) -> (Vec<Route<'o>>, Warnings) {
         let parent = ParentRef {
-            group: GATEWAY_API.to_owned(),
+            group: GATEWAY_API_GROUP.to_owned(),
             kind: "Gateway".to_owned(),
             namespace: Some(gateway.namespace.clone()),
             name: gateway.name.clone(),
@@ -152,9 +152,9 @@ impl<'o> Ingresses<'o> {
             let mut add = |role, rank, claim, route| {
                 drafts.push(RouteDraft {
                     ingress,
-                    role,
+                    source: role,
                     rank,
-                    claim,
+                    path_claim: claim,
                     route,
                 });
             };
@@ -193,7 +193,7 @@ impl<'o> Ingresses<'o> {
         // The sort is stable: of equal paths the older Ingress is first.
         drafts.sort_by(|one, other| other.rank.cmp(&one.rank));
         conflicts::precedence::assign_tiers(&mut drafts, &self.tenancy);
-        let advice = conflicts::shared_hosts::confine(
+        let advice = conflicts::shared_hosts::restrict_newer_paths(
             &mut drafts,
             (&self.tenancy, &self.restrictions),
             (limits, backends.keychain.objects),
@@ -206,7 +206,7 @@ impl<'o> Ingresses<'o> {
     }
 
     /// Returns the names of the Ingresses that may restrict access.
-    pub(crate) fn restricted(&self) -> BTreeSet<&'o Name> {
+    pub(crate) fn restricted_names(&self) -> BTreeSet<&'o Name> {
         let restricted = self.all.iter().filter(|ingress| ingress.may_restrict_access());
         restricted.map(|ingress| ingress.object.name).collect()
     }

@@ -31,7 +31,7 @@ mod routes;
 mod settings;
 mod tls;
 
-pub(crate) use classes::{IS_DEFAULT, REPLACEABLE};
+pub(crate) use classes::{DEFAULT_CLASS_ANNOTATION, REPLACEABLE_CONTROLLERS};
 pub(crate) use ingresses::Ingresses;
 pub(crate) use nginx::{PREFIX as NGINX_PREFIX, nginx_settings};
 pub(crate) use review::{IngressReview, review};

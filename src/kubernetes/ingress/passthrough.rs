@@ -9,11 +9,11 @@ use crate::resources::spec::ingress::IngressPath;
 pub(crate) struct Passthrough<'i> {
     is_requested: bool,
     /// An older Ingress of another namespace that has the same host.
-    pub(crate) prior_owner: Option<&'i Name>,
+    pub(crate) older_host_owner: Option<&'i Name>,
     /// The oldest Ingress with the path `/`, whose backend gets the connections.
     owner: Option<&'i Name>,
     /// The oldest Ingress with a default backend. It gets the connections if no Ingress has the path `/`.
-    fallback: Option<&'i Name>,
+    fallback_ingress: Option<&'i Name>,
     ingresses: Vec<&'i Ingress<'i>>,
 }
 
@@ -26,8 +26,8 @@ impl<'i> Passthrough<'i> {
         let name = ingress.object.name;
         self.is_requested |= ingress.options.is_passthrough;
         self.owner = self.owner.or(paths.iter().any(is_root).then_some(name));
-        self.fallback = self
-            .fallback
+        self.fallback_ingress = self
+            .fallback_ingress
             .or(ingress.object.spec.default_backend.as_ref().map(|_| name));
         self.ingresses.push(ingress);
     }
@@ -46,12 +46,12 @@ impl<'i> Passthrough<'i> {
         if !self.is_requested || host.is_empty() || host.starts_with('*') {
             return Ok(None);
         }
-        if let Some(prior_owner) = self.prior_owner {
+        if let Some(prior_owner) = self.older_host_owner {
             return Err(format!(
                 "the older Ingress `{prior_owner}` shares the host from another namespace"
             ));
         }
-        let owner = self.owner.or(self.fallback).ok_or("the host has no path `/`")?;
+        let owner = self.owner.or(self.fallback_ingress).ok_or("the host has no path `/`")?;
         for ingress in &self.ingresses {
             let name = ingress.object.name;
             if name.namespace != owner.namespace {

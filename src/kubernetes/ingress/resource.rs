@@ -14,7 +14,7 @@ pub(crate) struct Ingress<'o> {
     pub(super) origin: Origin,
     pub(super) options: IngressOptions,
     /// The index among all Ingresses, sorted oldest first.
-    pub(super) order: usize,
+    pub(super) age_rank: usize,
 }
 
 impl Ingress<'_> {
@@ -25,7 +25,7 @@ impl Ingress<'_> {
 
     /// Returns the hosts that `defaultBackend` serves, each with a route label: the hosts of the rules, or all hosts if there
     /// are no rules. For Kong, it always serves all hosts.
-    pub(super) fn default_hosts(&self) -> Vec<(String, &str)> {
+    pub(super) fn default_backend_hosts(&self) -> Vec<(String, &str)> {
         let rules = self.object.spec.rules.iter().enumerate();
         let mut hosts: BTreeMap<&str, usize> =
             rules.rev().map(|(number, rule)| (&*rule.host, number)).collect();

@@ -15,9 +15,9 @@ pub(crate) struct IngressReview {
     /// Whether the Ingress has paths or a default backend, and is not a canary.
     pub(crate) needs_routes: bool,
     /// A message for each path on which another Ingress takes precedence.
-    pub(crate) shadowed: Vec<String>,
+    pub(crate) shadowed_paths: Vec<String>,
     /// Descriptions of minor differences from the behavior of ingress-nginx.
-    pub(crate) differences: Vec<&'static str>,
+    pub(crate) nginx_differences: Vec<&'static str>,
 }
 
 /// Reviews the Ingresses of Weir's classes.
@@ -31,13 +31,13 @@ pub(crate) fn review<'o>(objects: &'o Objects, options: &Options) -> BTreeMap<&'
         let mut review = IngressReview {
             is_nginx: ingress.options.is_nginx,
             needs_routes: is_main && (has_paths || spec.default_backend.is_some()),
-            shadowed: Vec::new(),
-            differences: Vec::new(),
+            shadowed_paths: Vec::new(),
+            nginx_differences: Vec::new(),
         };
         if is_main && review.is_nginx {
             let (paths, shadowed) = ingress.paths(&hosts);
-            review.differences = differences::for_ingress(ingress, &paths, options);
-            review.shadowed = shadowed;
+            review.nginx_differences = differences::for_ingress(ingress, &paths, options);
+            review.shadowed_paths = shadowed;
         }
         reviews.insert(ingress.object.name, review);
     }

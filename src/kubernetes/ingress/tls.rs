@@ -9,14 +9,14 @@ use super::ingresses::Ingresses;
 use super::resource::Ingress;
 use crate::gateway_api::{HostOwners, Tenancy};
 use crate::report::Diagnostics;
-use crate::resources::{Certificate, Hostname, Keychain, Kind, Name};
+use crate::resources::{Certificate, Hostname, CertificateLoader, Kind, Name};
 
 impl Ingresses<'_> {
     /// Returns the default certificate, which must come first, and the certificates that the Ingresses name. Warns about TLS
     /// hosts that have neither.
     pub(crate) fn certificates(
         &self,
-        keychain: Keychain<'_>,
+        keychain: CertificateLoader<'_>,
         default: Option<&Name>,
         diagnostics: &mut Diagnostics,
     ) -> Vec<Certificate> {
@@ -36,7 +36,7 @@ impl Ingresses<'_> {
         let served: BTreeSet<_> = certificates.iter().flat_map(|one| &one.hosts).collect();
         let is_served = |host: &String| {
             Hostname::parse(host).is_some_and(|host| {
-                served.contains(&host) || host.wildcards().iter().any(|one| served.contains(one))
+                served.contains(&host) || host.covering_wildcards().iter().any(|one| served.contains(one))
             })
         };
         for Ingress { object, options, .. } in
@@ -67,7 +67,7 @@ impl Ingresses<'_> {
     /// has.
     fn named_certificates(
         &self,
-        keychain: Keychain<'_>,
+        keychain: CertificateLoader<'_>,
         has_default: bool,
         diagnostics: &mut Diagnostics,
     ) -> Vec<Certificate> {
@@ -96,10 +96,10 @@ impl Ingresses<'_> {
                     }
                 };
                 // ingress-nginx also uses the certificate for an unlisted host that it is valid for.
-                if ingress.options.is_nginx && !hosts.is_empty() && ingress.has_unlisted_host() {
+                if ingress.options.is_nginx && !hosts.is_empty() && ingress.has_host_without_tls() {
                     for_unlisted
                         .entry(secret.clone())
-                        .or_insert_with(|| (ingress.order, certificate.clone()));
+                        .or_insert_with(|| (ingress.age_rank, certificate.clone()));
                 }
                 claims.claimed_hosts.extend(hosts.iter().cloned());
                 if !certificates.add(secret, certificate, hosts) {
@@ -122,7 +122,7 @@ impl Ingresses<'_> {
 struct Certificates {
     list: Vec<Certificate>,
     /// The index of the latest entry in `list`, by Secret and by whether the entry has no hosts.
-    last_index: BTreeMap<(Name, bool), usize>,
+    index_by_secret: BTreeMap<(Name, bool), usize>,
 }
 
 impl Certificates {
@@ -131,12 +131,12 @@ impl Certificates {
         /// The maximum length of a list in a configuration.
         const HOSTS_MAX: usize = 1_000;
         let key = (secret, hosts.is_empty());
-        let index = self.last_index.get(&key);
+        let index = self.index_by_secret.get(&key);
         let existing = index.and_then(|index| self.list.get_mut(*index));
         if let Some(existing) = existing.filter(|existing| existing.hosts.len() + hosts.len() <= HOSTS_MAX) {
             existing.hosts.extend(hosts);
         } else if self.list.len() < maxima::CERTIFICATES - 1 {
-            self.last_index.insert(key, self.list.len());
+            self.index_by_secret.insert(key, self.list.len());
             self.list.push(Certificate {
                 hosts: hosts.into_iter().collect(),
                 ..certificate.clone()
@@ -154,7 +154,7 @@ struct CertificateClaims<'i> {
     hosts: Hosts<'i>,
     has_default: bool,
     /// The namespaces that serve each host.
-    namespaces: BTreeMap<Hostname, BTreeSet<&'i str>>,
+    host_namespaces: BTreeMap<Hostname, BTreeSet<&'i str>>,
     owners: HostOwners<'i>,
     claimed_hosts: BTreeSet<Hostname>,
 }
@@ -171,7 +171,7 @@ impl<'i> CertificateClaims<'i> {
         // An alias or redirect does not entitle a namespace to the certificate of a host that an older one serves.
         let mut seen = BTreeSet::new();
         for ingress in &ingresses.all {
-            for host in ingress.added_hosts().filter(|host| !seen.contains(host)) {
+            for host in ingress.alias_hosts().filter(|host| !seen.contains(host)) {
                 if let Some(users) = users.get_mut(&host) {
                     users.insert(&*ingress.object.name.namespace);
                 }
@@ -182,15 +182,15 @@ impl<'i> CertificateClaims<'i> {
             tenancy: &ingresses.tenancy,
             hosts: Hosts::new(&ingresses.all, &ingresses.tenancy),
             has_default,
-            namespaces: users,
+            host_namespaces: users,
             owners: HostOwners::default(),
             claimed_hosts: BTreeSet::new(),
         }
     }
 
     fn claim_hosts(&mut self, ingress: &'i Ingress<'i>) {
-        let hosts = ingress.rule_hosts().chain(ingress.added_hosts());
-        for host in hosts.filter(|_| self.tenancy.is_exclusive) {
+        let hosts = ingress.rule_hosts().chain(ingress.alias_hosts());
+        for host in hosts.filter(|_| self.tenancy.has_exclusive_hosts) {
             let tenant = self.tenancy.tenant(&host, &ingress.object.name.namespace);
             self.owners.claim(host, tenant);
         }
@@ -199,13 +199,13 @@ impl<'i> CertificateClaims<'i> {
     /// Returns the parsed host `name`, if `ingress` may set its certificate.
     fn permitted_host(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<Hostname> {
         let (host, namespace) = (Hostname::parse(name)?, &*ingress.object.name.namespace);
-        let users = self.namespaces.get(&host);
+        let users = self.host_namespaces.get(&host);
         let is_user = users.is_none_or(|users| users.contains(namespace));
         let tenant = self.tenancy.tenant(&host, namespace);
         let is_reserved = self.owners.other_owner(&host, tenant).is_some();
         // A newer namespace must not replace the default or wildcard certificate that an older namespace relies on.
         let is_claimed = |one: &Hostname| self.claimed_hosts.contains(one);
-        let has_fallback = || self.has_default || host.wildcards().iter().any(is_claimed);
+        let has_fallback = || self.has_default || host.covering_wildcards().iter().any(is_claimed);
         let displaces = self.hosts.get(ingress, name).is_some_and(|own| own.older_has_tls) && has_fallback();
         (is_user && !is_reserved && !displaces && !self.claimed_hosts.contains(&host)).then_some(host)
     }
@@ -218,14 +218,14 @@ impl Ingress<'_> {
     }
 
     /// Returns the hosts that `server-alias` and `from-to-www-redirect` add.
-    fn added_hosts(&self) -> impl Iterator<Item = Hostname> {
+    fn alias_hosts(&self) -> impl Iterator<Item = Hostname> {
         let rules = self.object.spec.rules.iter();
         let redirected = rules.filter_map(|rule| Hostname::parse(&self.www_alias(&rule.host)?));
-        redirected.chain(self.options.aliases.iter().cloned())
+        redirected.chain(self.options.host_aliases.iter().cloned())
     }
 
     /// Whether a rule has a host that no `tls` entry lists.
-    fn has_unlisted_host(&self) -> bool {
+    fn has_host_without_tls(&self) -> bool {
         let spec = &self.object.spec;
         let is_listed = |host: &String| spec.tls.iter().any(|tls| tls.hosts.contains(host));
         spec.rules.iter().any(|rule| !is_listed(&rule.host))

@@ -18,11 +18,11 @@ const CREDENTIAL_LABEL: &str = "konghq.com/credential";
 const CREDENTIAL_FIELD: &str = "kongCredType";
 
 /// The key of a consumer's ACL groups in a Kong file.
-const ACLS: &str = "acls";
+const ACLS_KEY: &str = "acls";
 
 /// The credential types, each with the key of its list in a Kong file.
 const CREDENTIAL_LISTS: [(&str, &str); 7] = [
-    ("acl", ACLS),
+    ("acl", ACLS_KEY),
     ("basic-auth", "basicauth_credentials"),
     ("hmac-auth", "hmacauth_credentials"),
     ("jwt", "jwt_secrets"),
@@ -40,15 +40,15 @@ pub(crate) struct Consumers {
     consumers: Vec<(ObjectKey, Item)>,
     groups: Vec<(ObjectKey, Item)>,
     /// By plugin: the consumers and groups that reference it, with their type and name in a Kong file.
-    references: BTreeMap<ObjectKey, BTreeSet<(&'static str, String, ObjectKey)>>,
+    plugin_referrers: BTreeMap<ObjectKey, BTreeSet<(&'static str, String, ObjectKey)>>,
     /// The referenced plugins that may be restricted to their consumers on a route.
-    scopable: BTreeSet<ObjectKey>,
+    scopable_plugins: BTreeSet<ObjectKey>,
     /// The consumers and groups that are omitted, for example because an older one has the same name.
     pub(crate) rejected: BTreeMap<ObjectKey, Problem>,
     /// Messages about plugin and credential references that have no effect.
     pub(crate) unenforced: Vec<(ObjectKey, String)>,
     /// Consumers and groups that reference a missing plugin, by their type and name in a Kong file.
-    missing_plugins: BTreeSet<(&'static str, String)>,
+    with_missing_plugin: BTreeSet<(&'static str, String)>,
 }
 
 impl Consumers {
@@ -77,11 +77,11 @@ impl Consumers {
             }
             for reference in plugins.resolve_annotation(key, annotations, grants, &mut Vec::new()) {
                 let message = match reference {
-                    Ok(plugin) if !plugins.authenticates(&plugin) => {
-                        if plugins.is_scopable(&plugin) {
-                            consumers.scopable.insert(plugin.clone());
+                    Ok(plugin) if !plugins.is_auth_plugin(&plugin) => {
+                        if plugins.is_consumer_scopable(&plugin) {
+                            consumers.scopable_plugins.insert(plugin.clone());
                         }
-                        let naming = consumers.references.entry(plugin).or_default();
+                        let naming = consumers.plugin_referrers.entry(plugin).or_default();
                         naming.insert((scope_key, name.to_owned(), key.clone()));
                         continue;
                     }
@@ -91,7 +91,7 @@ impl Consumers {
                         plugin.1
                     ),
                     Err(_) => {
-                        consumers.missing_plugins.insert((scope_key, name.to_owned()));
+                        consumers.with_missing_plugin.insert((scope_key, name.to_owned()));
                         let subject = if scope_key == "consumer" {
                             "the consumer"
                         } else {
@@ -129,26 +129,26 @@ impl Consumers {
     /// Whether the reference from the consumer or group `caller` restricts `plugin` to that caller on the routes of
     /// `namespace`.
     fn is_scoped_by(&self, caller: &ObjectKey, plugin: &ObjectKey, namespace: &str) -> bool {
-        self.scopable.contains(plugin) && caller.1.namespace == namespace
+        self.scopable_plugins.contains(plugin) && caller.1.namespace == namespace
     }
 
     /// Whether `plugin` is restricted to specific consumers or groups on the routes of `namespace`.
-    pub(crate) fn is_scoped(&self, plugin: &ObjectKey, namespace: &str) -> bool {
-        let mut references = self.references.get(plugin).into_iter().flatten();
+    pub(crate) fn is_plugin_scoped(&self, plugin: &ObjectKey, namespace: &str) -> bool {
+        let mut references = self.plugin_referrers.get(plugin).into_iter().flatten();
         references.any(|(.., caller)| self.is_scoped_by(caller, plugin, namespace))
     }
 
     /// Returns a warning for each consumer or group that references `plugin` without restricting it on the routes of
     /// `namespace`.
     pub(crate) fn scope_warnings(&self, plugin: &ObjectKey, namespace: &str) -> Vec<(ObjectKey, String)> {
-        let reason = if self.scopable.contains(plugin) {
+        let reason = if self.scopable_plugins.contains(plugin) {
             "on routes in other namespaces"
         } else {
             "because it is not a rate limiting or transformer plugin; it applies to all clients of its routes"
         };
         let name = &plugin.1;
         let message = || format!("plugin `{name}` is not scoped to this consumer or group {reason}");
-        let references = self.references.get(plugin).into_iter().flatten();
+        let references = self.plugin_referrers.get(plugin).into_iter().flatten();
         references
             .filter(|(.., caller)| !self.is_scoped_by(caller, plugin, namespace))
             .map(|(.., caller)| (caller.clone(), message()))
@@ -162,7 +162,7 @@ impl Consumers {
         namespace: Option<&str>,
         invalid: &BTreeMap<ObjectKey, Problem>,
     ) -> Vec<ConsumerScope> {
-        match namespace.filter(|namespace| self.is_scoped(plugin, namespace)) {
+        match namespace.filter(|namespace| self.is_plugin_scoped(plugin, namespace)) {
             Some(namespace) => self.referrers(plugin, |other| other == namespace, invalid),
             None => vec![None],
         }
@@ -176,7 +176,7 @@ impl Consumers {
         is_selected: impl Fn(&str) -> bool,
         invalid: &BTreeMap<ObjectKey, Problem>,
     ) -> Vec<ConsumerScope> {
-        let references = self.references.get(plugin).into_iter().flatten();
+        let references = self.plugin_referrers.get(plugin).into_iter().flatten();
         let references = references.filter(|(.., caller)| is_selected(&caller.1.namespace));
         // A consumer must not switch off the plugin of a group in another namespace.
         let consumers = references
@@ -194,7 +194,7 @@ impl Consumers {
 
     /// Returns the plugins that consumers and groups reference.
     pub(crate) fn plugins(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.references.keys()
+        self.plugin_referrers.keys()
     }
 
     /// Returns the keys of all consumers and groups.
@@ -203,7 +203,7 @@ impl Consumers {
     }
 
     /// Adds the consumers and groups that are not in `invalid` to the Kong `file`.
-    pub(crate) fn add_to(&self, file: &mut Item, invalid: &BTreeMap<ObjectKey, Problem>) {
+    pub(crate) fn add_to_file(&self, file: &mut Item, invalid: &BTreeMap<ObjectKey, Problem>) {
         for (key, all) in [("consumers", &self.consumers), ("consumer_groups", &self.groups)] {
             let valid = all.iter().filter(|(key, _)| !invalid.contains_key(key));
             let valid = valid.map(|(_, item)| item.clone());
@@ -220,7 +220,7 @@ fn oldest_first<'o, S: DeserializeOwned>(
     options: &Options,
     notes: &mut Vec<String>,
 ) -> Vec<Object<'o, S>> {
-    let mut all = objects.parse_all_flat::<S>(kind, notes);
+    let mut all = objects.parse_all_top_level::<S>(kind, notes);
     all.retain(|object| options.manages(&object.metadata.annotations));
     all.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
     all
@@ -250,7 +250,7 @@ fn consumer_item(
     put_unless_empty(&mut item, "groups", Item::texts(origin, groups));
     let mut by_kind = BTreeMap::<_, Vec<_>>::new();
     let key = (Kind::KongConsumer, object.name.clone());
-    let lacks = |scope_key, name: &str| consumers.missing_plugins.contains(&(scope_key, name.to_owned()));
+    let lacks = |scope_key, name: &str| consumers.with_missing_plugin.contains(&(scope_key, name.to_owned()));
     // The reasons why the consumer must not authenticate.
     let mut blockers = Vec::new();
     if lacks("consumer", object.spec.name()) || groups.iter().any(|group| lacks("consumer_group", group)) {
@@ -265,7 +265,7 @@ fn consumer_item(
             .and_then(|(list, texts)| Some((list, credential_item(&texts, list, origin)?)))
         {
             by_kind.entry(list).or_default().push(credential_item);
-        } else if list.is_some_and(|list| list != ACLS) {
+        } else if list.is_some_and(|list| list != ACLS_KEY) {
             let message = format!("credential Secret `{name}` is invalid, and is ignored");
             consumers.unenforced.push((key.clone(), message));
         } else {
@@ -277,14 +277,14 @@ fn consumer_item(
     if let Some(first) = blockers.first() {
         // Clients need no credentials to become the anonymous consumer.
         let names = [username, custom_id, uid];
-        if names.iter().any(|name| plugins.is_anonymous(name)) {
+        if names.iter().any(|name| plugins.is_anonymous_consumer(name)) {
             consumers.rejected.insert(key, Problem::new("Invalid", first));
         } else {
             let messages = blockers.into_iter().map(|message| (key.clone(), message));
             consumers.unenforced.extend(messages);
         }
         // The consumer itself remains, so that rules that name it stay valid.
-        by_kind.retain(|list, _| *list == ACLS);
+        by_kind.retain(|list, _| *list == ACLS_KEY);
     }
     for (list, credentials) in by_kind {
         item.put(list, Item::list(origin, credentials));
@@ -302,7 +302,7 @@ fn credential_list(secret: &DataObject) -> Option<&'static str> {
 
 /// Converts `secret` to an element of the credential list `list`; `None` if it is invalid.
 fn credential_item(secret: &DataObject, list: &str, origin: &Origin) -> Option<Item> {
-    if secret.data.is_empty() || list == ACLS && secret.decoded("group")?.is_empty() {
+    if secret.data.is_empty() || list == ACLS_KEY && secret.decoded("group")?.is_empty() {
         return None;
     }
     let mut item = Item::section(origin);

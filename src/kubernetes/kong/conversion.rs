@@ -16,12 +16,12 @@ use crate::validation::error_message;
 #[derive(Debug, Default)]
 pub(crate) struct KongConfig {
     /// The route settings of each plugin set, by its index.
-    pub(super) classes: Vec<Item>,
+    pub(super) plugin_set_settings: Vec<Item>,
     /// The configuration sections for all routes, consumers and groups.
-    pub(crate) sections: Vec<(&'static str, Item)>,
+    pub(crate) global_sections: Vec<(&'static str, Item)>,
     pub(super) rules: Vec<LimitRule>,
     /// Each plugin, consumer and group in use, with its problem if it is invalid.
-    pub(crate) results: BTreeMap<ObjectKey, Option<Problem>>,
+    pub(crate) object_problems: BTreeMap<ObjectKey, Option<Problem>>,
     /// Messages about unsupported settings.
     pub(crate) warnings: Vec<(ObjectKey, String)>,
     /// Limits and access rules that are not enforced as written.
@@ -34,7 +34,7 @@ pub(crate) struct KongConfig {
 #[derive(Debug)]
 pub(super) struct LimitRule {
     pub(crate) item: Item,
-    classes: BTreeSet<usize>,
+    plugin_sets: BTreeSet<usize>,
 }
 
 impl KongConfig {
@@ -64,7 +64,7 @@ impl KongConfig {
                     if is_attributed {
                         continue;
                     }
-                    let Some((key, problem)) = builder.find_culprit(&levels, &invalid, &errors) else {
+                    let Some((key, problem)) = builder.find_invalid_object(&levels, &invalid, &errors) else {
                         self.close_routes(builder, &levels, &errors.to_string());
                         return self;
                     };
@@ -74,7 +74,7 @@ impl KongConfig {
         };
         for key in builder.used_objects(&levels) {
             let problem = invalid.get(&key).cloned();
-            self.results.insert(key, problem);
+            self.object_problems.insert(key, problem);
         }
         self.report_unenforced(builder, &converted);
         self.store_converted(converted, &levels, builder.plugin_sets.len());
@@ -84,10 +84,10 @@ impl KongConfig {
     /// Collects the plugins and consumers that are not enforced as written.
     fn report_unenforced(&mut self, builder: &KongFileBuilder<'_>, converted: &TreeConversion) {
         let plugins = &*builder.plugins;
-        let results = self.results.iter();
+        let results = self.object_problems.iter();
         let invalid =
             results.filter_map(|(key, problem)| Some((key.clone(), problem.as_ref()?.message.clone())));
-        let is_valid = |key: &ObjectKey| self.results.get(key).is_some_and(Option::is_none);
+        let is_valid = |key: &ObjectKey| self.object_problems.get(key).is_some_and(Option::is_none);
         // An unsupported plugin closes its routes, with a response that has the plugin as its origin.
         let routes = elements_at(&converted.document, "routes");
         let closing: BTreeSet<_> = routes
@@ -99,7 +99,7 @@ impl KongConfig {
             // These findings about limits are informational: a limit that is overridden, or that counts only admitted requests.
             let is_note = !finding.key.contains(".config.") || finding.key.ends_with(".disable_penalty");
             let is_gap =
-                (plugins.protects(&key) || closing.contains(&key)) && !(plugins.is_limit(&key) && is_note);
+                (plugins.is_restricting(&key) || closing.contains(&key)) && !(plugins.is_rate_limit(&key) && is_note);
             is_gap.then(|| (key, error_message(finding)))
         });
         let partial = plugins.dropped_settings.iter();
@@ -113,8 +113,8 @@ impl KongConfig {
     fn close_routes(&mut self, builder: &KongFileBuilder<'_>, levels: &PluginLevels, reason: &str) {
         let mut closed = Item::section(&Origin::Nowhere);
         closed.put("respond", section_of(&Origin::Nowhere, &[("status", &503)]));
-        self.classes = vec![closed; builder.plugin_sets.len()];
-        if let (Some(plain), None) = (self.classes.first_mut(), builder.plugins.global().next()) {
+        self.plugin_set_settings = vec![closed; builder.plugin_sets.len()];
+        if let (Some(plain), None) = (self.plugin_set_settings.first_mut(), builder.plugins.global().next()) {
             *plain = Item::section(&Origin::Nowhere);
         }
         let message = format!(
@@ -131,22 +131,22 @@ impl KongConfig {
         levels: &PluginLevels,
         classes: usize,
     ) {
-        self.classes = vec![Item::section(&Origin::Nowhere); classes];
+        self.plugin_set_settings = vec![Item::section(&Origin::Nowhere); classes];
 
         let text = |item: &Item, key| text_at(item, key).map(str::to_owned);
         for route in elements_at(&document, "routes") {
             let name = text_at(route, "name");
-            if let Some(class) = name.and_then(parse_class).filter(|class| *class < classes) {
+            if let Some(class) = name.and_then(parse_plugin_set).filter(|class| *class < classes) {
                 let mut settings = route.clone();
                 for key in ["name", "hosts", "upstream", "matches"] {
                     settings.take(key);
                 }
-                self.classes[class] = settings;
+                self.plugin_set_settings[class] = settings;
             }
         }
         for key in ["all_routes", "consumers", "consumer_groups"] {
             if let Some(item) = document.get(key) {
-                self.sections.push((key, item.clone()));
+                self.global_sections.push((key, item.clone()));
             }
         }
         let mut by_name = BTreeMap::new();
@@ -155,7 +155,7 @@ impl KongConfig {
                 continue;
             };
             let named: BTreeSet<_> = match rule.get("route") {
-                Some(_) => texts_at(rule, "route").filter_map(parse_class).collect(),
+                Some(_) => texts_at(rule, "route").filter_map(parse_plugin_set).collect(),
                 None => (0..classes).collect(),
             };
             let mut by_level = BTreeMap::<_, BTreeSet<_>>::new();
@@ -172,8 +172,8 @@ impl KongConfig {
                 item.set("by", counter_key(level, &by));
                 let index = *by_name.entry(text(&item, "name")).or_insert(self.rules.len());
                 match self.rules.get_mut(index) {
-                    Some(existing) => existing.classes.extend(classes),
-                    None => self.rules.push(LimitRule { item, classes }),
+                    Some(existing) => existing.plugin_sets.extend(classes),
+                    None => self.rules.push(LimitRule { item, plugin_sets: classes }),
                 }
             }
         }
@@ -181,18 +181,18 @@ impl KongConfig {
             .iter()
             .filter_map(|finding| Some((origin_key(&finding.origin)?, error_message(finding))));
         // Invalid objects are already reported.
-        let new = differences.filter(|(key, _)| self.results.get(key).is_none_or(Option::is_none));
+        let new = differences.filter(|(key, _)| self.object_problems.get(key).is_none_or(Option::is_none));
         self.warnings.extend(new.collect::<Vec<_>>());
     }
 
     /// Returns the route settings of the plugin set at index `class`, if it has any.
     pub(crate) fn route_settings(&self, class: usize) -> Option<&Item> {
-        self.classes.get(class).filter(|settings| !settings.is_empty())
+        self.plugin_set_settings.get(class).filter(|settings| !settings.is_empty())
     }
 
     /// Whether routes with the plugin set at index `class` require authentication.
     pub(crate) fn requires_auth(&self, class: usize) -> bool {
-        let of_all = self.sections.iter().find(|(key, _)| *key == "all_routes");
+        let of_all = self.global_sections.iter().find(|(key, _)| *key == "all_routes");
         let of_class = self.route_settings(class).and_then(|item| item.get("auth"));
         let auth = of_class.or_else(|| of_all?.1.get("auth"));
         auth.is_some_and(|auth| auth.as_text() != Some("off"))
@@ -201,7 +201,7 @@ impl KongConfig {
     /// Returns the rate limit rules. `names` maps each plugin set to the names of its proxy routes.
     pub(crate) fn to_rules(&self, names: &BTreeMap<usize, Vec<&str>>) -> Vec<Item> {
         let rules = self.rules.iter().filter_map(|rule| {
-            let routes = rule.classes.iter().filter_map(|class| names.get(class)).flatten();
+            let routes = rule.plugin_sets.iter().filter_map(|class| names.get(class)).flatten();
             let routes: Vec<_> = routes.collect();
             let mut item = rule.item.clone();
             item.put("route", Item::texts(rule.item.origin(), routes.iter()));
@@ -212,7 +212,7 @@ impl KongConfig {
 }
 
 /// Parses the plugin set index from a route name such as `r7`.
-fn parse_class(name: &str) -> Option<usize> {
+fn parse_plugin_set(name: &str) -> Option<usize> {
     name.strip_prefix('r')?.parse().ok()
 }
 

@@ -19,7 +19,7 @@ pub(super) struct KongFileBuilder<'r> {
     pub(super) consumers: &'r Consumers,
     pub(super) plugin_sets: &'r [PluginSet],
     /// Each plugin of a route or Service, with the namespace of that route.
-    pub(super) referrers: &'r BTreeSet<(ObjectKey, String)>,
+    pub(super) plugin_namespaces: &'r BTreeSet<(ObjectKey, String)>,
 }
 
 /// The attachment level of each plugin, by plugin set index and plugin.
@@ -45,7 +45,7 @@ impl KongFileBuilder<'_> {
             route
         });
         file.put("routes", Item::list(&origin, routes));
-        self.consumers.add_to(&mut file, invalid);
+        self.consumers.add_to_file(&mut file, invalid);
         let (plugins, levels) = self.plugin_instances(invalid);
         file.put("plugins", Item::list(&origin, plugins));
         (file, levels)
@@ -60,9 +60,9 @@ impl KongFileBuilder<'_> {
         for level in [PluginLevel::Route, PluginLevel::Service] {
             for (number, class) in self.plugin_sets.iter().enumerate() {
                 let named = if level == PluginLevel::Route {
-                    &class.route
+                    &class.route_plugins
                 } else {
-                    &class.service
+                    &class.service_plugins
                 };
                 for key in named {
                     let callers = self
@@ -87,7 +87,7 @@ impl KongFileBuilder<'_> {
             .plugin_sets
             .iter()
             .enumerate()
-            .filter(|(_, class)| class.is_closed)
+            .filter(|(_, class)| class.rejects_all)
         {
             let route = format!("r{number}");
             plugin_instances.push(section_of(
@@ -104,16 +104,16 @@ impl KongFileBuilder<'_> {
     /// Returns the plugin instances that apply to a consumer or group on all routes, because no route references them. A route
     /// of another namespace cannot switch off a plugin that limits or restricts the consumer.
     fn consumer_plugins(&self, invalid: &BTreeMap<ObjectKey, Problem>) -> Vec<Item> {
-        let attached: BTreeSet<_> = self.referrers.iter().map(|(key, _)| key).collect();
+        let attached: BTreeSet<_> = self.plugin_namespaces.iter().map(|(key, _)| key).collect();
         let (shared, own): (Vec<_>, Vec<_>) =
             self.consumers.plugins().partition(|key| attached.contains(key));
         let (mut plugin_instances, mut taken) = (Vec::new(), BTreeSet::new());
         for key in own
             .into_iter()
-            .chain(shared.into_iter().filter(|key| self.plugins.protects(key)))
+            .chain(shared.into_iter().filter(|key| self.plugins.is_restricting(key)))
         {
             let is_unpaired =
-                |namespace: &str| !self.referrers.contains(&(key.clone(), namespace.to_owned()));
+                |namespace: &str| !self.plugin_namespaces.contains(&(key.clone(), namespace.to_owned()));
             for caller in self.consumers.referrers(key, is_unpaired, invalid) {
                 // A conflict would invalidate the plugin for the routes too.
                 if taken.insert((self.plugins.kind(key), caller.clone())) || !attached.contains(key) {
@@ -127,7 +127,7 @@ impl KongFileBuilder<'_> {
     }
 
     /// Finds the object whose removal resolves the errors that have no origin.
-    pub(super) fn find_culprit(
+    pub(super) fn find_invalid_object(
         &self,
         levels: &PluginLevels,
         invalid: &BTreeMap<ObjectKey, Problem>,

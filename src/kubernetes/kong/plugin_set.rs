@@ -17,24 +17,24 @@ pub(super) enum PluginLevel {
 /// The Kong plugins that apply to one route rule, from the route and from its Services.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PluginSet {
-    pub(super) route: BTreeSet<ObjectKey>,
-    pub(super) service: BTreeSet<ObjectKey>,
+    pub(super) route_plugins: BTreeSet<ObjectKey>,
+    pub(super) service_plugins: BTreeSet<ObjectKey>,
     /// Whether all requests must be rejected, for example because a referenced plugin is missing or not permitted.
-    pub(super) is_closed: bool,
+    pub(super) rejects_all: bool,
     /// The namespace of the routes, if one of the plugins is scoped to consumers or groups in that namespace.
     pub(super) namespace: Option<String>,
 }
 
 impl PluginSet {
     /// Returns a message for each pair of limiting or access control plugins with the same type and level, of which only one
-    /// can run. A conflict between access control plugins sets `is_closed`.
+    /// can run. A conflict between access control plugins sets `rejects_all`.
     pub(super) fn check_conflicts(&mut self, plugins: &Plugins, consumers: &Consumers) -> Vec<String> {
         let mut messages = Vec::new();
         let none = BTreeMap::new();
-        for level in [&self.route, &self.service] {
+        for level in [&self.route_plugins, &self.service_plugins] {
             let mut first = BTreeMap::new();
             let competes = |key: &&ObjectKey| {
-                plugins.protects(key)
+                plugins.is_restricting(key)
                     && plugins.is_active(key, &none)
                     && consumers.route_scopes(key, self.namespace.as_deref(), &none) == [None]
             };
@@ -44,8 +44,8 @@ impl PluginSet {
                 if winner == name {
                     continue;
                 }
-                self.is_closed |= !plugins.is_limit(key);
-                let effect = if plugins.is_limit(key) {
+                self.rejects_all |= !plugins.is_rate_limit(key);
+                let effect = if plugins.is_rate_limit(key) {
                     "only the first is enforced"
                 } else {
                     "requests are rejected with 503"
@@ -61,9 +61,9 @@ impl PluginSet {
     pub(super) fn add(&mut self, references: &[PluginRef], level: PluginLevel) {
         for reference in references {
             match (reference, level) {
-                (Ok(plugin), PluginLevel::Route) => drop(self.route.insert(plugin.clone())),
-                (Ok(plugin), _) => drop(self.service.insert(plugin.clone())),
-                (Err(_), _) => self.is_closed = true,
+                (Ok(plugin), PluginLevel::Route) => drop(self.route_plugins.insert(plugin.clone())),
+                (Ok(plugin), _) => drop(self.service_plugins.insert(plugin.clone())),
+                (Err(_), _) => self.rejects_all = true,
             }
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use weir_config::document::Item;
 use weir_config::{ConfigError, yaml};
-use weir_kong::{LIMIT_PLUGINS, OBSERVABILITY};
+use weir_kong::{LIMIT_PLUGINS, OBSERVER_PLUGINS};
 
 use crate::options::Options;
 use crate::resources::spec::core::DataObject;
@@ -49,7 +49,7 @@ const TRANSFORMER_PLUGINS: [&str; 4] = [
     "response-transformer-advanced",
 ];
 
-/// Plugins that neither reject a request nor remove a part of it, in addition to [`OBSERVABILITY`].
+/// Plugins that neither reject a request nor remove a part of it, in addition to [`OBSERVER_PLUGINS`].
 const PASSIVE_PLUGINS: [&str; 3] = ["correlation-id", "cors", "file-log"];
 
 /// The settings of the rate limiting plugins that define the limits themselves.
@@ -91,7 +91,7 @@ impl Plugins {
     pub(crate) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
         let mut plugins = Self::default();
         for kind in [Kind::KongPlugin, Kind::KongClusterPlugin] {
-            for object in objects.parse_all_flat::<Plugin>(kind, notes) {
+            for object in objects.parse_all_top_level::<Plugin>(kind, notes) {
                 let key = (kind, object.name.clone());
                 let config = load_config(&object.spec, &object.name.namespace, objects);
                 let label = object.metadata.labels.get("global");
@@ -137,13 +137,13 @@ impl Plugins {
     }
 
     /// Whether `key` is a rate limiting plugin.
-    pub(crate) fn is_limit(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn is_rate_limit(&self, key: &ObjectKey) -> bool {
         LIMIT_PLUGINS.contains(&self.kind(key))
     }
 
     /// Whether the plugin is known to limit or restrict requests.
-    pub(crate) fn protects(&self, key: &ObjectKey) -> bool {
-        self.is_limit(key) || self.authenticates(key) || RESTRICTING_PLUGINS.contains(&self.kind(key))
+    pub(crate) fn is_restricting(&self, key: &ObjectKey) -> bool {
+        self.is_rate_limit(key) || self.is_auth_plugin(key) || RESTRICTING_PLUGINS.contains(&self.kind(key))
     }
 
     /// Whether a route may rely on the plugin for protection. That includes transformers, which can remove a trusted header.
@@ -157,24 +157,24 @@ impl Plugins {
         let allowed = array_items(&config["allow"]).filter_map(Value::as_str);
         let is_harmless = match &*plugin.kind {
             "ip-restriction" => ["deny", "blacklist"].iter().all(is_empty) && has_all_addresses(allowed),
-            kind => OBSERVABILITY.contains(&kind) || PASSIVE_PLUGINS.contains(&kind),
+            kind => OBSERVER_PLUGINS.contains(&kind) || PASSIVE_PLUGINS.contains(&kind),
         };
         !(plugin.is_disabled || is_harmless)
     }
 
     /// Whether `key` is an authentication or access control plugin that cannot be scoped to a consumer.
-    pub(crate) fn authenticates(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn is_auth_plugin(&self, key: &ObjectKey) -> bool {
         AUTH_PLUGINS.contains(&self.kind(key))
     }
 
     /// Whether a consumer's reference may restrict the plugin to that consumer on a route. Only rate limiting and transformer
     /// plugins qualify, because any other type may restrict access.
-    pub(crate) fn is_scopable(&self, key: &ObjectKey) -> bool {
-        self.is_limit(key) || TRANSFORMER_PLUGINS.contains(&self.kind(key))
+    pub(crate) fn is_consumer_scopable(&self, key: &ObjectKey) -> bool {
+        self.is_rate_limit(key) || TRANSFORMER_PLUGINS.contains(&self.kind(key))
     }
 
     /// Whether a plugin treats unauthenticated clients as the consumer with this name or ID.
-    pub(crate) fn is_anonymous(&self, consumer: &str) -> bool {
+    pub(crate) fn is_anonymous_consumer(&self, consumer: &str) -> bool {
         let mut configs = self.by_key.values().map(|plugin| &plugin.config);
         !consumer.is_empty() && configs.any(|config| config["anonymous"] == consumer)
     }
@@ -182,13 +182,13 @@ impl Plugins {
     /// Whether the plugin takes effect. An inactive plugin must not override one of the same type at a wider scope.
     pub(crate) fn is_active(&self, key: &ObjectKey, invalid: &BTreeMap<ObjectKey, Problem>) -> bool {
         let is_disabled = self.by_key.get(key).is_some_and(|plugin| plugin.is_disabled);
-        !(is_disabled || invalid.contains_key(key) && self.is_limit(key))
+        !(is_disabled || invalid.contains_key(key) && self.is_rate_limit(key))
     }
 
     /// Removes the settings that `errors` name from a rate limiting plugin, or else all but its windows. Returns false if it is
     /// another type of plugin, or if nothing could be removed.
     pub(crate) fn drop_invalid_settings(&mut self, key: &ObjectKey, errors: &[&ConfigError]) -> bool {
-        let is_limit = self.is_limit(key);
+        let is_limit = self.is_rate_limit(key);
         let plugin = self.by_key.get_mut(key).filter(|_| is_limit);
         let Some(config) = plugin.and_then(|plugin| plugin.config.as_object_mut()) else {
             return false;
@@ -224,7 +224,7 @@ impl Plugins {
             return item;
         };
         let is_broken = invalid.contains_key(key);
-        let closes = is_broken && !self.is_limit(key);
+        let closes = is_broken && !self.is_rate_limit(key);
         item.set("name", if closes { INVALID_PLUGIN } else { &plugin.kind });
         item.set("enabled", self.is_active(key, invalid));
         if !is_broken && plugin.config.is_object() {
@@ -331,7 +331,7 @@ impl Restrictions {
 }
 
 /// The size limits for YAML in a Secret, which holds at most 1 MiB.
-const SECRET_BOUNDS: yaml::Bounds = yaml::Bounds {
+const SECRET_YAML_LIMITS: yaml::Bounds = yaml::Bounds {
     bytes: 1 << 20,
     nodes: 250_000,
 };
@@ -350,7 +350,7 @@ fn load_config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Va
         // The message omits the text, which is secret.
         let invalid = || format!("key `{key}` of Secret `{name}` is not valid JSON or YAML");
         let text = texts.decoded(key).ok_or_else(invalid)?;
-        let checked = yaml::Budget::new(SECRET_BOUNDS).check(&text);
+        let checked = yaml::Budget::new(SECRET_YAML_LIMITS).check(&text);
         checked.map_err(|(exceeded, _)| format!("key `{key}` of Secret `{name}`: {exceeded}"))?;
         serde_saphyr::from_str_with_options::<Value>(&text, yaml::serde_options()).map_err(|_| invalid())
     };

@@ -10,7 +10,7 @@ use weir_config::{Origin, Pattern};
 
 use super::service_annotations;
 use crate::document::section_of;
-use crate::resources::{Hostname, Kind, split_list, unsupported, with_prefix};
+use crate::resources::{Hostname, Kind, split_list, unsupported, prefixed_annotations};
 use crate::route_model::{Action, Match, Path, Route, Rule, ValueMatch};
 use crate::validation::dry_run;
 
@@ -21,7 +21,7 @@ const FORCE_SSL_REDIRECT: &str = "ingress.kubernetes.io/force-ssl-redirect";
 const UPGRADE_REQUIRED: u16 = 426;
 
 /// The response status of a rule whose match annotations cannot be applied.
-const UNAVAILABLE: u16 = 503;
+const UNAVAILABLE_STATUS: u16 = 503;
 
 /// The `konghq.com/` annotations of an object, keyed without that prefix.
 type Annotations<'a> = BTreeMap<&'a str, &'a str>;
@@ -29,7 +29,7 @@ type Annotations<'a> = BTreeMap<&'a str, &'a str>;
 /// Applies the annotations of `route` and of its Services to its hostnames and rules.
 pub(crate) fn apply(route: &mut Route<'_>) {
     let (origin, all) = (route.origin(), &route.metadata.annotations);
-    let own = with_prefix(all, PREFIX);
+    let own = prefixed_annotations(all, PREFIX);
     let is_ingress = route.kind == Kind::Ingress;
     for (key, value) in &own {
         route.warnings.extend(annotation_warning(key, value, is_ingress));
@@ -41,7 +41,7 @@ pub(crate) fn apply(route: &mut Route<'_>) {
         match hosts.clone().and_then(narrow) {
             Ok(matches) => rule.matches = matches,
             Err(problem) => {
-                rule.action = Action::error(UNAVAILABLE);
+                rule.action = Action::error(UNAVAILABLE_STATUS);
                 rule.problem = Some(unsupported(format!("{problem}; requests are rejected with 503")));
                 continue;
             }
@@ -160,7 +160,7 @@ fn narrow_matches(
     }
     let mut seen = BTreeSet::new();
     matches.retain(|one| seen.insert(one.clone()));
-    let problems = dry_run::problems(&Action::error(UNAVAILABLE).dry_run_routes(&matches, origin));
+    let problems = dry_run::problems(&Action::error(UNAVAILABLE_STATUS).dry_run_routes(&matches, origin));
     match problems.into_iter().flatten().next() {
         Some(problem) => Err(format!("failed to apply {}: {problem}", applied.join(", "))),
         None => Ok(matches),
@@ -235,7 +235,7 @@ fn header_pattern(values: &[&str]) -> Result<Pattern, String> {
 /// Removes the matched path before forwarding. Returns a warning if that is not possible.
 fn strip_path(rule: &mut Rule, origin: &Origin) -> Option<String> {
     let all = |test: fn(&Path) -> bool| rule.matches.iter().all(|one| test(&one.path));
-    let keys = &mut rule.action.filters.forward;
+    let keys = &mut rule.action.filters.forward_settings;
     let changes_path = |item: &Item| item.get("prefix").or(item.get("path")).is_some();
     let is_rewritten = keys
         .iter()

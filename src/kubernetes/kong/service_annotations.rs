@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use weir_config::Origin;
 use weir_config::document::Item;
 
-use crate::backend::kong_annotations::PREFIX;
+use crate::backend::kong_annotations::ANNOTATION_PREFIX;
 use crate::document::text_at;
 use crate::resources::unsupported;
 use crate::route_model::{Path, Rule};
@@ -15,9 +15,9 @@ use crate::route_model::{Path, Rule};
 pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
     let backends = rule.action.backends.iter();
     let upstreams = backends.filter_map(|backend| backend.upstream.as_ref());
-    let wanted = upstreams.map(|upstream| match &upstream.kong {
+    let wanted = upstreams.map(|upstream| match &upstream.kong_settings {
         Some(settings) => (
-            settings.path.clone(),
+            settings.path_prefix.clone(),
             settings.host.clone().filter(|_| !preserves_host),
         ),
         None => (String::new(), None),
@@ -28,7 +28,7 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
     };
     if !wanted.is_empty() {
         let message =
-            format!("the Services of a rule must have the same `{PREFIX}path` and `{PREFIX}host-header`");
+            format!("the Services of a rule must have the same `{ANNOTATION_PREFIX}path` and `{ANNOTATION_PREFIX}host-header`");
         return rule.reject(unsupported(message));
     }
     if !path.is_empty() {
@@ -36,21 +36,21 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
     }
     let filters = &mut rule.action.filters;
     let has_host = filters
-        .forward
+        .forward_settings
         .iter()
         .any(|(key, item)| *key == "rewrite" && item.get("host").is_some());
     match host {
         _ if preserves_host || has_host => {}
         Some(host) => filters.rewrite(origin).set("host", host),
-        None => filters.forward.push(("preserve_host", Item::text(origin, false))),
+        None => filters.forward_settings.push(("preserve_host", Item::text(origin, false))),
     }
 }
 
 /// Prepends `base` to the path that the rule would otherwise forward.
 fn prepend_path(rule: &mut Rule, base: &str, origin: &Origin) {
     let filters = &mut rule.action.filters;
-    let strips = filters.forward.iter().any(|(key, _)| *key == "strip_prefix");
-    filters.forward.retain(|(key, _)| *key != "strip_prefix");
+    let strips = filters.forward_settings.iter().any(|(key, _)| *key == "strip_prefix");
+    filters.forward_settings.retain(|(key, _)| *key != "strip_prefix");
     let rewrite = filters.rewrite(origin);
     let text = |rewrite: &Item, key| text_at(rewrite, key).map(str::to_owned);
     let literal = base.replace('$', "$$");

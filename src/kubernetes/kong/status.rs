@@ -24,7 +24,7 @@ pub(crate) fn statuses<'a>(
             .message_for(&(*kind, name.clone()))
             .filter(|_| problem.is_none());
         conditions.extend(
-            issue.map(|message| Condition::true_with("PartiallyInvalid", Problem::new("Invalid", message))),
+            issue.map(|message| Condition::new_true("PartiallyInvalid", Problem::new("Invalid", message))),
         );
         let merged = merge_conditions(&current["conditions"], conditions, metadata.generation, options);
         let new = json!({ "conditions": merged });

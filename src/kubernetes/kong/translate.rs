@@ -51,10 +51,10 @@ pub(crate) fn translate<'r, 'o: 'r>(
                 class.add(&of_service, PluginLevel::Service);
             }
             let namespace = &referrer.1.namespace;
-            for plugin in class.route.union(&class.service) {
+            for plugin in class.route_plugins.union(&class.service_plugins) {
                 referrers.insert((plugin.clone(), namespace.clone()));
                 differences.extend(consumers.scope_warnings(plugin, namespace));
-                if consumers.is_scoped(plugin, namespace) {
+                if consumers.is_plugin_scoped(plugin, namespace) {
                     class.namespace = Some(namespace.clone());
                 }
             }
@@ -64,7 +64,7 @@ pub(crate) fn translate<'r, 'o: 'r>(
                 let message = "the maximum number of plugin combinations has been reached; requests are rejected with 503";
                 differences.push((referrer.clone(), message.to_owned()));
                 class = PluginSet {
-                    is_closed: true,
+                    rejects_all: true,
                     ..PluginSet::default()
                 };
             }
@@ -91,6 +91,6 @@ pub(crate) fn translate<'r, 'o: 'r>(
         plugins: &mut plugins,
         consumers: &consumers,
         plugin_sets: &by_number,
-        referrers: &referrers,
+        plugin_namespaces: &referrers,
     })
 }

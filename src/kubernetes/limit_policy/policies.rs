@@ -24,7 +24,7 @@ const TARGET_KINDS: [Kind; 5] = [
 ];
 
 /// The maximum length of a rule name, so that it fits into a configuration name after the policy's namespace and name.
-const LABEL_BYTES_MAX: usize = 190;
+const RULE_NAME_BYTES_MAX: usize = 190;
 
 /// All `LimitPolicy` objects, indexed by target.
 pub(crate) struct LimitPolicies<'o> {
@@ -77,7 +77,7 @@ impl<'o> LimitPolicies<'o> {
     pub(crate) fn for_listener(&self, gateway: &Name, listener: &Listener) -> BTreeSet<PolicyTargetId> {
         let section = self.for_target(Kind::Gateway, gateway, Some(&listener.name));
         let whole = self.for_target(Kind::Gateway, gateway, None);
-        whole.chain(section.filter(|_| listener.set.is_none())).collect()
+        whole.chain(section.filter(|_| listener.set_index.is_none())).collect()
     }
 
     /// Whether a policy that can reject a request targets the Ingress `route`, one of its paths or one of its Services.
@@ -118,7 +118,7 @@ impl<'o> Policy<'o> {
             let label = text_at(&item, "name");
             let mut label = label.map_or_else(|| index.to_string(), str::to_owned);
             let is_plain = is_alphanumeric_or(&label, "-_.");
-            if !is_plain || label.len() > LABEL_BYTES_MAX || !taken.insert(label.clone()) {
+            if !is_plain || label.len() > RULE_NAME_BYTES_MAX || !taken.insert(label.clone()) {
                 label = format!("{index}_");
                 problems.push(format!(
                     "rule {index} has an invalid or duplicate name (it is enforced as `{label}`)"

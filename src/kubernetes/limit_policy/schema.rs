@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use serde_json::{Value, json};
 use weir_config::{Pattern, rule_object_schema};
 
-use crate::resources::{GATEWAY_API, array_items};
+use crate::resources::{GATEWAY_API_GROUP, array_items};
 
 const WRONG_GROUP_ERROR: &str = "group must be gateway.networking.k8s.io for Gateways and routes, networking.k8s.io for Ingresses, and empty for Services";
 const SERVICE_SECTION_ERROR: &str = "sectionName is not supported for Services";
@@ -137,7 +137,7 @@ fn check_cel_rules(spec: &Value) -> Result<(), (String, String)> {
         let group = match target["kind"].as_str() {
             Some("Service") => "",
             Some("Ingress") => "networking.k8s.io",
-            _ => GATEWAY_API,
+            _ => GATEWAY_API_GROUP,
         };
         let problem = if target["group"].as_str().unwrap_or_default() != group {
             WRONG_GROUP_ERROR

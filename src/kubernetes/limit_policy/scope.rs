@@ -71,7 +71,7 @@ impl LimitPolicies<'_> {
         let mut scopes = BTreeMap::<(usize, usize), RuleScope>::new();
         let mut effects = PolicyEffects::default();
         for one in &table.routes {
-            let Some((route, rule)) = one.source else { continue };
+            let Some((route, rule)) = one.source_rule else { continue };
             let (route, label) = (&routes[route], &*routes[route].rules[rule].label);
             let has_auth = requires_auth(one);
             let attached = self.policies_for(one, route, label);
@@ -118,7 +118,7 @@ impl LimitPolicies<'_> {
         route: &Route<'_>,
         label: &str,
     ) -> BTreeMap<usize, (TargetLevel, Vec<usize>)> {
-        let via = one.limits.iter().copied().map(|(policy, target)| {
+        let via = one.limit_policies.iter().copied().map(|(policy, target)| {
             let section = &self.policies[policy].object.spec.target_refs[target].section_name;
             let level = section
                 .as_ref()
@@ -159,7 +159,7 @@ impl LimitPolicies<'_> {
                 let scope = scopes.get(&(policy_index, index));
                 let requires_auth = scope.is_none_or(|scope| scope.requires_auth);
                 let mut item = rule.item.clone()?;
-                item.set("route", dry_run::ROUTES[usize::from(requires_auth)]);
+                item.set("route", dry_run::STUB_ROUTES[usize::from(requires_auth)]);
                 Some(item)
             });
             rules.collect()
@@ -195,7 +195,7 @@ pub(crate) struct PolicyEffects {
 
 impl PolicyEffects {
     /// Whether `route` must reject all requests.
-    pub(crate) fn closes(&self, route: &ProxyRoute<'_>) -> bool {
+    pub(crate) fn closes_route(&self, route: &ProxyRoute<'_>) -> bool {
         let mut upstreams = route.action.upstreams();
         self.closed_routes.contains(&route.name)
             || !self.closed_upstreams.is_empty()

@@ -8,7 +8,7 @@ use super::policies::{LimitPolicies, Policy, target_kind};
 use super::scope::PolicyEffects;
 use crate::gateway_api::Gateway;
 use crate::options::Options;
-use crate::report::{ANCESTORS_MAX, Condition, Status, StatusEntry, UnenforcedSet, shared_status};
+use crate::report::{ANCESTORS_MAX, Condition, Status, StatusEntry, UnenforcedSet, multi_controller_status};
 use crate::resources::spec::gateway::PolicyTarget;
 use crate::resources::spec::limit_policy::LimitPolicySpec;
 use crate::resources::{Kind, Name, Object, Objects, Problem, array_items};
@@ -44,7 +44,7 @@ fn policy_status(
             conditions,
         });
     let (object, entries): (_, Vec<_>) = ((policy.name, &policy.metadata), entries.collect());
-    shared_status(Kind::LimitPolicy, object, current, entries.into_iter(), options)
+    multi_controller_status(Kind::LimitPolicy, object, current, entries.into_iter(), options)
 }
 
 impl LimitPolicies<'_> {
@@ -88,7 +88,7 @@ impl LimitPolicies<'_> {
             let entries = policy.object.spec.target_refs.iter().enumerate();
             let entries = entries.map(|(index, target)| {
                 let missing = target_problem(target, namespace, objects)
-                    .or_else(|| foreign_gateway(target, namespace, gateways));
+                    .or_else(|| foreign_gateway_problem(target, namespace, gateways));
                 let rejection = missing.as_ref().or(invalid.as_ref());
                 let is_used = effects.used_targets.contains(&(policy_index, index));
                 let conditions = conditions(rejection, is_used, issue.as_deref());
@@ -113,7 +113,7 @@ fn conditions(rejection: Option<&Problem>, is_used: bool, issue: Option<&str>) -
     ];
     let invalid = issue.filter(|_| rejection.is_none());
     conditions.extend(
-        invalid.map(|message| Condition::true_with("PartiallyInvalid", Problem::new("Invalid", message))),
+        invalid.map(|message| Condition::new_true("PartiallyInvalid", Problem::new("Invalid", message))),
     );
     conditions
 }
@@ -139,7 +139,7 @@ fn target_problem(target: &PolicyTarget, namespace: &str, objects: &Objects) -> 
 }
 
 /// Returns a problem if `target` is a Gateway of another controller.
-fn foreign_gateway(target: &PolicyTarget, namespace: &str, gateways: &[Gateway<'_>]) -> Option<Problem> {
+fn foreign_gateway_problem(target: &PolicyTarget, namespace: &str, gateways: &[Gateway<'_>]) -> Option<Problem> {
     let name = Name::new(namespace, &*target.name);
     let is_own = gateways.iter().any(|gateway| *gateway.object.name == name);
     (target_kind(target) == Some(Kind::Gateway) && !is_own).then(|| {

@@ -6,7 +6,7 @@ use crate::options::Options;
 use crate::resources::Problem;
 
 /// The condition types that Weir writes. Conditions of other types belong to other controllers.
-const MANAGED_TYPES: [&str; 7] = [
+const MANAGED_CONDITIONS: [&str; 7] = [
     "Accepted",
     "Programmed",
     "ResolvedRefs",
@@ -36,7 +36,7 @@ impl Condition {
     }
 
     /// Creates a `True` condition with the reason and message of `problem`.
-    pub(crate) fn true_with(r#type: &'static str, problem: Problem) -> Self {
+    pub(crate) fn new_true(r#type: &'static str, problem: Problem) -> Self {
         Self {
             r#type,
             is_true: true,
@@ -45,7 +45,7 @@ impl Condition {
     }
 
     /// Creates a `False` condition for a type where that is the healthy state, such as `Conflicted`.
-    pub(crate) fn false_with(r#type: &'static str, reason: &'static str) -> Self {
+    pub(crate) fn new_false(r#type: &'static str, reason: &'static str) -> Self {
         Self {
             r#type,
             is_true: false,
@@ -65,7 +65,7 @@ pub(crate) fn merge_conditions(
     let type_of = |condition: &Value| condition["type"].as_str().unwrap_or_default().to_owned();
     let mut conditions = current.as_array().cloned().unwrap_or_default();
     let is_wanted = |r#type: &str| {
-        !MANAGED_TYPES.contains(&r#type) || new.iter().any(|condition| condition.r#type == r#type)
+        !MANAGED_CONDITIONS.contains(&r#type) || new.iter().any(|condition| condition.r#type == r#type)
     };
     conditions.retain(|condition| is_wanted(&type_of(condition)));
     for wanted in new {

@@ -12,11 +12,11 @@ use crate::resources::{Json, Kind, Manifest, Name, ObjectKey, Objects, array_ite
 const EVENTS_MAX: usize = 1_000;
 
 /// The `reason` of informational Events, which do not indicate a difference from the previous controller.
-pub(crate) const ADVISORY: &str = "Advisory";
+pub(crate) const ADVISORY_REASON: &str = "Advisory";
 
 /// The condition types that indicate a problem when false, and those that do when true.
-const BAD_IF_FALSE: [&str; 3] = ["Accepted", "ResolvedRefs", "Programmed"];
-const BAD_IF_TRUE: [&str; 2] = ["Conflicted", "PartiallyInvalid"];
+const POSITIVE_CONDITIONS: [&str; 3] = ["Accepted", "ResolvedRefs", "Programmed"];
+const NEGATIVE_CONDITIONS: [&str; 2] = ["Conflicted", "PartiallyInvalid"];
 
 /// The reasons of transient conditions, which produce no Event.
 const TRANSIENT_REASONS: [&str; 2] = ["AddressNotAssigned", "Pending"];
@@ -74,7 +74,7 @@ impl<'o> StatusCollector<'o> {
     }
 
     pub(crate) fn add_advisories(&mut self, advice: impl Iterator<Item = (ObjectKey, String)>) {
-        advice.for_each(|(key, message)| self.add_event(key, ADVISORY, message));
+        advice.for_each(|(key, message)| self.add_event(key, ADVISORY_REASON, message));
     }
 
     /// Returns the changed statuses and all Events, including one for each of the `warnings`.
@@ -85,7 +85,7 @@ impl<'o> StatusCollector<'o> {
         // `weir check` does not send the Events to the API server, and needs all of them.
         let mut events = Vec::from_iter(self.events);
         if events.len() > EVENTS_MAX && !self.objects.is_partial() {
-            events.sort_by_key(|event| event.reason == ADVISORY);
+            events.sort_by_key(|event| event.reason == ADVISORY_REASON);
             events.truncate(EVENTS_MAX);
         }
         (self.statuses, events)
@@ -115,9 +115,9 @@ fn problems<'s>(status: &'s Value, options: &Options) -> impl Iterator<Item = (&
         .filter_map(|condition| {
             let text = |key: &str| condition[key].as_str().unwrap_or_default();
             let bad_types: &[&str] = if text("status") == "True" {
-                &BAD_IF_TRUE
+                &NEGATIVE_CONDITIONS
             } else {
-                &BAD_IF_FALSE
+                &POSITIVE_CONDITIONS
             };
             let is_wrong = bad_types.contains(&text("type")) && !TRANSIENT_REASONS.contains(&text("reason"));
             (is_wrong && condition["message"] != "").then(|| (text("reason"), text("message")))

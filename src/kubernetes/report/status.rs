@@ -52,7 +52,7 @@ pub(crate) struct StatusEntry {
 
 /// Returns the status of a route or policy, in which each controller has its own entries. The entries of other controllers keep
 /// their content and order. Returns `None` if Weir has no entries to write or remove.
-pub(crate) fn shared_status(
+pub(crate) fn multi_controller_status(
     kind: Kind,
     object: (&Name, &Metadata),
     status: Value,

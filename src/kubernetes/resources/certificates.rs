@@ -18,7 +18,7 @@ use super::reference_grants::Grants;
 use super::spec::core::DataObject;
 
 /// The maximum number of certificates in a chain, and the maximum PEM size, that the proxy accepts.
-const CHAIN_MAX: usize = 16;
+const CHAIN_LENGTH_MAX: usize = 16;
 const PEM_BYTES_MAX: usize = 1 << 20;
 
 /// A certificate with its chain, and its key, as PEM.
@@ -39,12 +39,12 @@ impl std::fmt::Debug for Certificate {
 
 /// Loads the certificates that objects refer to, subject to `ReferenceGrant`s.
 #[derive(Clone, Copy)]
-pub(crate) struct Keychain<'o> {
+pub(crate) struct CertificateLoader<'o> {
     pub(crate) objects: &'o Objects,
     pub(crate) grants: &'o Grants,
 }
 
-impl Keychain<'_> {
+impl CertificateLoader<'_> {
     /// Loads the certificate that an object of the kind `from` in `namespace` refers to. `invalid` is the condition reason for
     /// all problems except a missing `ReferenceGrant`.
     pub(crate) fn certificate_for(
@@ -54,7 +54,7 @@ impl Keychain<'_> {
         invalid: &'static str,
     ) -> Result<Certificate, Problem> {
         let name = reference.target(namespace);
-        if self.objects.is_assumed(Kind::Secret, &name)
+        if self.objects.is_assumed_valid(Kind::Secret, &name)
             && self.grants.permits((from, namespace), Kind::Secret, &name)
         {
             // File names, which `weir check` does not open.
@@ -133,8 +133,8 @@ impl Keychain<'_> {
     }
 
     /// Loads the CA certificates and the client certificate from a `proxy-ssl-secret` of ingress-nginx. Both are optional.
-    pub(crate) fn proxy_secret(self, name: &Name) -> Result<(Option<String>, Option<Certificate>), Problem> {
-        if self.objects.is_assumed(Kind::Secret, name) {
+    pub(crate) fn proxy_ssl_secret(self, name: &Name) -> Result<(Option<String>, Option<Certificate>), Problem> {
+        if self.objects.is_assumed_valid(Kind::Secret, name) {
             return Ok((Some("assumed.crt".to_owned()), None));
         }
         let secret = self.objects.parse::<DataObject>(Kind::Secret, name);
@@ -200,9 +200,9 @@ fn is_ca_bundle(pem: &str) -> bool {
 fn check_key_pair(cert: &str, key: &str) -> Result<(), String> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(cert.as_bytes()).collect();
     let chain = chain.map_err(|error| format!("`tls.crt` is not valid PEM: {error}"))?;
-    if chain.len() > CHAIN_MAX {
+    if chain.len() > CHAIN_LENGTH_MAX {
         return Err(format!(
-            "`tls.crt` contains {} certificates; the maximum is {CHAIN_MAX}",
+            "`tls.crt` contains {} certificates; the maximum is {CHAIN_LENGTH_MAX}",
             chain.len()
         ));
     }

@@ -63,7 +63,7 @@ impl Hostname {
     }
 
     /// Returns the wildcards that overlap this pattern and are at least as wide, narrowest first.
-    pub(crate) fn wildcards(&self) -> Vec<Self> {
+    pub(crate) fn covering_wildcards(&self) -> Vec<Self> {
         let parent = match self {
             Self::Any => None,
             Self::Wildcard(name) | Self::OneLabelWildcard(name) => Some(&**name),

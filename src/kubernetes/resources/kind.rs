@@ -71,13 +71,13 @@ impl Kind {
     #[must_use]
     pub fn resource(self) -> Resource {
         let (group, version, plural, kind) = match self {
-            Self::GatewayClass => (GATEWAY_API, "v1", "gatewayclasses", "GatewayClass"),
-            Self::Gateway => (GATEWAY_API, "v1", "gateways", "Gateway"),
-            Self::ListenerSet => (GATEWAY_API, "v1", "listenersets", "ListenerSet"),
-            Self::HttpRoute => (GATEWAY_API, "v1", "httproutes", "HTTPRoute"),
-            Self::GrpcRoute => (GATEWAY_API, "v1", "grpcroutes", "GRPCRoute"),
-            Self::ReferenceGrant => (GATEWAY_API, "v1beta1", "referencegrants", "ReferenceGrant"),
-            Self::BackendTlsPolicy => (GATEWAY_API, "v1", "backendtlspolicies", "BackendTLSPolicy"),
+            Self::GatewayClass => (GATEWAY_API_GROUP, "v1", "gatewayclasses", "GatewayClass"),
+            Self::Gateway => (GATEWAY_API_GROUP, "v1", "gateways", "Gateway"),
+            Self::ListenerSet => (GATEWAY_API_GROUP, "v1", "listenersets", "ListenerSet"),
+            Self::HttpRoute => (GATEWAY_API_GROUP, "v1", "httproutes", "HTTPRoute"),
+            Self::GrpcRoute => (GATEWAY_API_GROUP, "v1", "grpcroutes", "GRPCRoute"),
+            Self::ReferenceGrant => (GATEWAY_API_GROUP, "v1beta1", "referencegrants", "ReferenceGrant"),
+            Self::BackendTlsPolicy => (GATEWAY_API_GROUP, "v1", "backendtlspolicies", "BackendTLSPolicy"),
             Self::Service => ("", "v1", "services", "Service"),
             Self::EndpointSlice => ("discovery.k8s.io", "v1", "endpointslices", "EndpointSlice"),
             Self::Secret => ("", "v1", "secrets", "Secret"),
@@ -111,7 +111,7 @@ pub(crate) const WEIR_GROUP: &str = "weir-gateway.github.io";
 const KONG_GROUP: &str = "configuration.konghq.com";
 
 /// The API group of the Gateway API.
-pub(crate) const GATEWAY_API: &str = "gateway.networking.k8s.io";
+pub(crate) const GATEWAY_API_GROUP: &str = "gateway.networking.k8s.io";
 
 /// The API group, version and names of a resource kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

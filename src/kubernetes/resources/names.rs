@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 const LABEL_BYTES_MAX: usize = 63;
 
 /// Returns `text` if it fits into a label, or else its beginning with a hash.
-pub(crate) fn fit_label(text: &str) -> String {
+pub(crate) fn shorten_to_label(text: &str) -> String {
     if text.len() <= LABEL_BYTES_MAX {
         return text.to_owned();
     }

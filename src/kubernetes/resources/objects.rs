@@ -95,7 +95,7 @@ impl Objects {
     }
 
     /// Whether the object is missing from the input of `weir check`, and so is assumed to be valid. Never true in a cluster.
-    pub(crate) fn is_assumed(&self, kind: Kind, name: &Name) -> bool {
+    pub(crate) fn is_assumed_valid(&self, kind: Kind, name: &Name) -> bool {
         self.is_partial && self.get(kind, name).is_none()
     }
 

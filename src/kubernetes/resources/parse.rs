@@ -85,7 +85,7 @@ impl Objects {
     }
 
     /// Like [`Self::parse_all`], for a kind whose fields are at the top level instead of in `spec`.
-    pub(crate) fn parse_all_flat<S: DeserializeOwned>(
+    pub(crate) fn parse_all_top_level<S: DeserializeOwned>(
         &self,
         kind: Kind,
         notes: &mut Vec<String>,
@@ -112,7 +112,7 @@ fn parts<S: DeserializeOwned>(object: &Manifest) -> Result<ObjectParts<S>, Strin
 }
 
 /// Returns the non-empty `annotations` whose keys start with `prefix`, with the prefix removed and the values trimmed.
-pub(crate) fn with_prefix<'a>(
+pub(crate) fn prefixed_annotations<'a>(
     annotations: &'a BTreeMap<String, String>,
     prefix: &str,
 ) -> BTreeMap<&'a str, &'a str> {
@@ -133,7 +133,7 @@ fn parse_objects<'o, S>(
     parts: impl Fn(&Manifest) -> Result<ObjectParts<S>, String>,
 ) -> impl Iterator<Item = Object<'o, S>> {
     objects.iter(kind).filter_map(move |(name, object)| {
-        let note = |error| notes.push(format!("{}{error}", invalid_prefix(kind, name)));
+        let note = |error| notes.push(format!("{}{error}", parse_error_prefix(kind, name)));
         let ObjectParts { metadata, spec } = parts(object).map_err(note).ok()?;
         Some(Object {
             name,
@@ -145,7 +145,7 @@ fn parse_objects<'o, S>(
 }
 
 /// Returns the prefix of the message about an object that cannot be parsed.
-pub(crate) fn invalid_prefix(kind: Kind, name: &Name) -> String {
+pub(crate) fn parse_error_prefix(kind: Kind, name: &Name) -> String {
     format!("ignoring invalid {} {name}: ", kind.resource().kind)
 }
 

@@ -9,9 +9,9 @@ use crate::document::section_of;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Filters {
     /// The settings for all requests, whether or not they are forwarded.
-    pub(crate) common: Vec<(&'static str, Item)>,
+    pub(crate) common_settings: Vec<(&'static str, Item)>,
     /// The settings for forwarded requests only.
-    pub(crate) forward: Vec<(&'static str, Item)>,
+    pub(crate) forward_settings: Vec<(&'static str, Item)>,
     /// The redirect that is returned instead of forwarding.
     pub(crate) redirect: Option<RedirectAction>,
 }
@@ -19,12 +19,12 @@ pub(crate) struct Filters {
 impl Filters {
     /// Returns the `rewrite` section, adding it if there is none. The caller must not leave it empty.
     pub(crate) fn rewrite(&mut self, origin: &Origin) -> &mut Item {
-        let index = self.forward.iter().position(|(key, _)| *key == "rewrite");
+        let index = self.forward_settings.iter().position(|(key, _)| *key == "rewrite");
         let index = index.unwrap_or_else(|| {
-            self.forward.push(("rewrite", Item::section(origin)));
-            self.forward.len() - 1
+            self.forward_settings.push(("rewrite", Item::section(origin)));
+            self.forward_settings.len() - 1
         });
-        &mut self.forward[index].1
+        &mut self.forward_settings[index].1
     }
 }
 

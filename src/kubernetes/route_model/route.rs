@@ -23,7 +23,7 @@ pub(crate) struct Route<'o> {
     pub(crate) host_ranks: BTreeMap<Hostname, usize>,
     pub(crate) rules: Vec<Rule>,
     /// The problem of the first reference that could not be resolved.
-    pub(crate) unresolved: Option<Problem>,
+    pub(crate) unresolved_ref: Option<Problem>,
     /// The Services that the route refers to.
     pub(crate) services: BTreeSet<Name>,
     /// Warnings about annotations that do not work as written.
@@ -45,7 +45,7 @@ impl Route<'_> {
     pub(crate) fn problem_messages(&self) -> impl Iterator<Item = String> + '_ {
         let broken = self.rules.iter().filter_map(|rule| rule.problem.as_ref());
         broken
-            .chain(&self.unresolved)
+            .chain(&self.unresolved_ref)
             .map(|problem| problem.message.clone())
     }
 
@@ -54,7 +54,7 @@ impl Route<'_> {
         let own = self.warnings.iter().map(|note| (self.key(), note.clone()));
         let upstreams = self.rules.iter().flat_map(|rule| rule.action.upstreams());
         own.chain(upstreams.flat_map(|upstream| {
-            let notes = upstream.kong.iter().flat_map(|settings| &settings.notes);
+            let notes = upstream.kong_settings.iter().flat_map(|settings| &settings.notes);
             notes.map(|note| ((Kind::Service, upstream.service.clone()), note.clone()))
         }))
     }

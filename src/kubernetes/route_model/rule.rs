@@ -122,7 +122,7 @@ impl Action {
     }
 
     /// Adds the `external_auth` section to `route`. `name` returns the upstream name of the authentication service.
-    fn put_external_auth(&self, route: &mut Item, name: impl FnOnce(&Upstream) -> String) {
+    fn add_external_auth(&self, route: &mut Item, name: impl FnOnce(&Upstream) -> String) {
         if let Some((service, settings)) = self.external_auth.as_deref() {
             let mut settings = settings.clone();
             settings.set("upstream", name(service));
@@ -132,7 +132,7 @@ impl Action {
 
     /// Returns the regular expression of the path rewrite or redirect, if there is one.
     pub(crate) fn path_pattern(&self) -> Option<&str> {
-        let rewrite = self.filters.forward.iter().find(|(key, _)| *key == "rewrite");
+        let rewrite = self.filters.forward_settings.iter().find(|(key, _)| *key == "rewrite");
         let redirect = self.filters.redirect.as_ref().map(|redirect| &redirect.item);
         text_at(redirect.or(rewrite.map(|(_, item)| item))?, "regex")
     }
@@ -148,16 +148,16 @@ impl Action {
     }
 
     /// Adds the settings to `route` that apply whether or not a request is forwarded.
-    pub(crate) fn put_common(&self, route: &mut Item) {
-        for (key, item) in &self.filters.common {
+    pub(crate) fn add_common_settings(&self, route: &mut Item) {
+        for (key, item) in &self.filters.common_settings {
             route.put(*key, item.clone());
         }
     }
 
     /// Adds the action's settings to `route`. `port` is the client-facing port of the listener.
-    pub(crate) fn put_into(&self, route: &mut Item, port: Option<u16>) {
+    pub(crate) fn add_to_route(&self, route: &mut Item, port: Option<u16>) {
         let origin = route.origin().clone();
-        self.put_common(route);
+        self.add_common_settings(route);
         if let Some(redirect) = &self.filters.redirect {
             let mut item = redirect.item.clone();
             if let Some(port) = port.filter(|_| redirect.uses_listener_port) {
@@ -170,8 +170,8 @@ impl Action {
             route.put("respond", section_of(&origin, &[("status", &self.error_status)]));
             return;
         }
-        self.put_external_auth(route, Upstream::name);
-        for (key, item) in &self.filters.forward {
+        self.add_external_auth(route, Upstream::name);
+        for (key, item) in &self.filters.forward_settings {
             route.put(*key, item.clone());
         }
         if let [only] = &self.backends[..]
@@ -197,7 +197,7 @@ impl Action {
         let mut route = Item::section(origin);
         let matches = matches.iter().map(|one| one.to_item(origin, 0));
         route.put("matches", Item::list(origin, matches));
-        self.put_common(&mut route);
+        self.add_common_settings(&mut route);
         match &self.filters.redirect {
             Some(redirect) => {
                 let mut item = redirect.item.clone();
@@ -207,9 +207,9 @@ impl Action {
                 route.put("redirect", item);
             }
             None => {
-                route.set("upstream", dry_run::UPSTREAM);
-                self.put_external_auth(&mut route, |_| dry_run::UPSTREAM.to_owned());
-                let texts = self.filters.forward.iter();
+                route.set("upstream", dry_run::STUB_UPSTREAM);
+                self.add_external_auth(&mut route, |_| dry_run::STUB_UPSTREAM.to_owned());
+                let texts = self.filters.forward_settings.iter();
                 for (key, item) in texts.filter(|(key, _)| !key.ends_with("_timeout")) {
                     route.put(*key, item.clone());
                 }
@@ -217,7 +217,7 @@ impl Action {
         }
         let headers = self.backends.iter().filter_map(|one| one.headers.as_ref());
         let headers = headers.map(|headers| {
-            let mut route = section_of(origin, &[("upstream", &dry_run::UPSTREAM)]);
+            let mut route = section_of(origin, &[("upstream", &dry_run::STUB_UPSTREAM)]);
             route.put("request_headers", headers.clone());
             route
         });

@@ -20,11 +20,11 @@ struct RuleVariant {
     priority: u16,
     hosts: Vec<Hostname>,
     /// The indexes of the matches in the rule.
-    matches: Vec<usize>,
+    match_indexes: Vec<usize>,
     port: Option<u16>,
-    limits: BTreeSet<PolicyTargetId>,
+    limit_policies: BTreeSet<PolicyTargetId>,
     /// The index of the Gateway whose client certificate the backends get.
-    client_gateway: Option<usize>,
+    client_cert_gateway: Option<usize>,
     /// Whether the backends are called over TLS because the listener uses TLS.
     uses_listener_tls: bool,
 }
@@ -38,7 +38,7 @@ pub(crate) fn build<'r>(
     policies_of: impl Fn(&Name, &Listener) -> BTreeSet<PolicyTargetId>,
 ) -> RouteTable<'r> {
     let of_host = |socket: &GatewayPort, host: &Hostname| {
-        let gateway = &gateways[socket.gateway];
+        let gateway = &gateways[socket.gateway_index];
         // Only the most specific listener serves a host.
         let listeners = socket.listeners_in(gateways);
         let covering = listeners.filter(|listener| listener.hostname.covers(host));
@@ -61,7 +61,7 @@ pub(crate) fn build<'r>(
                 .into_iter()
                 .enumerate()
                 .map(|(number, (variant, listeners))| ProxyRoute {
-                    source: Some((position, index)),
+                    source_rule: Some((position, index)),
                     ..proxy_route((route, rule), number, variant, listeners, gateways)
                 })
                 .collect();
@@ -70,7 +70,7 @@ pub(crate) fn build<'r>(
         }
     }
     for (index, (socket, claims)) in sockets.iter().zip(&claims).enumerate() {
-        let object = &gateways[socket.gateway].object;
+        let object = &gateways[socket.gateway_index].object;
         let age = (&object.metadata.creation_timestamp, object.name);
         wanted.push((age, Err(index), claims.not_found_routes(socket)));
     }
@@ -83,7 +83,7 @@ pub(crate) fn build<'r>(
             (false, Ok(rule)) => drop(table.omitted_rules.insert(rule)),
             // Without its 404 routes, a port would let one listener serve the hosts of another.
             (false, Err(socket)) => {
-                table.unserved_gateways.insert(sockets[socket].gateway);
+                table.unserved_gateways.insert(sockets[socket].gateway_index);
                 dropped.insert(sockets[socket].name.clone());
             }
         }
@@ -94,9 +94,9 @@ pub(crate) fn build<'r>(
     });
     table
         .routes
-        .sort_by_key(|route| (route.source.is_none(), route.source));
+        .sort_by_key(|route| (route.source_rule.is_none(), route.source_rule));
     sockets.retain(|socket| !dropped.contains(&socket.name));
-    table.sockets = sockets;
+    table.ports = sockets;
     table
 }
 
@@ -120,7 +120,7 @@ fn sockets(
             } else if is_served {
                 sockets.push(GatewayPort {
                     name: listener_name(gateway.object.name, *port),
-                    gateway: position,
+                    gateway_index: position,
                     port: *port,
                     pod_port: *pod_port,
                     has_client_certificate: matches!(gateway.client_certificate, Some(Ok(_))),
@@ -168,10 +168,10 @@ fn variants(
                 let variant = RuleVariant {
                     priority,
                     hosts,
-                    matches: matches.clone(),
+                    match_indexes: matches.clone(),
                     port: needs_port.then_some(socket.port),
-                    limits,
-                    client_gateway: (needs_client && socket.has_client_certificate).then_some(socket.gateway),
+                    limit_policies: limits,
+                    client_cert_gateway: (needs_client && socket.has_client_certificate).then_some(socket.gateway_index),
                     uses_listener_tls: may_follow_tls && socket.has_tls,
                 };
                 variants.entry(variant).or_default().push(socket.name.clone());
@@ -189,7 +189,7 @@ fn proxy_route<'r>(
     gateways: &[Gateway<'_>],
 ) -> ProxyRoute<'r> {
     let mut action = std::borrow::Cow::Borrowed(&rule.action);
-    if let Some(gateway) = variant.client_gateway.map(|index| &gateways[index])
+    if let Some(gateway) = variant.client_cert_gateway.map(|index| &gateways[index])
         && let Some(Ok(certificate)) = &gateway.client_certificate
     {
         for upstream in action.to_mut().upstreams_mut() {
@@ -216,7 +216,7 @@ fn proxy_route<'r>(
     if number > 0 {
         name.push_str(&format!("_{number}"));
     }
-    let matches = variant.matches.iter().filter_map(|at| rule.matches.get(*at));
+    let matches = variant.match_indexes.iter().filter_map(|at| rule.matches.get(*at));
     ProxyRoute {
         counter_key: (key != name).then_some(key),
         name,
@@ -225,10 +225,10 @@ fn proxy_route<'r>(
         listeners,
         matches: matches.cloned().collect(),
         priority: variant.priority,
-        port: variant.port,
-        limits: variant.limits,
+        redirect_port: variant.port,
+        limit_policies: variant.limit_policies,
         plugin_set: rule.plugin_set,
-        source: None,
+        source_rule: None,
         action,
     }
 }

@@ -19,11 +19,11 @@ type HostPrecedence = ((usize, usize), (usize, usize), (bool, usize));
 /// The assignment of the hosts on one Gateway port to routes.
 pub(super) struct HostClaims {
     /// The hosts of each route, by route index, each with the priority of its matches.
-    hosts: BTreeMap<usize, BTreeMap<Hostname, u16>>,
+    hosts_by_route: BTreeMap<usize, BTreeMap<Hostname, u16>>,
     /// Hosts whose unmatched requests must not reach a less specific listener, each with the priority of its 404 route.
     isolated_hosts: BTreeMap<Hostname, u16>,
     /// The combinations of priority, host and match that already have a rule.
-    claimed: HashSet<(u16, Hostname, Match)>,
+    claimed_matches: HashSet<(u16, Hostname, Match)>,
 }
 
 impl HostClaims {
@@ -33,11 +33,11 @@ impl HostClaims {
         routes: &[Route<'_>],
         attachments: &[Vec<Attachment>],
     ) -> Self {
-        let listeners = &gateways[socket.gateway].listeners;
+        let listeners = &gateways[socket.gateway_index].listeners;
         let hostnames: Vec<_> = socket.listeners_in(gateways).map(|one| &one.hostname).collect();
         let mut levels = BTreeMap::<usize, BTreeMap<Hostname, HostPrecedence>>::new();
         for (position, (route, attachments)) in routes.iter().zip(attachments).enumerate() {
-            let attached = attached_listeners(attachments, socket.gateway);
+            let attached = attached_listeners(attachments, socket.gateway_index);
             for listener in attached.iter().filter(|index| socket.listeners.contains(index)) {
                 let hostname = &listeners[*listener].hostname;
                 for written in &route.hostnames {
@@ -74,12 +74,12 @@ impl HostClaims {
         let priority = |(host, level)| (host, priorities.get(&level).copied().unwrap_or_default());
         let ranked = |hosts: BTreeMap<Hostname, HostPrecedence>| hosts.into_iter().map(priority).collect();
         Self {
-            hosts: levels
+            hosts_by_route: levels
                 .into_iter()
                 .map(|(route, hosts)| (route, ranked(hosts)))
                 .collect(),
             isolated_hosts: ranked(closed),
-            claimed: HashSet::new(),
+            claimed_matches: HashSet::new(),
         }
     }
 
@@ -90,10 +90,10 @@ impl HostClaims {
         rule: &Rule,
     ) -> BTreeMap<(u16, bool, Vec<usize>), Vec<Hostname>> {
         let mut free = BTreeMap::<_, Vec<_>>::new();
-        for (host, priority) in self.hosts.get(&route).into_iter().flatten() {
+        for (host, priority) in self.hosts_by_route.get(&route).into_iter().flatten() {
             let matches = rule.matches.iter().enumerate();
             let matches =
-                matches.filter(|(_, one)| self.claimed.insert((*priority, host.clone(), (*one).clone())));
+                matches.filter(|(_, one)| self.claimed_matches.insert((*priority, host.clone(), (*one).clone())));
             let matches: Vec<_> = matches.map(|(index, _)| index).collect();
             if !matches.is_empty() {
                 let is_any = *host == Hostname::Any;
@@ -111,7 +111,7 @@ impl HostClaims {
         let mut hosts = BTreeMap::<u16, Vec<_>>::new();
         for (host, priority) in &self.isolated_hosts {
             if !self
-                .claimed
+                .claimed_matches
                 .contains(&(*priority, host.clone(), everything.clone()))
             {
                 hosts.entry(*priority).or_default().push(host.clone());
@@ -125,10 +125,10 @@ impl HostClaims {
             listeners: vec![socket.name.clone()],
             matches: vec![everything.clone()],
             priority,
-            port: None,
-            limits: BTreeSet::new(),
+            redirect_port: None,
+            limit_policies: BTreeSet::new(),
             plugin_set: 0,
-            source: None,
+            source_rule: None,
             action: std::borrow::Cow::Owned(Action::error(404)),
         };
         hosts.into_iter().map(route).collect()

@@ -18,7 +18,7 @@ use crate::validation::{closed_route, placeholder_route};
 /// The listeners and routes of the proxy.
 #[derive(Debug, Default)]
 pub(crate) struct RouteTable<'r> {
-    pub(super) sockets: Vec<GatewayPort>,
+    pub(super) ports: Vec<GatewayPort>,
     pub(crate) routes: Vec<ProxyRoute<'r>>,
     /// The rules that exceed the capacity, by route index and rule index.
     pub(crate) omitted_rules: BTreeSet<(usize, usize)>,
@@ -31,7 +31,7 @@ pub(crate) struct RouteTable<'r> {
 #[derive(Debug)]
 pub(super) struct GatewayPort {
     pub(super) name: String,
-    pub(super) gateway: usize,
+    pub(super) gateway_index: usize,
     pub(super) port: u16,
     pub(super) pod_port: u16,
     /// The indexes of the Gateway's listeners on this port.
@@ -55,20 +55,20 @@ pub(crate) struct ProxyRoute<'r> {
     pub(crate) matches: Vec<Match>,
     pub(crate) priority: u16,
     /// The client-facing port, if a redirect includes it.
-    pub(super) port: Option<u16>,
+    pub(super) redirect_port: Option<u16>,
     /// The `LimitPolicy` targets on the route's Gateway or listener.
-    pub(crate) limits: BTreeSet<PolicyTargetId>,
+    pub(crate) limit_policies: BTreeSet<PolicyTargetId>,
     /// The index of the route's set of Kong plugins.
     pub(crate) plugin_set: usize,
     /// The route index and rule index; `None` for the 404 route of a host.
-    pub(crate) source: Option<(usize, usize)>,
+    pub(crate) source_rule: Option<(usize, usize)>,
     pub(crate) action: std::borrow::Cow<'r, Action>,
 }
 
 impl RouteTable<'_> {
     /// Makes the unprotected Ingress paths of a host return 503 if a path of a `restricted` Ingress on that host was omitted,
     /// because they would get its requests. Returns the reasons, by route index and rule index.
-    pub(crate) fn close_exposed(
+    pub(crate) fn close_exposed_paths(
         &mut self,
         routes: &[Route<'_>],
         restricted: &BTreeSet<&Name>,
@@ -86,7 +86,7 @@ impl RouteTable<'_> {
         let mut closed = BTreeMap::new();
         for one in &mut self.routes {
             let source = one
-                .source
+                .source_rule
                 .filter(|(route, _)| is_protected(&routes[*route]) == Some(false));
             let Some(source) = source else { continue };
             // The paths of another namespace cannot lead to the protected backend.
@@ -107,7 +107,7 @@ impl RouteTable<'_> {
         let mut names = BTreeMap::<_, Vec<_>>::new();
         let all = self.routes.iter();
         for one in all.filter(|one| one.action.filters.redirect.is_none()) {
-            let route = one.source.map(|(route, _)| &routes[route]);
+            let route = one.source_rule.map(|(route, _)| &routes[route]);
             if let Some(route) = route.filter(|route| route.kind == Kind::Ingress) {
                 names.entry(route.name).or_default().push(&*one.name);
             }
@@ -134,9 +134,9 @@ impl RouteTable<'_> {
     }
 
     /// Returns the names of the proxy routes for each set of Kong plugins.
-    pub(crate) fn names_by_class(&self) -> BTreeMap<usize, Vec<&str>> {
+    pub(crate) fn names_by_plugin_set(&self) -> BTreeMap<usize, Vec<&str>> {
         let mut names = BTreeMap::<_, Vec<_>>::new();
-        for route in self.routes.iter().filter(|route| route.source.is_some()) {
+        for route in self.routes.iter().filter(|route| route.source_rule.is_some()) {
             names.entry(route.plugin_set).or_default().push(&*route.name);
         }
         names
@@ -152,7 +152,7 @@ impl RouteTable<'_> {
     ) -> Item {
         let origin = Origin::Nowhere;
         let mut document = Item::section(&origin);
-        let listen = self.sockets.iter().map(|one| one.to_item(gateways, options));
+        let listen = self.ports.iter().map(|one| one.to_item(gateways, options));
         document.put("listen", Item::list(&origin, listen));
         let upstreams = self.routes.iter().flat_map(|route| route.action.all_upstreams());
         let upstreams: BTreeMap<String, &Upstream> = upstreams.map(|one| (one.name(), one)).collect();
@@ -188,12 +188,12 @@ impl ProxyRoute<'_> {
         item.put("matches", Item::list(&self.origin, matches));
         let kong = kong
             .route_settings(self.plugin_set)
-            .filter(|_| self.source.is_some());
+            .filter(|_| self.source_rule.is_some());
         let is_answered = kong.is_some_and(|kong| kong.get("respond").or(kong.get("redirect")).is_some());
         if is_answered {
-            self.action.put_common(&mut item);
+            self.action.add_common_settings(&mut item);
         } else {
-            self.action.put_into(&mut item, self.port);
+            self.action.add_to_route(&mut item, self.redirect_port);
         }
         if let Some(kong) = kong {
             merge_plugin_settings(&mut item, kong);
@@ -205,13 +205,13 @@ impl ProxyRoute<'_> {
 impl GatewayPort {
     /// Returns the Gateway listeners on this port.
     pub(super) fn listeners_in<'g>(&self, gateways: &'g [Gateway<'_>]) -> impl Iterator<Item = &'g Listener> {
-        let all = &gateways[self.gateway].listeners;
+        let all = &gateways[self.gateway_index].listeners;
         self.listeners.iter().map(|index| &all[*index])
     }
 
     /// Converts the port to an element of `listen`.
     fn to_item(&self, gateways: &[Gateway<'_>], options: &Options) -> Item {
-        let gateway = &gateways[self.gateway];
+        let gateway = &gateways[self.gateway_index];
         let origin = origin(Kind::Gateway, gateway.object.name);
         let address = std::net::SocketAddr::new(options.address, self.pod_port);
         let mut item = section_of(&origin, &[("name", &self.name), ("address", &address)]);

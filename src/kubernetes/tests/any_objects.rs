@@ -12,7 +12,7 @@ use weir_config::{Config, RouteConfig};
 use weir_kubernetes::{ControllerOptions as Options, Kind, Name, Objects, Translation, translate};
 
 /// Panics if a node would reject the configuration that `objects` translate to.
-fn assert_resolves(objects: &Objects, options: &Options, context: &str) -> Translation {
+fn assert_valid_config(objects: &Objects, options: &Options, context: &str) -> Translation {
     let answer = translate(objects, options);
     assert!(answer.configuration.is_some(), "{context}: {:?}", answer.notes);
     answer
@@ -453,7 +453,7 @@ fn any_objects_yield_a_valid_configuration() {
     let cert = STANDARD.encode(params.self_signed(&key).unwrap().pem());
     let secret = json!({"data": {"tls.crt": cert, "tls.key": STANDARD.encode(key.serialize_pem())}});
     let secret = weir_kubernetes::Manifest::from(secret);
-    for seed in 0..seeds(100) {
+    for seed in 0..seed_count(100) {
         let mut objects = Generator(StdRng::seed_from_u64(seed)).objects();
         objects.insert(Kind::Secret, Name::new("infra", "cert"), secret.clone());
         let options = Options {
@@ -462,7 +462,7 @@ fn any_objects_yield_a_valid_configuration() {
             has_system_roots: seed % 5 != 0,
             ..Options::default()
         };
-        let answer = assert_resolves(&objects, &options, &format!("seed {seed}"));
+        let answer = assert_valid_config(&objects, &options, &format!("seed {seed}"));
         assert_eq!(answer.notes, Vec::<String>::new(), "seed {seed}");
         let broken = answer
             .statuses
@@ -474,12 +474,12 @@ fn any_objects_yield_a_valid_configuration() {
 }
 
 /// Returns the number of seeds to try; `WEIR_TEST_SEEDS` overrides it for a longer search.
-fn seeds(default: u64) -> u64 {
+fn seed_count(default: u64) -> u64 {
     std::env::var("WEIR_TEST_SEEDS").map_or(default, |text| text.parse().expect("it is a number"))
 }
 
 /// A tenant with its own namespace, hostname, consumer and limits, on the Gateway that everyone shares.
-const TENANT: &str = "
+const TENANT_OBJECTS: &str = "
 - [Service, web, {spec: {ports: [{port: 80}]}}]
 - [Secret, key, {metadata: {labels: {konghq.com/credential: key-auth}}, data: {key: c2VjcmV0}}]
 - [KongPlugin, auth, {plugin: key-auth}]
@@ -540,7 +540,7 @@ fn tenant_config(config: &Config) -> String {
 
 #[test]
 fn no_objects_in_other_namespaces_change_a_tenants_routes() {
-    for seed in 0..seeds(40) {
+    for seed in 0..seed_count(40) {
         // With exclusive hosts, the other namespaces may also use the tenant's host.
         let options = Options {
             take_over: ["kong", "nginx"].map(str::to_owned).into(),
@@ -553,7 +553,7 @@ fn no_objects_in_other_namespaces_change_a_tenants_routes() {
             "tenant.example"
         };
         let tenant: Vec<(String, String, Value)> =
-            serde_saphyr::from_str(&TENANT.replace("tenant.example", host)).unwrap();
+            serde_saphyr::from_str(&TENANT_OBJECTS.replace("tenant.example", host)).unwrap();
         let mut noisy = Generator(StdRng::seed_from_u64(seed)).objects();
         // A global plugin is meant to affect everyone.
         noisy.remove(Kind::KongClusterPlugin, &Name::new("", "all"));
@@ -574,7 +574,7 @@ fn no_objects_in_other_namespaces_change_a_tenants_routes() {
             }
         }
         let [quiet, noisy] = [quiet, noisy].map(|objects| {
-            let answer = assert_resolves(&objects, &options, &format!("seed {seed}"));
+            let answer = assert_valid_config(&objects, &options, &format!("seed {seed}"));
             tenant_config(&answer.configuration.unwrap())
         });
         assert_eq!(quiet, noisy, "seed {seed}");

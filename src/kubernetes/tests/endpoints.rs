@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use super::Cluster;
 use crate::endpoints_with;
 
-fn found(cluster: &Cluster) -> BTreeMap<String, Vec<String>> {
-    let found = endpoints_with(&cluster.objects, &Default::default()).into_iter();
+fn pod_addresses(cluster: &Cluster) -> BTreeMap<String, Vec<String>> {
+    let pod_addresses = endpoints_with(&cluster.objects, &Default::default()).into_iter();
     let shown = |addresses: Vec<SocketAddr>| addresses.iter().map(ToString::to_string).collect();
-    found
+    pod_addresses
         .map(|(target, addresses)| (target, shown(addresses)))
         .collect()
 }
@@ -36,7 +36,7 @@ fn headless_services_and_manual_slices_have_endpoints() {
         cluster.send("infra_same_80", "a.test/headless"),
         "infra_headless_8080"
     );
-    let targets = &cluster.document["upstreams"][1]["targets"];
+    let targets = &cluster.config_document["upstreams"][1]["targets"];
     assert_eq!(
         super::text(&super::elements(targets)[0]),
         "service:infra/manual:8080"
@@ -48,13 +48,13 @@ fn headless_services_and_manual_slices_have_endpoints() {
             vec!["10.0.0.1:3000", "10.0.0.2:3000"],
         ),
     ];
-    let found = found(&cluster);
-    let found: Vec<_> = found
+    let pod_addresses = pod_addresses(&cluster);
+    let pod_addresses: Vec<_> = pod_addresses
         .iter()
         .map(|(target, addresses)| (&**target, addresses))
         .collect();
-    assert_eq!(found.len(), expected.len());
-    for ((target, addresses), expected) in found.into_iter().zip(expected) {
+    assert_eq!(pod_addresses.len(), expected.len());
+    for ((target, addresses), expected) in pod_addresses.into_iter().zip(expected) {
         assert_eq!(
             (target, addresses),
             (expected.0, &expected.1.into_iter().map(str::to_owned).collect())
@@ -74,7 +74,7 @@ fn terminating_pods_are_used_only_if_no_other_is_ready() {
     };
     let route = "- {kind: GRPCRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}";
     let mut cluster = Cluster::new(&(slice(true) + route));
-    assert_eq!(found(&cluster)["service:infra/one:8080"], ["10.0.0.1:3000"]);
+    assert_eq!(pod_addresses(&cluster)["service:infra/one:8080"], ["10.0.0.1:3000"]);
     cluster.put(&slice(false));
-    assert_eq!(found(&cluster)["service:infra/one:8080"], ["10.0.0.2:3000"]);
+    assert_eq!(pod_addresses(&cluster)["service:infra/one:8080"], ["10.0.0.2:3000"]);
 }

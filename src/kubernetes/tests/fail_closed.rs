@@ -20,7 +20,7 @@ fn with_policy(rules: &str) -> Cluster {
 }
 
 fn windows(cluster: &Cluster) -> Vec<String> {
-    let rules = elements(&cluster.document["rules"]);
+    let rules = elements(&cluster.config_document["rules"]);
     let windows = rules.iter().flat_map(|rule| elements(&rule["windows"]));
     windows.map(|window| text(&window)).collect()
 }
@@ -124,7 +124,7 @@ fn a_bucket_in_a_bounded_cluster_is_reported() {
         let mut cluster = Cluster::new(&ROUTE.replace("PLUGINS", ""));
         cluster.options.mode = "bounded".to_owned();
         cluster.put(&policy("p", ("HTTPRoute", "a"), &format!("{{{rule}}}")));
-        cluster.settle();
+        cluster.reconcile();
         assert_eq!(
             (limits(&cluster).as_str(), cluster.unenforced().len()),
             (expected, reported),
@@ -157,7 +157,7 @@ fn a_deny_list_is_enforced_or_its_routes_are_closed() {
                 "infra_one_8080",
                 "{rule}"
             );
-            assert_eq!(cluster.document["rules"][0]["deny"], deny, "{rule}");
+            assert_eq!(cluster.config_document["rules"][0]["deny"], deny, "{rule}");
         }
         assert_eq!(cluster.send("infra_all_80", "a.test/"), "infra_two_8080");
         assert_eq!(cluster.unenforced(), ["LimitPolicy infra/p"], "{rule}");
@@ -172,7 +172,7 @@ fn an_invalid_policy_does_not_override_a_default() {
         ("Gateway", "same"),
         "{default: true, windows: 5/minute}",
     ));
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(windows(&cluster), ["5/minute"]);
 }
 
@@ -202,7 +202,7 @@ fn the_valid_parts_of_a_rate_limiting_plugin_are_enforced() {
         cluster.put(&format!(
             "- {{kind: KongPlugin, name: p, plugin: rate-limiting, {plugin}}}"
         ));
-        cluster.settle();
+        cluster.reconcile();
         assert_eq!(windows(&cluster), ["5/minute"], "{plugin}");
         assert_eq!(
             cluster.conditions("KongPlugin p"),

@@ -58,8 +58,8 @@ fn an_external_name_needs_the_opt_in() {
     );
     assert_eq!(cluster.send(INGRESS_LISTENER, "a.test/"), "503");
     cluster.options.allows_external_names = true;
-    cluster.settle();
-    let upstream = &cluster.document["upstreams"][0];
+    cluster.reconcile();
+    let upstream = &cluster.config_document["upstreams"][0];
     assert_eq!(upstream["targets"], json!(["https://api.example:8080"]));
     assert_eq!(upstream["tls"]["server_name"], "api.example");
 }

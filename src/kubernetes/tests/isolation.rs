@@ -41,7 +41,7 @@ fn the_older_consumer_keeps_its_name_and_its_key() {
 - {{kind: KongConsumer, namespace: web, name: c, created: '2020-01-01T00:00:00Z', username: app, custom_id: old, credentials: [key]}}
 - {{kind: KongConsumer, namespace: app, name: c, username: {username}, credentials: [key]}}"
         ));
-        let consumers = elements(&cluster.document["consumers"]);
+        let consumers = elements(&cluster.config_document["consumers"]);
         assert_eq!(
             consumers
                 .iter()
@@ -75,9 +75,9 @@ fn names_and_ports_of_the_configuration_file_are_not_taken() {
     );
     cluster.options.reserved_names = [("rules", ["default".to_owned()].into())].into();
     cluster.options.reserved_ports = [10_000].into();
-    cluster.settle();
-    assert!(text(&cluster.document["rules"][0]["name"]).starts_with("default-"));
-    let listeners = elements(&cluster.document["listen"]);
+    cluster.reconcile();
+    assert!(text(&cluster.config_document["rules"][0]["name"]).starts_with("default-"));
+    let listeners = elements(&cluster.config_document["listen"]);
     assert_eq!(listeners.len(), 3);
     assert!(listeners.iter().all(|one| one["address"] != "0.0.0.0:10000"));
 }
@@ -91,7 +91,7 @@ fn the_older_object_keeps_a_contested_rule_name_and_both_rules_are_enforced() {
 - {kind: LimitPolicy, name: p, spec: {targetRefs: [{kind: Service, name: one}], rules: [{name: service, windows: 7/minute}]}}
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
     );
-    let rules = elements(&cluster.document["rules"]);
+    let rules = elements(&cluster.config_document["rules"]);
     let owner = rules
         .iter()
         .find(|rule| rule["name"] == "infra_p_service")

@@ -7,7 +7,7 @@ use crate::resources::{Kind, Name};
 use crate::translate::pipeline::{Translation, translate};
 
 /// Returns a cluster with an Ingress and a Gateway that have the old controller's address, and no Weir Services yet.
-fn taken_over() -> Cluster {
+fn migrating_cluster() -> Cluster {
     let mut cluster = Cluster::new("");
     cluster.put(
         "
@@ -28,7 +28,7 @@ fn service<'a>(answer: &'a Translation, gateway: &str) -> Option<&'a Value> {
 
 #[test]
 fn an_address_stays_until_there_is_a_new_one() {
-    let mut cluster = taken_over();
+    let mut cluster = migrating_cluster();
     let statuses = translate(&cluster.objects, &cluster.options).statuses;
     assert!(statuses.iter().all(|status| status.kind != Kind::Ingress));
     let gateway = statuses
@@ -39,7 +39,7 @@ fn an_address_stays_until_there_is_a_new_one() {
         gateway.status.to_value()["addresses"],
         json!([{"type": "IPAddress", "value": "192.0.2.7"}])
     );
-    cluster.settle();
+    cluster.reconcile();
     for object in ["Ingress a", "Gateway a"] {
         assert!(
             cluster.object(object)["status"]
@@ -51,7 +51,7 @@ fn an_address_stays_until_there_is_a_new_one() {
 
 #[test]
 fn a_trial_gets_its_own_addresses_and_events_and_changes_no_status() {
-    let mut cluster = taken_over();
+    let mut cluster = migrating_cluster();
     cluster.options.is_trial = true;
     let answer = translate(&cluster.objects, &cluster.options);
     assert!(answer.statuses.is_empty() && service(&answer, "weir/ingress_").is_some());
@@ -64,8 +64,8 @@ fn a_trial_gets_its_own_addresses_and_events_and_changes_no_status() {
 
 #[test]
 fn the_load_balancer_outlives_the_last_ingress() {
-    let mut cluster = taken_over();
-    cluster.settle();
+    let mut cluster = migrating_cluster();
+    cluster.reconcile();
     cluster.objects.remove(Kind::Ingress, &Name::new("infra", "a"));
     assert!(service(&translate(&cluster.objects, &cluster.options), "weir/ingress_").is_some());
 }

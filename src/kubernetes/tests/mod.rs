@@ -50,7 +50,7 @@ struct Cluster {
     objects: Objects,
     options: Options,
     /// The generated configuration, in the format of a configuration file.
-    document: Value,
+    config_document: Value,
 }
 
 impl Cluster {
@@ -62,7 +62,7 @@ impl Cluster {
                 now: "2026-01-01T00:00:00Z".to_owned(),
                 ..Options::default()
             },
-            document: Value::Null,
+            config_document: Value::Null,
         };
         cluster.put(&format!("{BASE_OBJECTS}{objects}"));
         for namespace in ["infra", "web"] {
@@ -72,7 +72,7 @@ impl Cluster {
             let name = Name::new(namespace, "cert");
             cluster.objects.insert(Kind::Secret, name, secret.into());
         }
-        cluster.settle();
+        cluster.reconcile();
         cluster
     }
 
@@ -119,7 +119,7 @@ impl Cluster {
     }
 
     /// Applies the desired statuses and Services until nothing changes. Panics if that does not converge.
-    fn settle(&mut self) {
+    fn reconcile(&mut self) {
         for round in 0.. {
             let (document, answer) = translate_with_document(&self.loaded_objects(), &self.options);
             let mut changes = answer.statuses.len();
@@ -141,7 +141,7 @@ impl Cluster {
                 }
             }
             if changes == 0 {
-                self.document = serde_saphyr::from_str(&document.to_yaml()).unwrap();
+                self.config_document = serde_saphyr::from_str(&document.to_yaml()).unwrap();
                 return;
             }
             assert!(round < 3, "it never ends: {:?}", answer.statuses);
@@ -150,15 +150,15 @@ impl Cluster {
 
     /// Returns the proxy route with this name.
     fn route(&self, name: &str) -> Value {
-        let mut routes = elements(&self.document["routes"]).into_iter();
+        let mut routes = elements(&self.config_document["routes"]).into_iter();
         routes
             .find(|route| route["name"] == name)
-            .unwrap_or_else(|| panic!("no route {name}: {}", self.document))
+            .unwrap_or_else(|| panic!("no route {name}: {}", self.config_document))
     }
 
     /// Returns the upstream of `route`.
     fn upstream_of(&self, route: &Value) -> Value {
-        let mut upstreams = elements(&self.document["upstreams"]).into_iter();
+        let mut upstreams = elements(&self.config_document["upstreams"]).into_iter();
         upstreams
             .find(|one| one["name"] == route["upstream"])
             .unwrap_or_default()
@@ -225,7 +225,7 @@ impl Cluster {
     /// Returns the route that matches `request`. Scheme conditions apply only if the request contains `scheme:SCHEME`.
     fn route_for(&self, listener: &str, request: &str) -> Option<Value> {
         let request = Request::parse(request);
-        let routes = elements(&self.document["routes"]);
+        let routes = elements(&self.config_document["routes"]);
         let mut ranked = Vec::new();
         for (index, route) in routes.iter().enumerate() {
             if !elements(&route["listeners"])
@@ -432,18 +432,18 @@ fn check(cases: &[ConformanceCase]) {
             let (listener, request) = line.split_once(' ').unwrap();
             assert_eq!(cluster.send(listener, request), *answer, "{}: {line}", case.name);
         }
-        assert_resolves(&cluster, case.name);
+        assert_valid_config(&cluster, case.name);
     }
 }
 
 /// Panics if a node would reject the configuration of `cluster`.
-fn assert_resolves(cluster: &Cluster, context: &str) {
+fn assert_valid_config(cluster: &Cluster, context: &str) {
     let answer = crate::translate::pipeline::translate(&cluster.objects, &cluster.options);
     assert!(answer.configuration.is_some(), "{context}: {:?}", answer.notes);
 }
 
 /// Panics unless docs/from-ingress-nginx.md has the `table` of the file `source`. Writes it if `WEIR_WRITE_REFERENCE` is set.
-pub(crate) fn assert_generated(source: &str, table: &str) {
+pub(crate) fn assert_docs_table(source: &str, table: &str) {
     /// Several tests rewrite the page.
     static PAGE: std::sync::Mutex<()> = std::sync::Mutex::new(());
     let _guard = PAGE.lock();

@@ -1,6 +1,6 @@
 //! Conflicts with a node's ports, CA certificates or overrides affect only the resources that depend on them.
 
-use super::{Cluster, assert_resolves, elements, text};
+use super::{Cluster, assert_valid_config, elements, text};
 
 const ROUTE: &str = "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
@@ -11,7 +11,7 @@ const ROUTE: &str = "
 fn an_occupied_pod_port_is_reported_until_the_service_has_moved() {
     let mut cluster = Cluster::new(ROUTE);
     let addresses = |cluster: &Cluster| {
-        let listeners = elements(&cluster.document["listen"]);
+        let listeners = elements(&cluster.config_document["listen"]);
         listeners
             .iter()
             .map(|one| text(&one["address"]))
@@ -27,7 +27,7 @@ fn an_occupied_pod_port_is_reported_until_the_service_has_moved() {
         matches!(&unenforced[..], [one] if one.starts_with("Service weir/weir-infra-backend-")),
         "{unenforced:?}"
     );
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(
         addresses(&cluster),
         ["0.0.0.0:10000", "0.0.0.0:10003", "0.0.0.0:10002"]
@@ -44,11 +44,11 @@ fn missing_system_roots_close_only_the_routes_that_need_them() {
     ));
     assert_eq!(cluster.send("infra_same_80", "a.test/"), "infra_one_8080");
     cluster.options.has_system_roots = false;
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(cluster.send("infra_same_80", "a.test/"), "503");
     assert_eq!(cluster.send("infra_same_80", "a.test/two"), "infra_two_8080");
     assert_eq!(cluster.unenforced(), ["Service infra/one"]);
-    assert_resolves(&cluster, "no system roots");
+    assert_valid_config(&cluster, "no system roots");
 }
 
 #[test]
@@ -57,13 +57,13 @@ fn a_rule_with_a_conflicting_override_is_enforced_under_another_name() {
         "{ROUTE}
 - {{kind: LimitPolicy, name: p, spec: {{targetRefs: [{{kind: Service, name: one}}], rules: [{{windows: 5/minute}}]}}}}"
     ));
-    let written = cluster.document["rules"][0].clone();
+    let written = cluster.config_document["rules"][0].clone();
     cluster
         .options
         .conflicting_overrides
         .insert(text(&written["name"]));
-    cluster.settle();
-    let rule = &cluster.document["rules"][0];
+    cluster.reconcile();
+    let rule = &cluster.config_document["rules"][0];
     assert_ne!(rule["name"], written["name"]);
     assert_eq!(rule["windows"], written["windows"]);
     assert_eq!(cluster.unenforced(), ["LimitPolicy infra/p"]);

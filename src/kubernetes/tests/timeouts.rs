@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Cluster;
 use super::ingress::nginx::single_ingress;
 
-const NEVER: u64 = u64::MAX;
+const NO_TIMEOUT: u64 = u64::MAX;
 
 /// Returns the backend timeouts of the only forwarding route, in seconds: before the response headers, and within the body.
 fn timeout_seconds(cluster: &Cluster) -> [u64; 2] {
@@ -21,11 +21,11 @@ fn timeout_seconds(cluster: &Cluster) -> [u64; 2] {
         .iter()
         .find(|one| one.name == forward.upstream)
         .unwrap();
-    let seconds = |time: Duration| if time.is_zero() { NEVER } else { time.as_secs() };
+    let seconds = |time: Duration| if time.is_zero() { NO_TIMEOUT } else { time.as_secs() };
     let total = forward
         .total_timeout
         .or(upstream.total_timeout)
-        .map_or(NEVER, seconds);
+        .map_or(NO_TIMEOUT, seconds);
     [
         forward.response_timeout.unwrap_or(upstream.response_timeout),
         config
@@ -51,11 +51,11 @@ fn the_timeouts_of_an_http_route_override_the_defaults() {
         ("request: 61s", [61, 61]),
         ("request: 10m", [600, 600]),
         ("request: 24h", [86_400, 86_400]),
-        ("request: 25h", [NEVER, NEVER]),
-        ("request: 0s", [NEVER, NEVER]),
+        ("request: 25h", [NO_TIMEOUT, NO_TIMEOUT]),
+        ("request: 0s", [NO_TIMEOUT, NO_TIMEOUT]),
         ("backendRequest: 5s", [5, 60]),
         ("backendRequest: 2h", [7200, 7200]),
-        ("backendRequest: 0s", [NEVER, NEVER]),
+        ("backendRequest: 0s", [NO_TIMEOUT, NO_TIMEOUT]),
         ("request: 10m, backendRequest: 2m", [120, 120]),
         ("request: 10m, backendRequest: 0s", [600, 600]),
         ("request: 0s, backendRequest: 2m", [120, 120]),
@@ -67,7 +67,7 @@ fn the_timeouts_of_an_http_route_override_the_defaults() {
 
 #[test]
 fn a_grpc_route_has_no_default_timeout() {
-    assert_eq!(timeout_seconds(&with_route("GRPCRoute", "", "")), [NEVER; 2]);
+    assert_eq!(timeout_seconds(&with_route("GRPCRoute", "", "")), [NO_TIMEOUT; 2]);
 }
 
 #[test]

@@ -25,7 +25,7 @@ pub(crate) struct RouteOutcome {
     /// Whether any of the object's proxy routes responds with a server error.
     pub(crate) has_errors: bool,
     /// The causes of those server errors that no Event of the object reports.
-    pub(crate) causes: BTreeSet<String>,
+    pub(crate) error_causes: BTreeSet<String>,
     /// Whether the object has a valid rule that a listener accepts.
     pub(crate) is_accepted: bool,
 }
@@ -41,7 +41,7 @@ impl RouteOutcomes {
     ) -> Self {
         let mut outcomes = BTreeMap::<_, RouteOutcome>::new();
         for (index, (route, parents)) in routes.iter().zip(attachments).enumerate() {
-            let is_attached = parents.iter().any(|parent| parent.select_listeners.is_ok());
+            let is_attached = parents.iter().any(|parent| parent.listeners.is_ok());
             let fits = table
                 .omitted_rules
                 .range((index, 0)..(index + 1, 0))
@@ -57,7 +57,7 @@ impl RouteOutcomes {
             .map(|route| (&*route.name, fails(&route.action)))
             .collect();
         for one in &table.routes {
-            let (Some((route, rule)), Some(fails)) = (one.source, served.get(&*one.name)) else {
+            let (Some((route, rule)), Some(fails)) = (one.source_rule, served.get(&*one.name)) else {
                 continue;
             };
             let rejection = rejected.get(&(route, rule));
@@ -72,18 +72,18 @@ impl RouteOutcomes {
                 Some(problem.message.clone())
             } else if rejection.is_some() {
                 rejection.cloned()
-            } else if effects.closes(one) {
+            } else if effects.closes_route(one) {
                 Some(CLOSED_BY_POLICY.to_owned())
             } else if !rule.action.is_server_error() {
                 Some(CLOSED_BY_PLUGIN.to_owned())
-            } else if let Some(problem) = &route.unresolved {
+            } else if let Some(problem) = &route.unresolved_ref {
                 Some(problem.message.clone())
             } else {
                 // A closed Ingress has an Event with the annotation.
                 (route.kind != Kind::Ingress)
                     .then(|| format!("rule `{}` has no backend with a weight above 0", rule.label))
             };
-            outcome.causes.extend(cause);
+            outcome.error_causes.extend(cause);
         }
         Self(outcomes)
     }

@@ -18,7 +18,7 @@ use crate::kong;
 use crate::limit_policy::LimitPolicies;
 use crate::options::Options;
 use crate::report::{Diagnostics, Event, Status, StatusCollector, Unenforced, UnenforcedSet};
-use crate::resources::{Grants, Keychain, Kind, Name, Objects, origin_key, unsupported};
+use crate::resources::{Grants, CertificateLoader, Kind, Name, Objects, origin_key, unsupported};
 use crate::route_model::Route;
 use crate::route_table::{self, ProxyRoute};
 use crate::validation::{Rejection, dry_run, repair, rule_names};
@@ -74,7 +74,7 @@ fn run_pipeline(
     let mut diagnostics = Diagnostics::default();
     let mut notes = Vec::new();
     let grants = Grants::read(objects, &mut notes);
-    let keychain = Keychain {
+    let keychain = CertificateLoader {
         objects,
         grants: &grants,
     };
@@ -92,12 +92,12 @@ fn run_pipeline(
         gateways.push(gateway);
     }
     let entrances = services::service_states(&gateways, objects, options);
-    services::report_blocked(&gateways, &entrances, options, &mut diagnostics.unenforced);
+    services::report_blocked_ports(&gateways, &entrances, options, &mut diagnostics.unenforced);
     let policies = TlsPolicies::read(keychain, &mut notes);
 
     let backends = Resolver {
         keychain,
-        policies: &policies,
+        tls_policies: &policies,
         allows_external_names: options.allows_external_names,
         expects_tls: false,
         ignores_protocol_hints: false,
@@ -117,7 +117,7 @@ fn run_pipeline(
         diagnostics.warnings.extend(route.annotation_warnings());
     }
     let served = routes.iter_mut().zip(&attachments);
-    let served = served.filter(|(_, parents)| parents.iter().any(|parent| parent.select_listeners.is_ok()));
+    let served = served.filter(|(_, parents)| parents.iter().any(|parent| parent.listeners.is_ok()));
     let served = served.map(|(route, _)| route);
     let mut kong_config = kong::translate(objects, &grants, served, options, &mut notes);
     notes.extend(kong_config.error.clone());
@@ -131,24 +131,24 @@ fn run_pipeline(
             "some of its ports are not served: the maximum number of listeners or routes has been reached";
         diagnostics.warn((Kind::Gateway, gateway.clone()), message);
     }
-    let restricted = ingresses.restricted();
-    let exposed = table.close_exposed(&routes, &restricted);
-    let mut common = options.sync_sections();
-    let sections = &kong_config.sections;
+    let restricted = ingresses.restricted_names();
+    let exposed = table.close_exposed_paths(&routes, &restricted);
+    let mut common = options.sync_config();
+    let sections = &kong_config.global_sections;
     for (key, item) in sections.iter().filter(|(key, _)| *key != "all_routes") {
         common.put(*key, item.clone());
     }
     let requires_auth = |route: &ProxyRoute<'_>| kong_config.requires_auth(route.plugin_set);
     let (mut rules, effects) = limits.rules(&table, &routes, &common, &requires_auth);
     limits.report_problems(&effects, &mut diagnostics.unenforced);
-    let mut others = kong_config.to_rules(&table.names_by_class());
+    let mut others = kong_config.to_rules(&table.names_by_plugin_set());
     others.extend(ingresses.limits(&table.names_by_ingress(&routes), options));
     rules.extend(dry_run::salvage_rules(others, &common, |origin, problem| {
-        report_rule(origin, problem, &mut diagnostics);
+        report_rule_problem(origin, problem, &mut diagnostics);
     }));
     let rules = rule_names::make_unique(rules, objects, options, &mut diagnostics.unenforced);
     let assemble = || {
-        let mut document = table.to_document(&gateways, &kong_config, |route| effects.closes(route), options);
+        let mut document = table.to_document(&gateways, &kong_config, |route| effects.closes_route(route), options);
         let all_routes = sections.iter().filter(|(key, _)| *key == "all_routes");
         put_all(&mut document, common.entries());
         put_all(&mut document, all_routes.map(|(key, item)| (*key, item)));
@@ -160,7 +160,7 @@ fn run_pipeline(
         config.counter_names = table.counter_names();
     }
     if let Some(source) = source {
-        *source = validated.repaired.unwrap_or_else(assemble);
+        *source = validated.repaired_document.unwrap_or_else(assemble);
     }
     let mut rejected = report_rejections(validated.rejections, &table.routes, &mut diagnostics);
     rejected.extend(exposed);
@@ -199,7 +199,7 @@ fn run_pipeline(
     }
     collector.extend(policies.statuses(&routes, &attachments, &gateways, options));
     collector.extend(limits.statuses((&effects, &diagnostics.unenforced), &gateways, objects, options));
-    let kong_statuses = kong::statuses(&kong_config.results, &diagnostics.unenforced, objects, options);
+    let kong_statuses = kong::statuses(&kong_config.object_problems, &diagnostics.unenforced, objects, options);
     collector.extend(kong_statuses);
     // After the statuses: a missing target does not affect the conditions of the other targets.
     limits.report_targets(objects, &mut diagnostics.unenforced);
@@ -210,7 +210,7 @@ fn run_pipeline(
         let is_shared = *gateway.object.name == shared;
         let settings = nginx_settings.as_deref().filter(|_| is_shared);
         services.extend(services::service(gateway, entrance, settings, options));
-        let ignored = services::ignored_keys(gateway, options);
+        let ignored = services::ignored_metadata_warning(gateway, options);
         diagnostics.warnings.extend(ignored);
     }
     let (statuses, events) = collector.finish(diagnostics.warnings);
@@ -226,7 +226,7 @@ fn run_pipeline(
 }
 
 /// Reports a problem of a rate limit rule to the object that it came from.
-fn report_rule(origin: &Origin, problem: String, diagnostics: &mut Diagnostics) {
+fn report_rule_problem(origin: &Origin, problem: String, diagnostics: &mut Diagnostics) {
     let Some(key) = origin_key(origin) else { return };
     // The other kinds get an Event from their status conditions.
     if key.0 == Kind::Ingress {
@@ -243,9 +243,9 @@ fn report_rejections(
 ) -> BTreeMap<(usize, usize), String> {
     let mut by_route = BTreeMap::new();
     for rejection in rejections {
-        match rejection.list {
+        match rejection.list_name {
             "routes" => drop(by_route.entry(rejection.name).or_insert(rejection.message)),
-            "rules" => report_rule(&rejection.origin, rejection.message, diagnostics),
+            "rules" => report_rule_problem(&rejection.origin, rejection.message, diagnostics),
             list => match origin_key(&rejection.origin) {
                 Some(key) if list == "upstreams" => diagnostics.warn_unenforced(key, rejection.message),
                 Some(key) => diagnostics.warn(key, rejection.message),
@@ -255,7 +255,7 @@ fn report_rejections(
     }
     let rejected = routes
         .iter()
-        .filter_map(|route| Some((route.source?, by_route.remove(&route.name)?)));
+        .filter_map(|route| Some((route.source_rule?, by_route.remove(&route.name)?)));
     rejected.collect()
 }
 

@@ -10,16 +10,16 @@ use super::salvage::{root_causes, salvage};
 use crate::document::section_of;
 
 /// The maximum number of repair passes over the rules of one object. Rules that are still invalid afterwards are dropped.
-const PASSES_MAX: usize = 12;
+const REPAIR_PASSES_MAX: usize = 12;
 
 /// The number of elements that are validated together. A batch of this size stays below every limit that routes share.
 pub(crate) const BATCH_SIZE: usize = 256;
 
 /// The name of the placeholder upstream that all routes use in a dry run.
-pub(crate) const UPSTREAM: &str = "judged";
+pub(crate) const STUB_UPSTREAM: &str = "judged";
 
 /// The names of the placeholder routes for rules in a dry run: one without authentication, and one with it.
-pub(crate) const ROUTES: [&str; 2] = ["open", "guarded"];
+pub(crate) const STUB_ROUTES: [&str; 2] = ["open", "guarded"];
 
 /// Validates `routes`, which have neither name nor hosts. Returns the error message of each, or `None` if it is valid.
 pub(crate) fn problems(routes: &[Item]) -> Vec<Option<String>> {
@@ -35,7 +35,7 @@ pub(crate) struct CheckedRule {
     pub(crate) closes_routes: bool,
 }
 
-/// Reduces the rules of each of `groups` to their valid parts. The rules apply to [`ROUTES`], and `common` has the other sections
+/// Reduces the rules of each of `groups` to their valid parts. The rules apply to [`STUB_ROUTES`], and `common` has the other sections
 /// of the configuration.
 pub(crate) fn rules(groups: Vec<Vec<Item>>, common: &Item) -> Vec<Vec<CheckedRule>> {
     let problems = find_problems(&groups, &|groups| resolve_rules(groups, common));
@@ -65,7 +65,7 @@ fn repair(rules: &mut [CheckedRule], common: &Item) {
             if let [list, PathStep::Index(index), path @ ..] = path
                 && list.is_key("rules")
             {
-                let path = if pass < PASSES_MAX { path } else { &[] };
+                let path = if pass < REPAIR_PASSES_MAX { path } else { &[] };
                 by_rule.entry(*index).or_default().push((path, error));
             }
         }
@@ -94,7 +94,7 @@ pub(crate) fn salvage_rules(
     let alone = rules.iter().map(|rule| {
         let mut rule = rule.clone();
         rule.take("one_of");
-        rule.set("route", ROUTES[1]);
+        rule.set("route", STUB_ROUTES[1]);
         vec![rule]
     });
     let checked = self::rules(alone.collect(), common).into_iter().flatten();
@@ -152,10 +152,10 @@ fn bisect<T>(parts: &[T], problems: &mut [Option<String>], read: Validator<'_, T
 fn resolve_rules(groups: &[Vec<Item>], common: &Item) -> Result<Config, ConfigErrors> {
     let origin = Origin::Nowhere;
     let mut document = common.clone();
-    let routes = ROUTES.map(|name| {
+    let routes = STUB_ROUTES.map(|name| {
         let mut route = section_of(&origin, &[("name", &name)]);
         route.put("hosts", Item::texts(&origin, [format!("{name}.judged")]));
-        route.set("upstream", UPSTREAM);
+        route.set("upstream", STUB_UPSTREAM);
         route.set("auth", if name == "guarded" { "on" } else { "off" });
         route
     });
@@ -178,9 +178,9 @@ fn resolve_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
     resolve(document)
 }
 
-/// Adds `routes` to `document`, with the [`UPSTREAM`] that they forward to.
+/// Adds `routes` to `document`, with the [`STUB_UPSTREAM`] that they forward to.
 fn put_routes(document: &mut Item, routes: impl IntoIterator<Item = Item>) {
-    let mut upstream = section_of(&Origin::Nowhere, &[("name", &UPSTREAM)]);
+    let mut upstream = section_of(&Origin::Nowhere, &[("name", &STUB_UPSTREAM)]);
     upstream.put("targets", Item::texts(&Origin::Nowhere, ["http://127.0.0.1:1"]));
     document.put("upstreams", Item::list(&Origin::Nowhere, [upstream]));
     document.put("routes", Item::list(&Origin::Nowhere, routes));
@@ -188,7 +188,7 @@ fn put_routes(document: &mut Item, routes: impl IntoIterator<Item = Item>) {
 
 fn resolve(document: Item) -> Result<Config, ConfigErrors> {
     let surroundings = HostInfo {
-        host_name: Some(UPSTREAM.to_owned()),
+        host_name: Some(STUB_UPSTREAM.to_owned()),
         ..HostInfo::default()
     };
     Config::resolve(document.into_layer(), &surroundings)

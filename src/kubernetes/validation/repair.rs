@@ -32,19 +32,19 @@ const CLOSED_STATUS: u16 = 503;
 /// A configuration element that was removed or changed because it is invalid.
 #[derive(Debug)]
 pub(crate) struct Rejection {
-    pub(crate) list: &'static str,
+    pub(crate) list_name: &'static str,
     pub(crate) name: String,
     pub(crate) origin: Origin,
     pub(crate) message: String,
 }
 
 /// The outcome of [`validate`].
-pub(crate) struct Validated {
+pub(crate) struct ValidationResult {
     /// The validated configuration. It is an error only if no single element is at fault.
     pub(crate) config: Result<Config, ConfigErrors>,
     pub(crate) rejections: Vec<Rejection>,
     /// The document that `config` was read from, if it needed repairs.
-    pub(crate) repaired: Option<Item>,
+    pub(crate) repaired_document: Option<Item>,
 }
 
 /// Validates and repairs the document that `assemble` returns. `assemble` is called again if repairs are needed, which avoids a
@@ -53,9 +53,9 @@ pub(crate) fn validate(
     assemble: &dyn Fn() -> Item,
     reserved: &ReservedNames,
     has_system_roots: bool,
-) -> Validated {
-    let mut draft = Draft::new(assemble());
-    draft.remove_reserved(reserved);
+) -> ValidationResult {
+    let mut draft = DraftConfig::new(assemble());
+    draft.remove_reserved_names(reserved);
     if !has_system_roots {
         let message = "its certificate cannot be verified, so requests are rejected with 503: the Weir image has no system CA \
             certificates; add them, or specify a CA";
@@ -63,13 +63,13 @@ pub(crate) fn validate(
     }
     if draft.rejections.is_empty() {
         if let Ok(config) = resolve(draft.document) {
-            return Validated {
+            return ValidationResult {
                 config: Ok(config),
                 rejections: Vec::new(),
-                repaired: None,
+                repaired_document: None,
             };
         }
-        draft = Draft::new(assemble());
+        draft = DraftConfig::new(assemble());
     }
     let config = loop {
         draft.remove_dangling_references();
@@ -78,10 +78,10 @@ pub(crate) fn validate(
             outcome => break outcome,
         }
     };
-    Validated {
+    ValidationResult {
         config,
         rejections: draft.rejections,
-        repaired: Some(draft.document),
+        repaired_document: Some(draft.document),
     }
 }
 
@@ -114,12 +114,12 @@ pub(crate) fn placeholder_route() -> Item {
     route
 }
 
-struct Draft {
+struct DraftConfig {
     document: Item,
     rejections: Vec<Rejection>,
 }
 
-impl Draft {
+impl DraftConfig {
     fn new(document: Item) -> Self {
         Self {
             document,
@@ -148,7 +148,7 @@ impl Draft {
         if let Some(element) = self.list(list).get(index) {
             let (name, origin) = (name(element).to_owned(), element.origin().clone());
             self.rejections.push(Rejection {
-                list,
+                list_name: list,
                 name,
                 origin,
                 message,
@@ -156,7 +156,7 @@ impl Draft {
         }
     }
 
-    fn remove_reserved(&mut self, reserved: &ReservedNames) {
+    fn remove_reserved_names(&mut self, reserved: &ReservedNames) {
         for (list, names) in reserved {
             let message =
                 format!("its generated name is already used under `{list}` in the configuration file");
@@ -242,14 +242,14 @@ impl Draft {
     fn remove_dangling_references(&mut self) {
         let (listeners, upstreams) = (self.names("listen"), self.names("upstreams"));
         self.edit("routes", |_, route| {
-            let route = retain_known(route, "listeners", &listeners)?;
+            let route = retain_known_names(route, "listeners", &listeners)?;
             let is_complete = upstreams_of(&route).all(|one| upstreams.contains(one));
             Some(if is_complete { route } else { closed_route(&route) })
         });
         let routes = self.names("routes");
         let by_service: BTreeMap<_, _> = upstreams.iter().map(|one| (service_key(one), one)).collect();
         self.edit("rules", |_, rule| {
-            let mut rule = retain_known(rule, "route", &routes)?;
+            let mut rule = retain_known_names(rule, "route", &routes)?;
             // A rule of a Service remains as long as any of its upstreams does.
             let removed = texts_at(&rule, "upstream").find(|one| !upstreams.contains(*one));
             if let Some(other) = removed.map(|one| by_service.get(service_key(one)).copied()) {
@@ -307,7 +307,7 @@ fn repaired_route(route: &Item, paths: &[&[PathStep]]) -> Option<Item> {
 }
 
 /// Returns `element` with only the `known` names under `key`; `None` if it had names and none remain.
-fn retain_known(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<Item> {
+fn retain_known_names(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<Item> {
     let mut result = element.clone();
     if texts_at(element, key).any(|one| !known.contains(one)) {
         let texts = texts_at(element, key).filter(|one| known.contains(*one));
@@ -370,14 +370,14 @@ mod tests {
         let reserved = [("upstreams", ["of-file".to_owned()].into())].into();
         let outcome = validate(&|| Item::of_json(&Origin::Nowhere, &document), &reserved, true);
         outcome.config.unwrap();
-        let repaired: Value = serde_saphyr::from_str(&outcome.repaired.unwrap().to_yaml()).unwrap();
+        let repaired: Value = serde_saphyr::from_str(&outcome.repaired_document.unwrap().to_yaml()).unwrap();
         for list in ["listen", "upstreams", "routes", "rules"] {
             assert_eq!(repaired[list][0], healthy[list][0]);
         }
         let rejected = outcome
             .rejections
             .iter()
-            .map(|one| format!("{} {}", one.list, one.name));
+            .map(|one| format!("{} {}", one.list_name, one.name));
         (repaired, rejected.collect())
     }
 

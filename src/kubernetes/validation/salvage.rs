@@ -12,10 +12,10 @@ use crate::document::{elements_at, text_at};
 
 /// A limit that is never reached. It replaces the windows of a rule that has no valid one left but must still enforce its
 /// `deny` list.
-const UNREACHABLE_WINDOW: &str = "1000000000/second";
+const UNLIMITED_WINDOW: &str = "1000000000/second";
 
 /// The valid remainder of a rule.
-pub(crate) struct Salvaged {
+pub(crate) struct SalvagedRule {
     /// `None` if nothing can be enforced.
     pub(crate) rule: Option<Item>,
     /// Whether the rule's routes must reject all requests.
@@ -24,27 +24,27 @@ pub(crate) struct Salvaged {
 
 /// Removes the values at `paths` from `rule`. A path is relative to the rule, and the empty path is the rule
 /// itself. The result can be invalid in turn, so callers validate it again.
-pub(crate) fn salvage(rule: &Item, paths: &[&[PathStep]]) -> Salvaged {
+pub(crate) fn salvage(rule: &Item, paths: &[&[PathStep]]) -> SalvagedRule {
     let has_deny = rule.get("deny").is_some() && !is_shadow(rule);
     let mut closes_routes = has_deny && paths.iter().any(|path| weakens_deny(rule, path));
     let Some(mut rest) = without_paths(rule, paths).filter(|rest| rest.get("name").is_some()) else {
-        return Salvaged {
+        return SalvagedRule {
             rule: None,
             closes_routes: has_deny,
         };
     };
     if !has_quota(&rest) && rest.get("deny").is_some() {
-        let was_replaced = text_at(rule, "windows") == Some(UNREACHABLE_WINDOW);
+        let was_replaced = text_at(rule, "windows") == Some(UNLIMITED_WINDOW);
         closes_routes |= has_deny && was_replaced;
         if !was_replaced {
-            rest.set("windows", UNREACHABLE_WINDOW);
+            rest.set("windows", UNLIMITED_WINDOW);
             rest.set("headers", "none");
         }
     }
     // Without its last `for` entry or its scope, the rule would apply to requests that it was not written for.
     let is_lost = |key: &&str| rule.get(key).is_some() && rest.get(key).is_none();
     let is_enforceable = has_quota(&rest) && !["for", "route", "upstream"].iter().any(is_lost);
-    Salvaged {
+    SalvagedRule {
         rule: is_enforceable.then_some(rest),
         closes_routes,
     }

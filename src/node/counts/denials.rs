@@ -31,18 +31,18 @@ pub(super) struct DenialCounters(RwLock<BTreeMap<String, RuleDenials>>);
 #[derive(Default)]
 struct RuleDenials {
     denied: [AtomicU64; DenialReason::ALL.len()],
-    shadowed: AtomicU64,
+    shadow_denials: AtomicU64,
     /// The last minute, counted from the Unix epoch, in which the shadow rule would have denied a request.
-    shadowed_minute: AtomicU64,
+    last_shadow_minute: AtomicU64,
     /// The time of the last denial for lack of capacity, in Unix milliseconds.
-    overflowed_at: AtomicU64,
+    last_overflow_ms: AtomicU64,
 }
 
 impl DenialCounters {
     pub(super) fn record(&self, rule: &str, reason: DenialReason, now: UnixMillis) {
         self.increment(rule, |counts| {
             if reason == DenialReason::Overflow {
-                counts.overflowed_at.store(now.0, Relaxed);
+                counts.last_overflow_ms.store(now.0, Relaxed);
             }
             &counts.denied[reason as usize]
         });
@@ -53,7 +53,7 @@ impl DenialCounters {
         let rules = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let recent = rules
             .iter()
-            .filter(|(_, counts)| counts.overflowed_at.load(Relaxed) > start.0);
+            .filter(|(_, counts)| counts.last_overflow_ms.load(Relaxed) > start.0);
         recent.map(|(rule, _)| rule.clone()).collect()
     }
 
@@ -62,8 +62,8 @@ impl DenialCounters {
         let minute = now.0 / 60_000;
         let mut is_first = false;
         self.increment(rule, |counts| {
-            is_first = counts.shadowed_minute.swap(minute, Relaxed) != minute;
-            &counts.shadowed
+            is_first = counts.last_shadow_minute.swap(minute, Relaxed) != minute;
+            &counts.shadow_denials
         });
         is_first
     }
@@ -93,7 +93,7 @@ impl DenialCounters {
         let of_rule = |(rule, counts): (&String, &RuleDenials)| {
             let denied = DenialReason::ALL.into_iter().zip(&counts.denied);
             let denied = denied.map(|(reason, count)| (Some(reason), count.load(Relaxed)));
-            let all = denied.chain([(None, counts.shadowed.load(Relaxed))]);
+            let all = denied.chain([(None, counts.shadow_denials.load(Relaxed))]);
             let to_stats = |(reason, count)| DenialStats {
                 rule: rule.clone(),
                 reason,

@@ -39,8 +39,8 @@ pub struct DecisionCounts {
     denials: DenialCounters,
     bans: BanLog,
     waits: WaitCounts,
-    unenforced: UnenforcedRules,
-    without_slot: AtomicU64,
+    unenforced_rules: UnenforcedRules,
+    admitted_without_slot: AtomicU64,
 }
 
 /// The numbers of requests that one worker has admitted and denied.
@@ -65,7 +65,7 @@ pub struct DecisionTotals {
     /// Requests that were denied in a bounded window of which this node has no share.
     pub denied_without_share: u64,
     /// Requests that were admitted under a concurrency limit without taking a slot.
-    pub without_slot: u64,
+    pub admitted_without_slot: u64,
 }
 
 /// The decision counts of one rule since startup, summed over all entry points.
@@ -77,7 +77,7 @@ pub struct RuleStats {
     /// Denials by the label of their reason.
     pub denied: BTreeMap<&'static str, u64>,
     /// Requests that a shadow rule would have denied.
-    pub shadowed: u64,
+    pub shadow_denials: u64,
 }
 
 impl DecisionCounts {
@@ -90,8 +90,8 @@ impl DecisionCounts {
             denials: DenialCounters::default(),
             bans: BanLog::default(),
             waits: WaitCounts::default(),
-            unenforced: UnenforcedRules::default(),
-            without_slot: AtomicU64::new(0),
+            unenforced_rules: UnenforcedRules::default(),
+            admitted_without_slot: AtomicU64::new(0),
         }
     }
 
@@ -107,7 +107,7 @@ impl DecisionCounts {
             denied: sum(|shard| &shard.denied),
             denied_no_tokens: sum(|shard| &shard.denied_no_tokens),
             denied_without_share: sum(|shard| &shard.denied_without_share),
-            without_slot: self.without_slot.load(Relaxed),
+            admitted_without_slot: self.admitted_without_slot.load(Relaxed),
         }
     }
 
@@ -132,13 +132,13 @@ impl DecisionCounts {
 
     /// Marks `rule` so that any concurrency limit that it has, now or later, is reported as not enforced.
     pub fn mark_unenforced(&self, rule: &str) {
-        self.unenforced.insert(rule, UnixMillis(u64::MAX));
+        self.unenforced_rules.insert(rule, UnixMillis(u64::MAX));
     }
 
     /// Returns the names of the `rules` with a concurrency limit that this entry point uses without enforcing it.
     #[must_use]
     pub fn unenforced_rules(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
-        self.unenforced.current(rules, now)
+        self.unenforced_rules.current(rules, now)
     }
 
     /// Returns the rules that recently denied a request because there was no capacity for its key.
@@ -153,15 +153,15 @@ impl DecisionCounts {
         }
         for state in decision.windows.iter().filter(|state| state.is_concurrency()) {
             if let Some(rule) = limiter.rules().get(state.rule) {
-                self.without_slot.fetch_add(1, Relaxed);
-                self.unenforced.insert(&rule.name, wall_clock().plus(EVENT_TTL));
+                self.admitted_without_slot.fetch_add(1, Relaxed);
+                self.unenforced_rules.insert(&rule.name, wall_clock().plus(EVENT_TTL));
             }
         }
         decision.windows.retain(|state| !state.is_concurrency());
     }
 
     /// Adds the counts of each rule to `stats`, except for the hidden rules that implement request-supplied limits.
-    pub(crate) fn add_to(&self, stats: &mut BTreeMap<String, RuleStats>) {
+    pub(crate) fn add_rule_stats(&self, stats: &mut BTreeMap<String, RuleStats>) {
         let is_visible = |rule: &str| !rule.starts_with(Config::REQUEST_LIMIT_PREFIX);
         let (admitted, denials) = (self.admitted_by_rule(), self.denials());
         for (rule, count) in admitted.into_iter().filter(|(rule, _)| is_visible(rule)) {
@@ -171,7 +171,7 @@ impl DecisionCounts {
             let entry = stats.entry(denial.rule).or_default();
             match denial.reason {
                 Some(reason) => *entry.denied.entry(reason.label()).or_default() += denial.count,
-                None => entry.shadowed += denial.count,
+                None => entry.shadow_denials += denial.count,
             }
         }
     }
@@ -228,7 +228,7 @@ mod tests {
                 counters.record_rejected(&rule.name, DenialReason::DenyList);
             }
             let mut stats = BTreeMap::new();
-            counts.add_to(&mut stats);
+            counts.add_rule_stats(&mut stats);
             let totals =
                 |(name, it): (String, RuleStats)| (name, (it.admitted, it.denied.values().sum::<u64>()));
             assert_eq!(

@@ -15,7 +15,7 @@ pub type GossipWaker = Arc<dyn Fn() -> FlushFuture + Send + Sync>;
 
 /// The longest time that a response waits for its count to be sent: many iterations of the gossip loop, but too short for a
 /// client to notice.
-pub const ANNOUNCE_MAX: Duration = Duration::from_millis(5);
+pub const ANNOUNCE_WAIT_MAX: Duration = Duration::from_millis(5);
 
 /// A count that is being sent. If the response waits for it, the client's next request finds the count on any node.
 ///
@@ -35,13 +35,13 @@ impl Announcement {
         }
     }
 
-    /// Waits until the count is sent, for at most [`ANNOUNCE_MAX`].
+    /// Waits until the count is sent, for at most [`ANNOUNCE_WAIT_MAX`].
     pub fn sent(self) -> impl Future<Output = ()> + Send {
-        self.sent_within(ANNOUNCE_MAX)
+        self.sent_within(ANNOUNCE_WAIT_MAX)
     }
 
     /// Like [`Announcement::sent`], but waits no longer than `time`.
     pub async fn sent_within(self, time: Duration) {
-        let _ = tokio::time::timeout(time.min(ANNOUNCE_MAX), self.0).await;
+        let _ = tokio::time::timeout(time.min(ANNOUNCE_WAIT_MAX), self.0).await;
     }
 }

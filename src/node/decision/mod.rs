@@ -36,7 +36,7 @@ pub use self::announce::Announcement;
 pub struct Decider {
     limiter: Arc<Limiter>,
     gossip_waker: GossipWaker,
-    bounded: BoundedConfig,
+    bounded_config: BoundedConfig,
     lease_wait: Duration,
     counts: Arc<DecisionCounts>,
 }
@@ -57,7 +57,7 @@ pub struct PendingDecision(PendingStage);
     reason = "a box would cost the common case an allocation"
 )]
 enum PendingStage {
-    Paused,
+    AwaitingResync,
     /// The first decision is not final.
     Undecided(Decision),
     /// [`Decider::try_finish`] has begun the wait.
@@ -67,16 +67,16 @@ enum PendingStage {
 /// The bounds that an entry point puts on waiting, in addition to the configured ones.
 #[derive(Clone, Copy, Debug)]
 pub struct WaitBudget {
-    resync: Duration,
-    lease: Duration,
+    resync_max: Duration,
+    lease_max: Duration,
     allows_queues: bool,
 }
 
 impl WaitBudget {
     /// No additional bounds, for a request whose client waits as long as needed.
     pub const UNLIMITED: Self = Self {
-        resync: Duration::MAX,
-        lease: Duration::MAX,
+        resync_max: Duration::MAX,
+        lease_max: Duration::MAX,
         allows_queues: true,
     };
 
@@ -85,8 +85,8 @@ impl WaitBudget {
     #[must_use]
     pub const fn short(resync: Duration, lease: Duration) -> Self {
         Self {
-            resync,
-            lease,
+            resync_max: resync,
+            lease_max: lease,
             allows_queues: false,
         }
     }
@@ -104,7 +104,7 @@ impl Decider {
         Self {
             limiter,
             gossip_waker: wake_gossip,
-            bounded: config.bounded.clone(),
+            bounded_config: config.bounded.clone(),
             lease_wait: config.sync.confirmation_wait,
             counts,
         }
@@ -115,7 +115,7 @@ impl Decider {
     #[must_use]
     pub fn attempt(&self, charges: &[Charge], now: UnixMillis) -> AttemptResult {
         if !self.limiter.is_in_touch(now) {
-            return AttemptResult::Pending(PendingDecision(PendingStage::Paused));
+            return AttemptResult::Pending(PendingDecision(PendingStage::AwaitingResync));
         }
         let decision = self.check(charges, now);
         if decision.short.is_empty() {
@@ -170,7 +170,7 @@ impl Decider {
     ) -> (Decision, Slots) {
         let decision = match pending.0 {
             PendingStage::Undecided(decision) => decision,
-            PendingStage::Paused => {
+            PendingStage::AwaitingResync => {
                 self.resync(charges.iter().copied(), budget).await;
                 self.check(charges, wall_clock())
             }
@@ -213,10 +213,10 @@ impl Decider {
 
     /// Runs the pause check alone, for a caller that reads or adjusts the counters of `charges` before it decides.
     pub async fn resync(&self, charges: impl Iterator<Item = Charge>, budget: WaitBudget) {
-        if !budget.resync.is_zero() && !self.limiter.is_in_touch(wall_clock()) {
+        if !budget.resync_max.is_zero() && !self.limiter.is_in_touch(wall_clock()) {
             let charges: Vec<_> = charges.collect();
             let resynced = resync_after_pause(&self.limiter, &self.gossip_waker, &charges);
-            let _ = Box::pin(tokio::time::timeout(budget.resync, resynced)).await;
+            let _ = Box::pin(tokio::time::timeout(budget.resync_max, resynced)).await;
         }
     }
 
@@ -251,8 +251,8 @@ impl Decider {
         AdmissionDriver {
             limiter: &self.limiter,
             on_due: &self.gossip_waker,
-            patience: self.bounded.wait_at(self.limiter.counters().round_trip()),
-            confirmation_patience: self.lease_wait.min(budget.lease),
+            patience: self.bounded_config.wait_at(self.limiter.counters().round_trip()),
+            confirmation_patience: self.lease_wait.min(budget.lease_max),
         }
     }
 

@@ -8,7 +8,7 @@ use weir_telemetry::clock::wall_clock;
 use super::announce::GossipWaker;
 
 /// The longest wait for the peers' counts after a pause. Replication itself gives up sooner.
-const RESYNC_MAX: Duration = Duration::from_secs(4);
+const RESYNC_WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// Waits until the counts that peers added during a pause are known, if the decision of `charges` depends on them.
 ///
@@ -28,7 +28,7 @@ pub async fn resync_after_pause<'c>(
             tokio::task::yield_now().await;
         }
     };
-    let _ = tokio::time::timeout(RESYNC_MAX, resynced).await;
+    let _ = tokio::time::timeout(RESYNC_WAIT_MAX, resynced).await;
 }
 
 #[cfg(test)]

@@ -104,7 +104,7 @@ fn is_browser(headers: &HeaderMap) -> bool {
 /// Returns whether a web page may have triggered the request, on a port that receives subrequests from proxies and may be
 /// addressed by name. `on_loopback` means that only this machine can reach the port.
 #[must_use]
-pub fn may_be_from_page(version: Version, headers: &HeaderMap, on_loopback: bool) -> bool {
+pub fn may_be_from_web_page(version: Version, headers: &HeaderMap, on_loopback: bool) -> bool {
     // Browsers use HTTP/2 only over TLS.
     if version == Version::HTTP_2 {
         return false;
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     /// The headers that Firefox and Chromium send with each HTTP/1.1 request.
-    const BROWSER: &str =
+    const BROWSER_HEADERS: &str =
         "user-agent: Mozilla/5.0 (X11; Linux x86_64)\nconnection: keep-alive\naccept-language: en\n";
 
     fn headers(text: &str) -> HeaderMap {
@@ -145,9 +145,9 @@ mod tests {
             ("host: rebound.example:8081\nx-weir-key: 192.0.2.1\n", true),
             ("host: rebound.example:8081\nx-weir-key: 192.0.2.1\n", false),
         ] {
-            let headers = headers(&format!("{BROWSER}{request}"));
+            let headers = headers(&format!("{BROWSER_HEADERS}{request}"));
             assert!(
-                may_be_from_page(Version::HTTP_11, &headers, on_loopback),
+                may_be_from_web_page(Version::HTTP_11, &headers, on_loopback),
                 "{request}"
             );
         }
@@ -158,7 +158,7 @@ mod tests {
             "host: rebound.example\n",
         ] {
             assert!(
-                may_be_from_page(Version::HTTP_11, &headers(request), true),
+                may_be_from_web_page(Version::HTTP_11, &headers(request), true),
                 "{request}"
             );
         }
@@ -184,7 +184,7 @@ mod tests {
             ),
             (
                 Version::HTTP_11,
-                format!("{BROWSER}host: 127.0.0.1:8081\nsec-fetch-site: none\n"),
+                format!("{BROWSER_HEADERS}host: 127.0.0.1:8081\nsec-fetch-site: none\n"),
             ),
             // nginx by an `upstream`, with its address alone, and as the manual has it.
             (Version::HTTP_11, format!("{of_browser}host: weir\n")),
@@ -198,9 +198,9 @@ mod tests {
             ),
             (Version::HTTP_2, format!("{of_browser}host: weir.example:8081\n")),
         ] {
-            assert!(!may_be_from_page(version, &headers(&request), true), "{request}");
+            assert!(!may_be_from_web_page(version, &headers(&request), true), "{request}");
         }
         let by_name = headers("host: weir.lan.example:8081\nuser-agent: Go-http-client/1.1\n");
-        assert!(!may_be_from_page(Version::HTTP_11, &by_name, false));
+        assert!(!may_be_from_web_page(Version::HTTP_11, &by_name, false));
     }
 }

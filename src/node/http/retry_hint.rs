@@ -5,18 +5,18 @@ use http::{HeaderName, HeaderValue};
 /// The header with the retry delay for gRPC clients (gRPC proposal A6, "Pushback"). A negative value forbids retries.
 const GRPC_PUSHBACK: HeaderName = HeaderName::from_static("grpc-retry-pushback-ms");
 /// The header that tells the OpenAI and Anthropic SDKs whether to retry.
-const SHOULD_RETRY: HeaderName = HeaderName::from_static("x-should-retry");
+const SHOULD_RETRY_HEADER: HeaderName = HeaderName::from_static("x-should-retry");
 
 /// The longest delay after which clients should retry. A library that sleeps longer appears to hang, so it should report the
 /// denial instead. Limits per minute stay below this.
-const WAIT_SECONDS_MAX: u64 = 60;
+const RETRY_SECONDS_MAX: u64 = 60;
 
 /// Returns the header for a client that must wait for `seconds`, if it needs one.
 pub fn retry_hint(seconds: u64, is_grpc: bool) -> Option<(HeaderName, HeaderValue)> {
-    match (is_grpc, seconds > WAIT_SECONDS_MAX) {
+    match (is_grpc, seconds > RETRY_SECONDS_MAX) {
         (true, true) => Some((GRPC_PUSHBACK, HeaderValue::from_static("-1"))),
         (true, false) => Some((GRPC_PUSHBACK, (seconds * 1000).into())),
-        (false, true) => Some((SHOULD_RETRY, HeaderValue::from_static("false"))),
+        (false, true) => Some((SHOULD_RETRY_HEADER, HeaderValue::from_static("false"))),
         (false, false) => None,
     }
 }

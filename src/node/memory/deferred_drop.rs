@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long the freeing thread sleeps before it exits. It must exceed the purge delay in `src/allocator.rs`.
-const PURGE_WAIT: Duration = Duration::from_millis(250);
+const ALLOCATOR_PURGE_WAIT: Duration = Duration::from_millis(250);
 
 /// Frees `value` on a new thread, and then lets the allocator return all free memory to the system.
 ///
@@ -16,7 +16,7 @@ pub fn drop_in_background(value: impl Send + 'static) {
         .name("weir-free".to_owned())
         .spawn(move || {
             drop(value);
-            std::thread::sleep(PURGE_WAIT);
+            std::thread::sleep(ALLOCATOR_PURGE_WAIT);
             // The allocator only notices the exit of a thread that has allocated.
             drop(std::hint::black_box(Box::new(0_u8)));
         });

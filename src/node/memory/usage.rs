@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 /// The default budget in percent of the memory limit. The rest is for socket buffers, code and growth between two samples.
-const LIMIT_PERCENT: u64 = 85;
+const DEFAULT_BUDGET_PERCENT: u64 = 85;
 
 /// The process's `status` file (proc(5)), kept open so that it is readable when file descriptors run out.
 pub struct MemoryUsage(Option<File>);
@@ -29,7 +29,7 @@ impl MemoryUsage {
 /// Returns the memory budget that applies if `proxy.memory_bytes_max` is unset; `u64::MAX` if the system reports no limit.
 #[must_use]
 pub fn default_budget_bytes() -> u64 {
-    memory_limit(Path::new("/")).map_or(u64::MAX, |limit| limit / 100 * LIMIT_PERCENT)
+    memory_limit(Path::new("/")).map_or(u64::MAX, |limit| limit / 100 * DEFAULT_BUDGET_PERCENT)
 }
 
 /// The lowest of the machine's memory and the limits of the process's cgroup and its ancestors. `root` is `/`.
@@ -70,7 +70,7 @@ fn field_bytes(text: &str, name: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn limit_of(cgroups: &str, files: &[(&str, &str)]) -> Option<u64> {
+    fn memory_limit_for(cgroups: &str, files: &[(&str, &str)]) -> Option<u64> {
         let root = tempfile::tempdir().unwrap();
         let common = [
             ("proc/self/cgroup", cgroups),
@@ -87,23 +87,23 @@ mod tests {
     #[test]
     fn the_limit_is_the_lowest_of_the_cgroup_hierarchy_and_the_machine() {
         assert_eq!(
-            limit_of("0::/\n", &[("sys/fs/cgroup/memory.max", "512\n")]),
+            memory_limit_for("0::/\n", &[("sys/fs/cgroup/memory.max", "512\n")]),
             Some(512)
         );
         assert_eq!(
-            limit_of("0::/\n", &[("sys/fs/cgroup/memory.max", "max\n")]),
+            memory_limit_for("0::/\n", &[("sys/fs/cgroup/memory.max", "max\n")]),
             Some(8192)
         );
         let nested = [
             ("sys/fs/cgroup/a/b/memory.max", "900\n"),
             ("sys/fs/cgroup/a/memory.max", "700\n"),
         ];
-        assert_eq!(limit_of("0::/a/b\n", &nested), Some(700));
+        assert_eq!(memory_limit_for("0::/a/b\n", &nested), Some(700));
         let version_1 = "5:cpu:/docker/c\n4:memory:/docker/c\n0::/\n";
         let file = "sys/fs/cgroup/memory/memory.limit_in_bytes";
-        assert_eq!(limit_of(version_1, &[(file, "600\n")]), Some(600));
+        assert_eq!(memory_limit_for(version_1, &[(file, "600\n")]), Some(600));
         assert_eq!(
-            limit_of(version_1, &[(file, "9223372036854771712\n")]),
+            memory_limit_for(version_1, &[(file, "9223372036854771712\n")]),
             Some(8192)
         );
         assert_eq!(memory_limit(Path::new("/nonexistent")), None);

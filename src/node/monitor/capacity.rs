@@ -14,10 +14,10 @@ use crate::counts::DecisionCounts;
 /// The capacity of the counter table, and the totals of bans and capacity losses since startup.
 pub struct CapacityStats {
     max_keys: u64,
-    losses: Vec<(&'static str, u64)>,
+    drops_by_cause: Vec<(&'static str, u64)>,
     bans_issued: u64,
     bans_dropped: u64,
-    levels_dropped: u64,
+    bucket_levels_dropped: u64,
     /// The denials for lack of capacity, for each rule with a bucket, concurrency limit, queue or ban.
     overflow_denials: Vec<(String, u64)>,
 }
@@ -37,7 +37,7 @@ impl CapacityStats {
             "capacity_losses",
             &["cause"],
             "Events in which a [bound of the node](scaling.md#when-a-bound-is-reached) cost accuracy",
-            |it, to| to.each(&it.losses),
+            |it, to| to.each(&it.drops_by_cause),
         ),
         counter("bans_issued", &[], "Bans issued by this node", |it, to| {
             to.one(it.bans_issued);
@@ -52,7 +52,7 @@ impl CapacityStats {
             "bucket_levels_dropped",
             &[],
             "Token bucket levels dropped for lack of room, so that the bucket may have refilled early",
-            |it, to| to.one(it.levels_dropped),
+            |it, to| to.one(it.bucket_levels_dropped),
         ),
         counter(
             "rule_overflow_denied",
@@ -77,10 +77,10 @@ impl CapacityStats {
         let loss = |loss: &CapacityLoss| (loss.label(), limiter.counters().losses().total(*loss));
         Self {
             max_keys: limiter.counters().capacity().into(),
-            losses: CapacityLoss::ALL.iter().map(loss).collect(),
+            drops_by_cause: CapacityLoss::ALL.iter().map(loss).collect(),
             bans_issued: bans.issued,
             bans_dropped: bans.dropped,
-            levels_dropped: limiter.counters().bucket_levels_dropped(),
+            bucket_levels_dropped: limiter.counters().bucket_levels_dropped(),
             overflow_denials: overflow_denials.collect(),
         }
     }

@@ -17,7 +17,7 @@ impl Monitor {
         // This may scan all token buckets.
         let answered = spawn_blocking(move || {
             let mut answer = monitor.limiter.clients().answer_query(&question, wall_clock());
-            for totals in monitor.sources.decisions.iter().map(|counts| counts.totals()) {
+            for totals in monitor.sources.decision_counts.iter().map(|counts| counts.totals()) {
                 answer.admitted += totals.admitted;
                 answer.denied += totals.denied;
             }
@@ -28,15 +28,15 @@ impl Monitor {
 
     /// Replies to the surveys of peers until the gossip thread stops.
     pub(crate) async fn serve_surveys(self: Arc<Self>) {
-        let Some(mut inquiries) = self.cluster.take_inquiries() else {
+        let Some(mut inquiries) = self.cluster.take_peer_queries() else {
             return;
         };
         while let Some(inquiry) = inquiries.recv().await {
             let mut answer = self.answer_survey(inquiry.question.clone()).await;
-            if inquiry.question.change.is_some() {
-                answer.is_change_rejected |= self.cluster.save_client_changes().await.is_err();
+            if inquiry.question.new_override.is_some() {
+                answer.is_override_rejected |= self.cluster.save_client_changes().await.is_err();
             }
-            if self.cluster.answer(inquiry, answer).await.is_err() {
+            if self.cluster.answer_survey(inquiry, answer).await.is_err() {
                 return;
             }
         }

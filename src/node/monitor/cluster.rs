@@ -37,18 +37,18 @@ pub struct ClusterState {
     /// Whether discovery lists other nodes, but none is a live peer.
     pub is_alone: bool,
     /// The discovery names that do not resolve, with the errors.
-    pub unresolved: Vec<(String, String)>,
+    pub unresolved_names: Vec<(String, String)>,
     /// The number of roster members.
-    pub members: u64,
+    pub roster_size: u64,
     /// The number of unreachable roster members.
-    pub members_missing: u64,
+    pub unreachable_members: u64,
     /// The limits that a key exceeded in their last completed window.
-    pub audited: Vec<AuditedLimit>,
+    pub exceeded_limits: Vec<ExceededLimit>,
 }
 
 /// The over-admission of a limit in its last completed window.
 #[derive(Clone, Debug)]
-pub struct AuditedLimit {
+pub struct ExceededLimit {
     /// The name of the rule.
     pub rule: String,
     /// The length of the window.
@@ -73,12 +73,12 @@ impl ClusterState {
             credential_mismatches: credential_mismatches(&members, &cluster.credentials_digests()),
             has_share: has_share(&members),
             is_alone: status.discovery.addresses > 1 && !has_live_peer,
-            unresolved: names
+            unresolved_names: names
                 .filter_map(|name| Some((name.name.clone(), name.error.clone()?)))
                 .collect(),
-            members: status.escrow.members,
-            members_missing: status.escrow.members_missing,
-            audited: exceeded_limits(&status.audit, limiter),
+            roster_size: status.escrow.members,
+            unreachable_members: status.escrow.members_missing,
+            exceeded_limits: exceeded_limits(&status.audit, limiter),
         }
     }
 
@@ -91,18 +91,18 @@ impl ClusterState {
         }
         let (dead, live): (Vec<_>, Vec<_>) =
             self.peers.iter().partition(|peer| peer.state == NodeState::Dead);
-        let mut problems: Vec<_> = dead.into_iter().map(|peer| self.unreachable(peer)).collect();
+        let mut problems: Vec<_> = dead.into_iter().map(|peer| self.unreachable_problem(peer)).collect();
         problems.extend(self.mismatches(&live));
-        let unresolved = self.unresolved.iter().cloned();
+        let unresolved = self.unresolved_names.iter().cloned();
         problems.extend(unresolved.map(|(name, why)| Problem::NameNotFound { name, why }));
         problems.extend(self.is_alone.then_some(Problem::Alone));
-        let (missing, members) = (self.members_missing, self.members);
+        let (missing, members) = (self.unreachable_members, self.roster_size);
         problems.extend((missing > 0).then_some(Problem::MemberMissing { missing, members }));
-        problems.extend(self.audited.iter().filter_map(AuditedLimit::problem));
+        problems.extend(self.exceeded_limits.iter().filter_map(ExceededLimit::problem));
         problems
     }
 
-    fn unreachable(&self, peer: &NodeView) -> Problem {
+    fn unreachable_problem(&self, peer: &NodeView) -> Problem {
         let node = peer.node_id.clone();
         match self.has_share.get(&peer.incarnation()).copied() {
             Some(false) => Problem::NodeGivenUp { node },
@@ -150,7 +150,7 @@ impl ClusterState {
     }
 }
 
-impl AuditedLimit {
+impl ExceededLimit {
     fn problem(&self) -> Option<Problem> {
         (self.mode != SyncMode::Local && self.excess_ratio > EXCESS_RATIO_MAX).then(|| {
             Problem::LimitExceeded {
@@ -174,7 +174,7 @@ pub fn periods_by_id(rules: &Rules) -> HashMap<RuleId, (&Rule, Period)> {
 }
 
 /// Returns the windows of `audit` in which a key exceeded its limit.
-fn exceeded_limits(audit: &AuditReport, limiter: &Limiter) -> Vec<AuditedLimit> {
+fn exceeded_limits(audit: &AuditReport, limiter: &Limiter) -> Vec<ExceededLimit> {
     let exceeded = audit.windows.iter().filter(|window| window.most > window.limit);
     let mut windows = exceeded.peekable();
     if windows.peek().is_none() {
@@ -184,7 +184,7 @@ fn exceeded_limits(audit: &AuditReport, limiter: &Limiter) -> Vec<AuditedLimit> 
     let periods = periods_by_id(&rules);
     let named = windows.filter_map(|window| {
         let (rule, period) = periods.get(&window.rule)?;
-        Some(AuditedLimit {
+        Some(ExceededLimit {
             rule: rule.name.clone(),
             period: period.to_string(),
             mode: window.mode,

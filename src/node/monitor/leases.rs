@@ -16,11 +16,11 @@ use weir_telemetry::problem::{Degradation, Problem, join_names};
 pub struct LeaseStats {
     health: Arc<LeaseHealth>,
     /// The reason and the node ID for each peer with which leases do not work.
-    degraded: Vec<(Degradation, String)>,
+    degraded_peers: Vec<(Degradation, String)>,
     /// The IDs of the peers that use the lease protocol of version 0.3.0.
-    outdated: Vec<String>,
+    outdated_peers: Vec<String>,
     /// The recent lease timeouts, stalls, lags and takeovers on this node.
-    events: Vec<Problem>,
+    recent_problems: Vec<Problem>,
 }
 
 impl LeaseStats {
@@ -43,7 +43,7 @@ impl LeaseStats {
             &["peer", "reason"],
             "1 for each live peer with which leases do not work, so that a burst can exceed a limit",
             |it, to| {
-                for (reason, peer) in &it.degraded {
+                for (reason, peer) in &it.degraded_peers {
                     to.labeled([peer.as_str(), reason.label()], true);
                 }
             },
@@ -112,9 +112,9 @@ impl LeaseStats {
             },
         });
         Self {
-            degraded: degraded.collect(),
-            outdated: outdated.map(|link| link.peer.node.to_string()).collect(),
-            events: events.collect(),
+            degraded_peers: degraded.collect(),
+            outdated_peers: outdated.map(|link| link.peer.node.to_string()).collect(),
+            recent_problems: events.collect(),
             health,
         }
     }
@@ -122,21 +122,21 @@ impl LeaseStats {
     /// Returns the problems in this snapshot, with degraded peers grouped by reason.
     pub(super) fn problems(self) -> Vec<Problem> {
         let mut by_reason: BTreeMap<Degradation, Vec<String>> = BTreeMap::new();
-        for (reason, peer) in self.degraded {
+        for (reason, peer) in self.degraded_peers {
             by_reason.entry(reason).or_default().push(peer);
         }
         let problem = |(reason, peers): (_, Vec<String>)| Problem::BurstProtectionDegraded {
             reason,
             peers: join_names(peers.into_iter()),
         };
-        let mut events = self.events;
+        let mut events = self.recent_problems;
         if !by_reason.is_empty() {
             // A degraded link explains timeouts and takeovers.
             events.retain(|event| matches!(event, Problem::Stalled | Problem::Lagging));
         }
         let mut problems: Vec<_> = by_reason.into_iter().map(problem).chain(events).collect();
-        if !self.outdated.is_empty() {
-            let peers = join_names(self.outdated.into_iter());
+        if !self.outdated_peers.is_empty() {
+            let peers = join_names(self.outdated_peers.into_iter());
             problems.push(Problem::PeersHaveOldLeases { peers });
         }
         problems

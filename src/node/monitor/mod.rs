@@ -30,22 +30,22 @@ use crate::counts::{DecisionCounts, RuleStats};
 use split_cluster::SplitDetector;
 
 pub use self::capacity::CapacityStats;
-pub use self::cluster::{AuditedLimit, ClusterState, periods_by_id};
+pub use self::cluster::{ExceededLimit, ClusterState, periods_by_id};
 pub use self::leases::LeaseStats;
 
 /// The interval at which problems are logged and published to peers.
-const INTERVAL: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The inputs of the monitor that depend on the entry points of a node.
 #[derive(Default)]
 #[non_exhaustive]
 pub struct MonitorSources {
     /// The counters of each entry point.
-    pub decisions: Vec<Arc<DecisionCounts>>,
+    pub decision_counts: Vec<Arc<DecisionCounts>>,
     /// Sets in which other parts of the node raise problems.
     pub problem_sets: Vec<Arc<Problems>>,
     /// Detects further problems. Called every second, and for each status request and scrape.
-    pub detect: Option<Box<dyn Fn() -> Vec<Problem> + Send + Sync>>,
+    pub detect_problems: Option<Box<dyn Fn() -> Vec<Problem> + Send + Sync>>,
     /// Returns the longest wait of Envoy's calls for a lease, if the node has limits for such calls.
     pub service_lease_wait: Option<Box<dyn Fn() -> Option<Duration> + Send + Sync>>,
 }
@@ -58,7 +58,7 @@ pub struct Monitor {
     lease_wait: Duration,
     sources: MonitorSources,
     problem_set: Problems,
-    rejections: Mutex<SplitDetector>,
+    split_detector: Mutex<SplitDetector>,
 }
 
 impl Monitor {
@@ -90,7 +90,7 @@ impl Monitor {
             lease_wait: config.sync.confirmation_wait,
             sources,
             problem_set: Problems::default(),
-            rejections: Mutex::default(),
+            split_detector: Mutex::default(),
         }
     }
 
@@ -103,7 +103,7 @@ impl Monitor {
     /// Returns the problems that only this node can see, and which it therefore publishes.
     #[must_use]
     pub fn local_problems(&self) -> Vec<Problem> {
-        self.with_raised(self.detect())
+        self.add_raised_problems(self.detect())
     }
 
     /// Returns the problems in this node's view of the cluster.
@@ -132,8 +132,8 @@ impl Monitor {
     #[must_use]
     pub fn rule_stats(&self) -> BTreeMap<String, RuleStats> {
         let mut stats = BTreeMap::new();
-        for counts in &self.sources.decisions {
-            counts.add_to(&mut stats);
+        for counts in &self.sources.decision_counts {
+            counts.add_rule_stats(&mut stats);
         }
         stats
     }
@@ -151,7 +151,7 @@ impl Monitor {
     /// Returns the statistics of losses for lack of capacity.
     #[must_use]
     pub fn capacity_stats(&self) -> CapacityStats {
-        CapacityStats::new(&self.limiter, &self.sources.decisions)
+        CapacityStats::new(&self.limiter, &self.sources.decision_counts)
     }
 
     /// Logs and publishes problems until the gossip thread stops.
@@ -159,7 +159,7 @@ impl Monitor {
         // Raised problems are logged by their own sets.
         let logged = Problems::default();
         let mut published = problem::encode::<Problem>(&[]);
-        let mut ticks = tokio::time::interval(INTERVAL);
+        let mut ticks = tokio::time::interval(REPORT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
@@ -168,7 +168,7 @@ impl Monitor {
             }
             let detected = self.detect();
             logged.replace([self.relevant_cluster_problems(), detected.clone()].concat());
-            let mut local = self.with_raised(detected);
+            let mut local = self.add_raised_problems(detected);
             // The published list is bounded.
             local.sort_by_cached_key(|problem| Reverse(problem.finding("").urgency));
             let text = problem::encode(&local);
@@ -183,7 +183,7 @@ impl Monitor {
     fn detect(&self) -> Vec<Problem> {
         let (rules, now) = (self.limiter.rules(), wall_clock());
         let mut problems = self.lease_stats().problems();
-        let decisions = &self.sources.decisions;
+        let decisions = &self.sources.decision_counts;
         problems.extend(capacity::detect(&self.limiter, decisions, &self.problem_set, now));
         let unenforced = decisions
             .iter()
@@ -195,20 +195,20 @@ impl Monitor {
         }
         problems.extend(self.client_problems(now));
         problems.extend(self.cluster.snapshot_problems(now));
-        problems.extend(self.is_split(now).then_some(Problem::GossipRejected));
-        problems.extend(self.sources.detect.iter().flat_map(|detect| detect()));
+        problems.extend(self.is_cluster_split(now).then_some(Problem::GossipRejected));
+        problems.extend(self.sources.detect_problems.iter().flat_map(|detect| detect()));
         problems
     }
 
-    fn is_split(&self, now: UnixMillis) -> bool {
+    fn is_cluster_split(&self, now: UnixMillis) -> bool {
         let (status, members) = (self.cluster.status(), self.cluster.members());
         let live_peers = members.iter().filter(|member| member.is_staying_peer()).count();
-        let mut rejections = self.rejections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rejections = self.split_detector.lock().unwrap_or_else(PoisonError::into_inner);
         let rejected = SplitDetector::rejected_total(&status);
         rejections.is_split(rejected, status.discovery.addresses, live_peers, now)
     }
 
-    fn with_raised(&self, mut problems: Vec<Problem>) -> Vec<Problem> {
+    fn add_raised_problems(&self, mut problems: Vec<Problem>) -> Vec<Problem> {
         problems.extend(self.problem_set.current());
         problems.extend(self.sources.problem_sets.iter().flat_map(|set| set.current()));
         problems

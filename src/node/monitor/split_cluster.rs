@@ -9,13 +9,13 @@ use weir_core::UnixMillis;
 const DROP_REASONS: [&str; 4] = ["unknown_key", "bad_tag", "protection_mismatch", "wrong_cluster"];
 
 /// How long a rejected datagram counts as recent. Nodes contact their seeds several times within this period.
-const RECENT_PERIOD: Duration = Duration::from_secs(60);
+const RECENT_DROP_PERIOD: Duration = Duration::from_secs(60);
 
 /// Detects a split cluster from the datagrams that this node could not decrypt.
 #[derive(Default)]
 pub(super) struct SplitDetector {
-    rejected: u64,
-    recent_until: Option<UnixMillis>,
+    rejected_datagrams: u64,
+    suspect_until: Option<UnixMillis>,
 }
 
 impl SplitDetector {
@@ -35,11 +35,11 @@ impl SplitDetector {
         live_peers: usize,
         now: UnixMillis,
     ) -> bool {
-        if total > self.rejected {
-            (self.rejected, self.recent_until) = (total, Some(now.plus(RECENT_PERIOD)));
+        if total > self.rejected_datagrams {
+            (self.rejected_datagrams, self.suspect_until) = (total, Some(now.plus(RECENT_DROP_PERIOD)));
         }
         // A node without peers reports that it is alone.
-        live_peers > 0 && addresses > live_peers + 1 && self.recent_until.is_some_and(|until| now < until)
+        live_peers > 0 && addresses > live_peers + 1 && self.suspect_until.is_some_and(|until| now < until)
     }
 }
 
@@ -54,7 +54,7 @@ mod tests {
         assert!(rejections.is_split(1, 4, 1, start));
         assert!(!rejections.is_split(1, 4, 3, start), "all seeds are peers");
         assert!(!rejections.is_split(1, 4, 0, start), "the node is alone");
-        assert!(rejections.is_split(1, 4, 2, UnixMillis(start.plus(RECENT_PERIOD).0 - 1)));
-        assert!(!rejections.is_split(1, 4, 2, start.plus(RECENT_PERIOD)));
+        assert!(rejections.is_split(1, 4, 2, UnixMillis(start.plus(RECENT_DROP_PERIOD).0 - 1)));
+        assert!(!rejections.is_split(1, 4, 2, start.plus(RECENT_DROP_PERIOD)));
     }
 }

@@ -14,11 +14,11 @@ pub(crate) struct ConnectionIo {
     reads: AtomicU32,
     writes: AtomicU32,
     /// The number of bytes written, excluding replies to control frames; wraps.
-    written: AtomicU64,
+    written_bytes: AtomicU64,
     /// Whether the last write would have blocked.
-    is_blocked: AtomicBool,
+    is_write_blocked: AtomicBool,
     /// The written bytes that the client had not acknowledged when a write last blocked.
-    unacked: AtomicU64,
+    unacked_bytes: AtomicU64,
     /// One more than the index of the first violation in [`Violation::ALL`]; zero for none.
     violation: AtomicU8,
     /// Whether a request body is in progress and a read is waiting for more of it.
@@ -29,11 +29,11 @@ pub(crate) struct ConnectionIo {
     is_lingering: AtomicBool,
     is_aborted: AtomicBool,
     /// The number of HTTP/2 control frames that useful traffic or elapsed time has not offset yet.
-    control_debt: AtomicU32,
+    control_frame_debt: AtomicU32,
     /// DATA frames sent since the flood guard last took the count.
-    data_frames: AtomicU32,
+    data_frames_sent: AtomicU32,
     /// The number of HTTP/2 streams that the client opened and that got no response, minus the forgiven ones.
-    unanswered: AtomicU32,
+    unanswered_streams: AtomicU32,
 }
 
 impl ConnectionIo {
@@ -53,40 +53,40 @@ impl ConnectionIo {
 
     /// Records a write of `bytes` bytes.
     pub(crate) fn count_write(&self, bytes: usize) {
-        self.is_blocked.store(false, Relaxed);
+        self.is_write_blocked.store(false, Relaxed);
         add(&self.writes, 1);
-        let written = self.written.load(Relaxed).wrapping_add(bytes as u64);
-        self.written.store(written, Relaxed);
+        let written = self.written_bytes.load(Relaxed).wrapping_add(bytes as u64);
+        self.written_bytes.store(written, Relaxed);
     }
 
     /// Records that a write blocked while the client had not acknowledged `unacked` bytes.
-    pub(crate) fn set_blocked(&self, unacked: u64) {
-        self.is_blocked.store(true, Relaxed);
-        self.unacked.store(unacked, Relaxed);
+    pub(crate) fn set_write_blocked(&self, unacked: u64) {
+        self.is_write_blocked.store(true, Relaxed);
+        self.unacked_bytes.store(unacked, Relaxed);
     }
 
     /// Subtracts `bytes` from the written total, because replies to control frames do not count as activity.
-    pub(crate) fn exclude_written(&self, bytes: usize) {
-        let written = self.written.load(Relaxed).wrapping_sub(bytes as u64);
-        self.written.store(written, Relaxed);
+    pub(crate) fn subtract_written(&self, bytes: usize) {
+        let written = self.written_bytes.load(Relaxed).wrapping_sub(bytes as u64);
+        self.written_bytes.store(written, Relaxed);
     }
 
     /// Returns whether the last write is waiting for the client to read earlier data.
-    pub(crate) fn is_blocked(&self) -> bool {
-        self.is_blocked.load(Relaxed)
+    pub(crate) fn is_write_blocked(&self) -> bool {
+        self.is_write_blocked.load(Relaxed)
     }
 
     /// Returns the bytes written so far.
-    pub(crate) fn written(&self) -> u64 {
-        self.written.load(Relaxed)
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.written_bytes.load(Relaxed)
     }
 
-    /// Returns the bytes that the client has acknowledged, with an offset that is constant while `is_blocked` does not change;
+    /// Returns the bytes that the client has acknowledged, with an offset that is constant while `is_write_blocked` does not change;
     /// wraps.
-    pub(crate) fn acked(&self) -> u64 {
-        self.written
+    pub(crate) fn acked_bytes(&self) -> u64 {
+        self.written_bytes
             .load(Relaxed)
-            .wrapping_sub(self.unacked.load(Relaxed))
+            .wrapping_sub(self.unacked_bytes.load(Relaxed))
     }
 
     /// Returns the violation that failed the current request body, if any.
@@ -155,48 +155,48 @@ impl ConnectionIo {
     }
 
     /// Returns the number of HTTP/2 control frames that have not been offset yet.
-    pub(crate) fn control_debt(&self) -> u32 {
-        self.control_debt.load(Relaxed)
+    pub(crate) fn control_frame_debt(&self) -> u32 {
+        self.control_frame_debt.load(Relaxed)
     }
 
     pub(crate) fn set_control_debt(&self, debt: u32) {
-        self.control_debt.store(debt, Relaxed);
+        self.control_frame_debt.store(debt, Relaxed);
     }
 
     /// Forgives `count` control frames and unanswered streams, because time has passed.
-    pub(crate) fn forgive(&self, count: u32) {
-        self.set_control_debt(self.control_debt().saturating_sub(count));
-        self.forgive_streams(count);
+    pub(crate) fn decay_flood_counts(&self, count: u32) {
+        self.set_control_debt(self.control_frame_debt().saturating_sub(count));
+        self.reduce_unanswered(count);
     }
 
     /// Counts DATA frames sent to the client, which may answer each with control frames.
     pub(crate) fn count_data_frames(&self, frames: u32) {
-        add(&self.data_frames, frames);
+        add(&self.data_frames_sent, frames);
     }
 
     /// Returns the DATA frames sent since the last call.
     pub(crate) fn take_data_frames(&self) -> u32 {
-        self.data_frames.swap(0, Relaxed)
+        self.data_frames_sent.swap(0, Relaxed)
     }
 
     /// Returns the number of streams without a response: pending, canceled, refused or invalid.
-    pub(crate) fn unanswered(&self) -> u32 {
-        self.unanswered.load(Relaxed)
+    pub(crate) fn unanswered_streams(&self) -> u32 {
+        self.unanswered_streams.load(Relaxed)
     }
 
     pub(crate) fn count_streams(&self, streams: u32) {
-        add(&self.unanswered, streams);
+        add(&self.unanswered_streams, streams);
     }
 
     /// Records that a stream got its response headers. This also forgives another stream, so a client may cancel half of its
     /// requests at any rate.
-    pub(crate) fn count_answered(&self) {
-        self.forgive_streams(2);
+    pub(crate) fn count_answered_stream(&self) {
+        self.reduce_unanswered(2);
     }
 
-    fn forgive_streams(&self, streams: u32) {
-        self.unanswered
-            .store(self.unanswered().saturating_sub(streams), Relaxed);
+    fn reduce_unanswered(&self, streams: u32) {
+        self.unanswered_streams
+            .store(self.unanswered_streams().saturating_sub(streams), Relaxed);
     }
 }
 

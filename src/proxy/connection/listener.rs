@@ -9,11 +9,11 @@ use crate::state::listeners::BoundListener;
 
 /// One worker's handle to a listener. It lives as long as any connection that was accepted on it.
 pub(crate) struct WorkerListener {
-    pub(crate) listening: Arc<BoundListener>,
+    pub(crate) bound_listener: Arc<BoundListener>,
     /// The listener's index in the worker's plan, or in the last plan that included it.
     index: Cell<usize>,
     /// The last plan that included the listener, set once it is removed. Requests on its remaining connections use that plan.
-    last_plan: OnceCell<Rc<WorkerConfig>>,
+    last_config: OnceCell<Rc<WorkerConfig>>,
 }
 
 impl WorkerListener {
@@ -26,12 +26,12 @@ impl WorkerListener {
     ) -> Vec<Rc<Self>> {
         let listeners = plan.listeners.iter().enumerate();
         let updated = listeners.map(|(index, listening)| {
-            let found = existing.iter().find(|old| Arc::ptr_eq(&old.listening, listening));
+            let found = existing.iter().find(|old| Arc::ptr_eq(&old.bound_listener, listening));
             let listener = found.cloned().unwrap_or_else(|| {
                 Rc::new(Self {
-                    listening: Arc::clone(listening),
+                    bound_listener: Arc::clone(listening),
                     index: Cell::default(),
-                    last_plan: OnceCell::new(),
+                    last_config: OnceCell::new(),
                 })
             });
             listener.index.set(index);
@@ -40,7 +40,7 @@ impl WorkerListener {
         let updated: Vec<_> = updated.collect();
         for old in existing {
             if !updated.iter().any(|found| Rc::ptr_eq(found, old)) {
-                old.last_plan.get_or_init(|| Rc::clone(previous));
+                old.last_config.get_or_init(|| Rc::clone(previous));
             }
         }
         updated
@@ -52,12 +52,12 @@ impl WorkerListener {
     }
 
     /// Returns the plan that requests use if the listener has been removed from the active one.
-    pub(crate) fn last_plan(&self) -> Option<&Rc<WorkerConfig>> {
-        self.last_plan.get()
+    pub(crate) fn last_config(&self) -> Option<&Rc<WorkerConfig>> {
+        self.last_config.get()
     }
 
     /// Returns whether a reload has removed the listener.
     pub(crate) fn is_removed(&self) -> bool {
-        self.last_plan.get().is_some()
+        self.last_config.get().is_some()
     }
 }

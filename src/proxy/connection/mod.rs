@@ -27,7 +27,7 @@ use crate::protocol::headers::forwarded::ClientPeer;
 use crate::protocol::http1::Violation;
 use crate::protocol::http2::{RecentValues, detach_values};
 use crate::runtime::memory_budget::Pressure;
-use crate::state::connection_limit::ClientSlot;
+use crate::state::connection_limit::ClientPermit;
 use crate::state::generation::WorkerConfig;
 use crate::upstream::{PinnedConnection, TunnelStream};
 use io_state::ConnectionIo;
@@ -38,9 +38,9 @@ use timeouts::{ActivityTracker, TimeoutStatus, TimeoutTicks};
 /// connections and size one round of load shedding; the next memory sample shows the real effect.
 const BLOCKED_BODY_BYTES: u64 = 128 << 10;
 const PARTIAL_HEAD_BYTES: u64 = 64 << 10;
-const IDLE_BYTES: u64 = 16 << 10;
+const IDLE_CONNECTION_BYTES: u64 = 16 << 10;
 /// One in this many HTTP/2 responses of a connection adds all its header values to the HPACK table.
-const FULL_INDEXING_INTERVAL: u32 = 256;
+const HPACK_INDEX_ALL_INTERVAL: u32 = 256;
 
 /// A command from the worker to a connection. Later variants override earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,8 +68,8 @@ pub(super) struct Connection {
     waker: RefCell<Option<Waker>>,
     in_flight: Cell<u32>,
     /// The number of responses started.
-    responses: Cell<u32>,
-    recent_values: OnceCell<Box<RecentValues>>,
+    response_count: Cell<u32>,
+    recent_header_values: OnceCell<Box<RecentValues>>,
     activity: ActivityTracker,
     io_state: Arc<ConnectionIo>,
     tunnel: RefCell<Option<Box<Tunnel>>>,
@@ -78,12 +78,12 @@ pub(super) struct Connection {
     /// The buffered bytes of HTTP/2 request bodies that wait for their upstreams.
     upload_bytes: Cell<usize>,
     /// Whether the current HTTP/1 request is waiting for a rate limit decision.
-    pub(super) is_queued: Cell<bool>,
-    waiting_bytes: Cell<usize>,
+    pub(super) is_request_queued: Cell<bool>,
+    queued_bytes: Cell<usize>,
     /// Whether all requests so far may have come from an untrusted proxy.
     pub(super) may_be_untrusted_proxy: Cell<bool>,
     /// The upstream connection that is pinned to this client, if any.
-    pinned: Rc<PinnedConnection>,
+    pinned_upstream: Rc<PinnedConnection>,
 }
 
 /// The upstream side of a connection that has switched protocols.
@@ -102,7 +102,7 @@ impl Connection {
         discard_timeout: Duration,
     ) -> Self {
         Self {
-            activity: ActivityTracker::new(worker.ticks.now()),
+            activity: ActivityTracker::new(worker.tick_clock.now()),
             worker,
             listener,
             socket_peer: peer,
@@ -110,21 +110,21 @@ impl Connection {
             signal: Cell::new(Signal::Serve),
             waker: RefCell::new(None),
             in_flight: Cell::new(0),
-            responses: Cell::new(0),
-            recent_values: OnceCell::new(),
+            response_count: Cell::new(0),
+            recent_header_values: OnceCell::new(),
             io_state: Arc::default(),
             tunnel: RefCell::new(None),
             uploads: Rc::new(Uploads::new(discard_timeout)),
             upload_bytes: Cell::new(0),
-            is_queued: Cell::new(false),
-            waiting_bytes: Cell::new(0),
+            is_request_queued: Cell::new(false),
+            queued_bytes: Cell::new(0),
             may_be_untrusted_proxy: Cell::new(true),
-            pinned: Rc::default(),
+            pinned_upstream: Rc::default(),
         }
     }
 
-    pub(super) fn pinned(&self) -> &Rc<PinnedConnection> {
-        &self.pinned
+    pub(super) fn pinned_upstream(&self) -> &Rc<PinnedConnection> {
+        &self.pinned_upstream
     }
 
     pub(super) fn worker(&self) -> &Rc<Worker> {
@@ -136,9 +136,9 @@ impl Connection {
     }
 
     /// Returns the plan for a new request: the current one, or the last one that included this connection's listener.
-    pub(super) fn plan(&self) -> Rc<WorkerConfig> {
-        let plan = self.worker.plan();
-        self.listener.last_plan().cloned().unwrap_or(plan)
+    pub(super) fn config(&self) -> Rc<WorkerConfig> {
+        let plan = self.worker.config();
+        self.listener.last_config().cloned().unwrap_or(plan)
     }
 
     pub(super) fn peer(&self) -> &ClientPeer {
@@ -148,7 +148,7 @@ impl Connection {
     /// Records the identified client once HTTP can begin, and restarts the timeout for request headers.
     pub(super) fn set_peer(&self, peer: ClientPeer) {
         if self.peer.set(Box::new(peer)).is_ok() {
-            self.activity.begin_http(self.worker.ticks.now());
+            self.activity.begin_http(self.worker.tick_clock.now());
         }
     }
 
@@ -189,7 +189,7 @@ impl Connection {
 
     /// Counts this connection toward its client's limit. Returns `None` if the client has too many. A trusted proxy
     /// represents many clients, and has no limit.
-    pub(super) fn take_client_slot(&self) -> Option<Option<ClientSlot>> {
+    pub(super) fn take_client_slot(&self) -> Option<Option<ClientPermit>> {
         let slots = self.worker.client_slots().filter(|_| !self.peer().is_trusted);
         match slots {
             None => Some(None),
@@ -199,7 +199,7 @@ impl Connection {
 
     /// Closes the connection if it exceeds `timeouts` or falls below their minimum data rates. Must be called at each tick.
     pub(super) fn check_timeouts(&self, timeouts: &TimeoutTicks) {
-        let now = self.worker.ticks.now();
+        let now = self.worker.tick_clock.now();
         self.uploads.check_rates(timeouts.body, timeouts.body_bytes_min);
         if self.in_flight.get() == 0 && !self.uploads.is_empty() {
             // An HTTP/2 upload that outlasts its response keeps the connection from being idle.
@@ -207,14 +207,14 @@ impl Connection {
         }
         let mut timeouts = *timeouts;
         if self.is_draining() {
-            timeouts.discard = timeouts.discard_draining;
+            timeouts.discard_input = timeouts.discard_while_draining;
         }
         match self
             .activity
             .check(&self.io_state, self.in_flight.get(), now, &timeouts)
         {
             // Polling a blocked connection records how much the client has received.
-            TimeoutStatus::Active if self.io_state.is_blocked() => self.wake(),
+            TimeoutStatus::Active if self.io_state.is_write_blocked() => self.wake(),
             // Its upload window may grow again.
             TimeoutStatus::Active if self.upload_bytes.get() > 0 => self.wake(),
             TimeoutStatus::Active => {}
@@ -241,8 +241,8 @@ impl Connection {
 
     /// Records the bytes that are buffered for requests that are not being forwarded yet.
     #[inline]
-    pub(super) fn set_waiting_bytes(&self, bytes: usize) {
-        let before = self.waiting_bytes.replace(bytes);
+    pub(super) fn set_queued_bytes(&self, bytes: usize) {
+        let before = self.queued_bytes.replace(bytes);
         if before != bytes {
             self.worker.memory().change_waiting_bytes(before, bytes);
         }
@@ -256,13 +256,13 @@ impl Connection {
         }
         let responses = self
             .activity
-            .waiting_bodies()
-            .max(u32::from(io_state.is_blocked()));
+            .blocked_responses()
+            .max(u32::from(io_state.is_write_blocked()));
         let requests = u32::from(io_state.is_in_body() && !io_state.awaits_body());
         let blocked = u64::from(responses + requests) * BLOCKED_BODY_BYTES + self.upload_bytes.get() as u64;
         match self.in_flight.get() {
             0 if self.activity.has_read_since_request(io_state) => blocked + PARTIAL_HEAD_BYTES,
-            0 => blocked + IDLE_BYTES,
+            0 => blocked + IDLE_CONNECTION_BYTES,
             _ => blocked,
         }
     }
@@ -274,18 +274,18 @@ impl Connection {
 
     /// Whether the next HTTP/2 response adds even its unique values to the HPACK table, so that later ones can refer to their
     /// header names.
-    pub(super) fn indexes_all_values(&self) -> bool {
-        self.responses.get().is_multiple_of(FULL_INDEXING_INTERVAL)
+    pub(super) fn hpack_indexes_all(&self) -> bool {
+        self.response_count.get().is_multiple_of(HPACK_INDEX_ALL_INTERVAL)
     }
 
     pub(super) fn count_response(&self) {
-        self.responses.set(self.responses.get().wrapping_add(1));
+        self.response_count.set(self.response_count.get().wrapping_add(1));
     }
 
     /// Prepares an upstream's response headers for the HPACK table of this connection.
     pub(super) fn prepare_for_hpack(&self, headers: &mut HeaderMap) {
-        if !self.indexes_all_values() {
-            self.recent_values
+        if !self.hpack_indexes_all() {
+            self.recent_header_values
                 .get_or_init(Box::default)
                 .index_only_repeated(headers);
         }
@@ -305,7 +305,7 @@ impl Connection {
     /// Records the start of a response. `upload` is the request body, if that is an HTTP/2 stream.
     pub(super) fn begin_response(&self, upload: Option<&UploadMonitor>) {
         match upload {
-            Some(upload) => upload.response_began(),
+            Some(upload) => upload.record_response_start(),
             None => self.activity.begin_response(),
         }
     }
@@ -313,7 +313,7 @@ impl Connection {
     /// Makes the connection a tunnel once its response has switched protocols.
     pub(super) fn become_tunnel(&self, tunnel: Tunnel) {
         *self.tunnel.borrow_mut() = Some(Box::new(tunnel));
-        self.activity.begin_tunnel(self.worker.ticks.now());
+        self.activity.begin_tunnel(self.worker.tick_clock.now());
     }
 
     /// Whether the connection becomes a tunnel after the current response.
@@ -333,7 +333,7 @@ impl Connection {
 
     /// Returns the worker's current signal, and registers the calling task to be woken by the next one.
     pub(super) fn poll_signal(&self, cx: &Context<'_>) -> Signal {
-        self.worker.count_step();
+        self.worker.count_io_step();
         let mut waker = self.waker.borrow_mut();
         if !waker.as_ref().is_some_and(|known| known.will_wake(cx.waker())) {
             *waker = Some(cx.waker().clone());
@@ -346,7 +346,7 @@ impl Connection {
 pub(super) struct RequestGuard {
     connection: Rc<Connection>,
     /// Whether it counts toward the minimum number of requests that the worker admits at any memory pressure.
-    is_guaranteed: bool,
+    uses_memory_reserve: bool,
     /// Its concurrency slots, which are released when the exchange ends.
     pub(super) slots: Slots,
 }
@@ -366,10 +366,10 @@ impl RequestGuard {
         let guaranteed = &connection.worker.guaranteed_in_flight;
         guaranteed.set(guaranteed.get() + u64::from(is_guaranteed));
         connection.in_flight.set(connection.in_flight.get() + 1);
-        connection.worker.shard().in_flight.add(1);
+        connection.worker.metrics_shard().in_flight.add(1);
         Self {
             connection: Rc::clone(connection),
-            is_guaranteed,
+            uses_memory_reserve: is_guaranteed,
             slots: Slots::default(),
         }
     }
@@ -384,10 +384,10 @@ impl Drop for RequestGuard {
     fn drop(&mut self) {
         let connection = &self.connection;
         let guaranteed = &connection.worker.guaranteed_in_flight;
-        guaranteed.set(guaranteed.get() - u64::from(self.is_guaranteed));
+        guaranteed.set(guaranteed.get() - u64::from(self.uses_memory_reserve));
         connection.in_flight.set(connection.in_flight.get() - 1);
-        let now = connection.worker.ticks.now();
+        let now = connection.worker.tick_clock.now();
         connection.activity.end_request(&connection.io_state, now);
-        connection.worker.shard().in_flight.sub(1);
+        connection.worker.metrics_shard().in_flight.sub(1);
     }
 }

@@ -11,21 +11,21 @@ use super::worker::Worker;
 use crate::runtime::memory_budget::Pressure;
 
 /// The sampling interval of a busy worker. At 1 GB/s it allocates 10 MB in this time. A sample is one read from `/proc`.
-const BUSY_INTERVAL: Duration = Duration::from_millis(10);
+const BUSY_SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 /// The number of I/O steps between two reads of the clock. Each step buffers about 64 KiB at most.
-const STEPS_PER_CHECK: u32 = 32;
+const IO_STEPS_PER_CLOCK_READ: u32 = 32;
 /// The sampling interval of a worker with little I/O.
-const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+const IDLE_SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// Each round of shedding frees the budget divided by this, in addition to the excess.
 const SHED_MARGIN_DIVISOR: u64 = 20;
 /// Usage must grow by the budget divided by this before another round of shedding. The allocator reuses freed memory before it
 /// returns it, so constant usage means that the last round was enough.
-const GROWTH_DIVISOR: u64 = 100;
+const SHED_GROWTH_DIVISOR: u64 = 100;
 
 /// The state of one worker's memory sampling.
 #[derive(Default)]
 pub(crate) struct MemorySampler {
-    steps: Cell<u32>,
+    io_steps: Cell<u32>,
     sampled_at: Cell<Option<Instant>>,
     /// The memory usage at which the next round of shedding starts.
     shed_at_bytes: Cell<u64>,
@@ -34,15 +34,15 @@ pub(crate) struct MemorySampler {
 impl MemorySampler {
     /// Counts an I/O step that may buffer data, and samples the memory usage if the interval has passed. A timer is not enough:
     /// its task waits behind all ready connections, and thousands of those can fill the budget first.
-    pub(crate) fn count_step(&self, worker: &Worker) {
-        let steps = self.steps.get().wrapping_add(1);
-        self.steps.set(steps);
+    pub(crate) fn count_io_step(&self, worker: &Worker) {
+        let steps = self.io_steps.get().wrapping_add(1);
+        self.io_steps.set(steps);
         let is_due = || {
             self.sampled_at
                 .get()
-                .is_none_or(|at| at.elapsed() >= BUSY_INTERVAL)
+                .is_none_or(|at| at.elapsed() >= BUSY_SAMPLE_INTERVAL)
         };
-        if steps.is_multiple_of(STEPS_PER_CHECK) && is_due() {
+        if steps.is_multiple_of(IO_STEPS_PER_CLOCK_READ) && is_due() {
             self.sample(worker);
         }
     }
@@ -51,10 +51,10 @@ impl MemorySampler {
     fn sample(&self, worker: &Worker) {
         let memory = worker.memory();
         let (used, budget) = (memory.sample(), memory.bytes_max());
-        let grown = used.saturating_add(budget / GROWTH_DIVISOR);
+        let grown = used.saturating_add(budget / SHED_GROWTH_DIVISOR);
         if used >= self.shed_at_bytes.get().max(budget) {
             self.shed_at_bytes.set(grown);
-            let workers = worker.plan().shared.config().proxy.workers.max(1) as u64;
+            let workers = worker.config().shared.config().proxy.workers.max(1) as u64;
             shed_connections(worker, (used - budget + budget / SHED_MARGIN_DIVISOR) / workers);
         } else {
             self.shed_at_bytes.set(self.shed_at_bytes.get().min(grown));
@@ -69,7 +69,7 @@ pub(crate) async fn watch_memory(worker: Rc<Worker>) {
         if worker.memory().pressure() == Pressure::Normal {
             worker.wait_for_connection().await;
         }
-        tokio::time::sleep(IDLE_INTERVAL).await;
+        tokio::time::sleep(IDLE_SAMPLE_INTERVAL).await;
         worker.memory_sampler.sample(&worker);
     }
 }
@@ -89,7 +89,7 @@ fn shed_connections(worker: &Worker, mut bytes: u64) {
         closed += 1;
     }
     if closed > 0 {
-        worker.shard().memory_closed.add(closed);
+        worker.metrics_shard().connections_shed.add(closed);
         weir_telemetry::log::warn!(
             connections = closed,
             "memory budget exceeded; closed the connections with the largest buffers"

@@ -7,19 +7,19 @@ use std::time::Duration;
 use weir_config::ProxyConfig;
 
 use super::io_state::ConnectionIo;
-use crate::protocol::body::{CLOSING_TIMEOUT, LINGER_TIMEOUT, RateCheck};
+use crate::protocol::body::{CLOSING_DISCARD_TIMEOUT, LINGER_TIMEOUT, RateCheck};
 use crate::protocol::http1::Violation;
 
 /// How long a connection stays open after its request body was rejected as too slow, so that the client can notice.
 const SLOW_BODY_GRACE: Duration = Duration::from_secs(2);
 /// The number of HTTP/2 control frames, and of streams without a response, that are forgiven each second.
-const FORGIVEN_PER_SECOND: u32 = 100;
+const FLOOD_DECAY_PER_SECOND: u32 = 100;
 
 /// The timeouts of a client connection in ticks, and its minimum data rates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TimeoutTicks {
     /// The timeout for receiving request headers.
-    pub(crate) head: u32,
+    pub(crate) request_head: u32,
     /// The idle timeout between requests.
     pub(crate) idle: u32,
     /// The interval over which the rate of a request body is measured.
@@ -33,15 +33,15 @@ pub(crate) struct TimeoutTicks {
     /// The timeout of a tunnel that is idle in both directions.
     pub(crate) tunnel: u32,
     /// The total time for discarding input from a client that keeps sending.
-    pub(crate) discard: u32,
+    pub(crate) discard_input: u32,
     /// Replaces `discard` once the connection is draining.
-    pub(crate) discard_draining: u32,
+    pub(crate) discard_while_draining: u32,
     /// The idle timeout while input is discarded.
     pub(crate) linger: u32,
     /// The time until the connection closes after its request body was rejected as too slow.
     pub(crate) slow_body_grace: u32,
     /// The number of HTTP/2 control frames that are forgiven at each tick.
-    pub(crate) forgiven_frames: u32,
+    pub(crate) flood_decay_per_tick: u32,
 }
 
 impl TimeoutTicks {
@@ -53,18 +53,18 @@ impl TimeoutTicks {
         };
         let period_millis = u32::try_from(period.as_millis()).unwrap_or(u32::MAX);
         Self {
-            head: ticks(config.header_read_timeout),
+            request_head: ticks(config.header_read_timeout),
             idle: ticks(config.keep_alive_timeout.max(config.header_read_timeout)),
             body: ticks(config.body_timeout),
             body_bytes_min: bytes_at_rate(config.body_rate_min, config.body_timeout),
             send: ticks(config.send_timeout),
             send_bytes_min: bytes_at_rate(config.send_rate_min, config.send_timeout),
             tunnel: ticks(config.tunnel_timeout),
-            discard: ticks(config.discard_timeout),
-            discard_draining: ticks(CLOSING_TIMEOUT.min(config.discard_timeout)),
+            discard_input: ticks(config.discard_timeout),
+            discard_while_draining: ticks(CLOSING_DISCARD_TIMEOUT.min(config.discard_timeout)),
             linger: ticks(LINGER_TIMEOUT.min(config.discard_timeout)),
             slow_body_grace: ticks(SLOW_BODY_GRACE),
-            forgiven_frames: (FORGIVEN_PER_SECOND.saturating_mul(period_millis) / 1000).max(1),
+            flood_decay_per_tick: (FLOOD_DECAY_PER_SECOND.saturating_mul(period_millis) / 1000).max(1),
         }
     }
 }
@@ -94,10 +94,10 @@ pub(crate) struct ActivityTracker {
     /// The tick at which the last request ended, or the connection began.
     idle_since: Cell<u32>,
     /// Whether at least one request has ended.
-    has_served: Cell<bool>,
-    reads_at_idle: Cell<u32>,
+    has_served_request: Cell<bool>,
+    reads_at_idle_start: Cell<u32>,
     /// The tick at which the first bytes of the pending request headers were noticed.
-    head_since: Cell<Option<u32>>,
+    head_started_at: Cell<Option<u32>>,
     is_http2: Cell<bool>,
     is_tunnel: Cell<bool>,
     /// Whether the response to the current HTTP/1 request has begun.
@@ -107,10 +107,10 @@ pub(crate) struct ActivityTracker {
     /// The number of ticks since the request body fell below its minimum rate.
     slow_body_ticks: Cell<u32>,
     /// The number of response bodies with data that waits for the client.
-    waiting_bodies: Cell<u32>,
+    blocked_responses: Cell<u32>,
     /// The rate at which the client reads pending response data.
     send_rate: RateCheck,
-    was_blocked: Cell<bool>,
+    was_write_blocked: Cell<bool>,
     /// The first tick at which the connection was discarding input.
     lingering_since: Cell<Option<u32>>,
     /// The last tick at which a tunnel or a lingering connection was active, and its I/O count at that tick.
@@ -151,17 +151,17 @@ impl ActivityTracker {
     pub(crate) fn end_request(&self, io_state: &ConnectionIo, now: u32) {
         self.has_response.set(false);
         self.idle_since.set(now);
-        self.has_served.set(true);
-        self.head_since.set(None);
+        self.has_served_request.set(true);
+        self.head_started_at.set(None);
         self.lingering_since.set(None);
         self.last_activity.set((now, 0));
-        self.reads_at_idle.set(io_state.reads());
+        self.reads_at_idle_start.set(io_state.reads());
     }
 
     /// Records that a response body starts or stops waiting for the client.
     pub(crate) fn set_body_waiting(&self, is_waiting: bool) {
-        let waiting = self.waiting_bodies.get();
-        self.waiting_bodies.set(if is_waiting {
+        let waiting = self.blocked_responses.get();
+        self.blocked_responses.set(if is_waiting {
             waiting.saturating_add(1)
         } else {
             waiting.saturating_sub(1)
@@ -169,13 +169,13 @@ impl ActivityTracker {
     }
 
     /// Returns the number of response bodies that wait for the client.
-    pub(crate) fn waiting_bodies(&self) -> u32 {
-        self.waiting_bodies.get()
+    pub(crate) fn blocked_responses(&self) -> u32 {
+        self.blocked_responses.get()
     }
 
     /// Whether anything was read since the last request ended.
     pub(crate) fn has_read_since_request(&self, io_state: &ConnectionIo) -> bool {
-        io_state.reads() != self.reads_at_idle.get()
+        io_state.reads() != self.reads_at_idle_start.get()
     }
 
     /// Checks the timeouts of the connection. Must be called once at each tick.
@@ -187,7 +187,7 @@ impl ActivityTracker {
         timeouts: &TimeoutTicks,
     ) -> TimeoutStatus {
         if self.is_http2.get() {
-            io_state.forgive(timeouts.forgiven_frames);
+            io_state.decay_flood_counts(timeouts.flood_decay_per_tick);
         }
         if self.is_tunnel.get() {
             return self.check_activity(io_state.io_count(), now, timeouts.tunnel);
@@ -195,7 +195,7 @@ impl ActivityTracker {
         if io_state.is_lingering() {
             let since = self.lingering_since.get().unwrap_or(now);
             self.lingering_since.set(Some(since));
-            if now.wrapping_sub(since) > timeouts.discard {
+            if now.wrapping_sub(since) > timeouts.discard_input {
                 return TimeoutStatus::Expired;
             }
             return self.check_activity(io_state.reads(), now, timeouts.linger);
@@ -214,9 +214,9 @@ impl ActivityTracker {
     /// Returns whether the client reads below the minimum rate. Only ticks with pending data count. An HTTP/2 stream that is
     /// blocked by flow control has its own timer, and does not end the connection.
     fn is_send_too_slow(&self, io_state: &ConnectionIo, timeouts: &TimeoutTicks) -> bool {
-        let (is_blocked, acked) = (io_state.is_blocked(), io_state.acked());
-        let was_blocked = self.was_blocked.replace(is_blocked);
-        let waits = is_blocked || (self.waiting_bodies.get() > 0 && !self.is_http2.get());
+        let (is_blocked, acked) = (io_state.is_write_blocked(), io_state.acked_bytes());
+        let was_blocked = self.was_write_blocked.replace(is_blocked);
+        let waits = is_blocked || (self.blocked_responses.get() > 0 && !self.is_http2.get());
         if !waits || is_blocked != was_blocked {
             self.send_rate.restart(acked);
         }
@@ -241,24 +241,24 @@ impl ActivityTracker {
     fn check_idle(&self, io_state: &ConnectionIo, now: u32, timeouts: &TimeoutTicks) -> TimeoutStatus {
         let idle_ticks = now.wrapping_sub(self.idle_since.get());
         let head_arrives = !self.is_http2.get() && self.has_read_since_request(io_state);
-        let idle = match (self.has_served.get(), self.is_http2.get()) {
+        let idle = match (self.has_served_request.get(), self.is_http2.get()) {
             (true, _) => timeouts.idle,
             // gRPC channels connect before their first call, and need a GOAWAY to reconnect without an error.
-            (false, true) => timeouts.head,
-            (false, false) if idle_ticks > timeouts.head => return TimeoutStatus::Expired,
+            (false, true) => timeouts.request_head,
+            (false, false) if idle_ticks > timeouts.request_head => return TimeoutStatus::Expired,
             (false, false) => return TimeoutStatus::Active,
         };
         if head_arrives {
-            let since = self.head_since.get().unwrap_or(now);
-            self.head_since.set(Some(since));
-            let is_late = now.wrapping_sub(since) > timeouts.head;
+            let since = self.head_started_at.get().unwrap_or(now);
+            self.head_started_at.set(Some(since));
+            let is_late = now.wrapping_sub(since) > timeouts.request_head;
             return if is_late {
                 TimeoutStatus::Expired
             } else {
                 TimeoutStatus::Active
             };
         }
-        if idle_ticks > idle.saturating_add(timeouts.head) {
+        if idle_ticks > idle.saturating_add(timeouts.request_head) {
             TimeoutStatus::Expired
         } else if idle_ticks > idle {
             // Close gracefully first, so that HTTP/2 announces the last request that it will serve.
@@ -301,18 +301,18 @@ mod tests {
     use super::*;
 
     const TIMEOUTS: TimeoutTicks = TimeoutTicks {
-        head: 3,
+        request_head: 3,
         idle: 10,
         body: 4,
         body_bytes_min: 100,
         send: 5,
         send_bytes_min: 10,
         tunnel: 6,
-        discard: 8,
-        discard_draining: 2,
+        discard_input: 8,
+        discard_while_draining: 2,
         linger: 2,
         slow_body_grace: 2,
-        forgiven_frames: 1,
+        flood_decay_per_tick: 1,
     };
 
     /// Returns the number of ticks from `begin` until the first timeout, and its status.
@@ -398,7 +398,7 @@ mod tests {
             assert_eq!(check(), TimeoutStatus::Active);
         }
         io_state.count_write(1 + 17);
-        io_state.exclude_written(17);
+        io_state.subtract_written(17);
         assert_eq!(check(), TimeoutStatus::Active);
         assert_eq!(check(), TimeoutStatus::Expired);
         activity.set_body_waiting(false);
@@ -407,7 +407,7 @@ mod tests {
         let mut untaken = 1000;
         for _ in 0..20 {
             untaken -= 2;
-            io_state.set_blocked(untaken);
+            io_state.set_write_blocked(untaken);
             assert_eq!(check(), TimeoutStatus::Active);
         }
         assert_eq!(
@@ -418,7 +418,7 @@ mod tests {
         for _ in 0..20 {
             io_state.count_write(0);
             assert_eq!(check(), TimeoutStatus::Active);
-            io_state.set_blocked(untaken);
+            io_state.set_write_blocked(untaken);
             assert_eq!(check(), TimeoutStatus::Active);
         }
         // Its request has ended, and the client still has to take the response.

@@ -28,7 +28,7 @@ use crate::protocol::headers::forwarded::ClientPeer;
 use crate::route::{SplitBalancer, WeightedSplit};
 use crate::runtime::memory_budget::{MemoryBudget, Pressure};
 use crate::runtime::ticks::TickClock;
-use crate::state::connection_limit::ClientSlots;
+use crate::state::connection_limit::ClientConnectionLimit;
 use crate::state::generation::{ActiveConfig, WorkerConfig};
 use crate::telemetry::metrics::{ProxyMetrics, Shard};
 
@@ -37,26 +37,26 @@ const IN_FLIGHT_GUARANTEED: u64 = 32;
 
 /// The state that the connections of one worker thread share.
 pub(crate) struct Worker {
-    pub(crate) ticks: Rc<TickClock>,
+    pub(crate) tick_clock: Rc<TickClock>,
     index: usize,
-    active: Arc<ActiveConfig>,
-    plan: RefCell<Rc<WorkerConfig>>,
+    active_config: Arc<ActiveConfig>,
+    config: RefCell<Rc<WorkerConfig>>,
     /// The listeners of the plan, in the plan's order.
     listeners: RefCell<Vec<Rc<WorkerListener>>>,
     metrics: Arc<ProxyMetrics>,
     connection_slots: Arc<Semaphore>,
-    client_slots: Option<Arc<ClientSlots>>,
+    client_slots: Option<Arc<ClientConnectionLimit>>,
     connections: RefCell<HashMap<u64, Rc<Connection>>>,
     next_id: Cell<u64>,
-    draining: Cell<bool>,
-    drained: Notify,
-    accepted: Notify,
+    is_draining: Cell<bool>,
+    drained_notify: Notify,
+    accept_notify: Notify,
     pub(crate) memory_sampler: MemorySampler,
     /// The number of requests in flight that began at critical memory pressure, excluding tunnels.
     pub(crate) guaranteed_in_flight: Cell<u64>,
     rng: RefCell<SmallRng>,
     request_ids: CorrelationIds,
-    dates: DateCache,
+    date_cache: DateCache,
     round_robin: SplitBalancer,
 }
 
@@ -67,30 +67,30 @@ impl Worker {
         plan.shared.apply_memory_budget();
         Self {
             metrics: Arc::clone(plan.shared.metrics()),
-            connection_slots: Arc::clone(plan.shared.connection_slots()),
-            client_slots: plan.shared.client_slots().cloned(),
+            connection_slots: Arc::clone(plan.shared.connection_permits()),
+            client_slots: plan.shared.client_limit().cloned(),
             listeners: RefCell::new(WorkerListener::reconcile(&[], &plan, &plan)),
-            plan: RefCell::new(plan),
-            active,
-            ticks,
+            config: RefCell::new(plan),
+            active_config: active,
+            tick_clock: ticks,
             index,
             connections: RefCell::default(),
             next_id: Cell::new(0),
-            draining: Cell::new(false),
-            drained: Notify::new(),
-            accepted: Notify::new(),
+            is_draining: Cell::new(false),
+            drained_notify: Notify::new(),
+            accept_notify: Notify::new(),
             memory_sampler: MemorySampler::default(),
             guaranteed_in_flight: Cell::new(0),
             rng: RefCell::new(SmallRng::from_os_rng()),
             request_ids: CorrelationIds::default(),
-            dates: DateCache::default(),
+            date_cache: DateCache::default(),
             round_robin: SplitBalancer::default(),
         }
     }
 
     /// Advances the clock by one tick, and closes the connections that exceed `timeouts`.
     pub(crate) fn tick(&self, timeouts: &TimeoutTicks) {
-        self.ticks.advance();
+        self.tick_clock.advance();
         let connections = self.connections.borrow();
         connections
             .values()
@@ -99,17 +99,17 @@ impl Worker {
 
     /// Drains all connections, and waits up to `timeout` for them to close. Returns the number still open.
     pub(crate) async fn drain(&self, timeout: Duration) -> usize {
-        self.draining.set(true);
+        self.is_draining.set(true);
         self.signal_all(Signal::Drain);
         if !self.connections.borrow().is_empty() {
-            let _ = tokio::time::timeout(timeout, self.drained.notified()).await;
+            let _ = tokio::time::timeout(timeout, self.drained_notify.notified()).await;
         }
         self.connections.borrow().len()
     }
 
     /// Subscribes to changes of the active configuration.
     pub(crate) fn config_changes(&self) -> watch::Receiver<()> {
-        self.active.changes()
+        self.active_config.changes()
     }
 
     /// Sends `signal` to every connection.
@@ -127,7 +127,7 @@ impl Worker {
     /// Waits until at least one connection is open.
     pub(crate) async fn wait_for_connection(&self) {
         if self.connections.borrow().is_empty() {
-            self.accepted.notified().await;
+            self.accept_notify.notified().await;
         }
     }
 
@@ -136,8 +136,8 @@ impl Worker {
     }
 
     /// Counts an I/O step that may buffer data. Under memory pressure, this may close any connection, including the caller's.
-    pub(crate) fn count_step(&self) {
-        self.memory_sampler.count_step(self);
+    pub(crate) fn count_io_step(&self) {
+        self.memory_sampler.count_io_step(self);
     }
 
     /// Whether the request that has just become in flight must be rejected to stay within the memory budget.
@@ -146,7 +146,7 @@ impl Worker {
     /// count against a request for another tunnel, because nothing else would bound the number of tunnels.
     pub(crate) fn is_overloaded(&self, wants_tunnel: impl FnOnce() -> bool) -> bool {
         self.memory().pressure() >= Pressure::Critical
-            && self.shard().in_flight.get() > IN_FLIGHT_GUARANTEED
+            && self.metrics_shard().in_flight.get() > IN_FLIGHT_GUARANTEED
             && (self.guaranteed_in_flight.get() > IN_FLIGHT_GUARANTEED || wants_tunnel())
     }
 
@@ -173,30 +173,30 @@ impl Worker {
 
     /// Returns whether clients are being asked to send further requests elsewhere.
     pub(crate) fn is_winding_down(&self) -> bool {
-        self.active.is_draining()
+        self.active_config.is_draining()
     }
 
     /// Returns this worker's plan for the active configuration, and rebuilds it after a reload.
-    pub(crate) fn plan(&self) -> Rc<WorkerConfig> {
-        let plan = self.plan.borrow();
-        if plan.generation == self.active.generation() {
+    pub(crate) fn config(&self) -> Rc<WorkerConfig> {
+        let plan = self.config.borrow();
+        if plan.generation == self.active_config.generation() {
             return Rc::clone(&plan);
         }
         drop(plan);
-        self.reload_plan()
+        self.reload_config()
     }
 
     #[cold]
-    fn reload_plan(&self) -> Rc<WorkerConfig> {
-        let previous = Rc::clone(&self.plan.borrow());
+    fn reload_config(&self) -> Rc<WorkerConfig> {
+        let previous = Rc::clone(&self.config.borrow());
         let plan = Rc::new(WorkerConfig::new(
-            &self.active,
+            &self.active_config,
             self.index,
-            &self.ticks,
+            &self.tick_clock,
             &previous.upstreams,
         ));
         plan.shared.apply_memory_budget();
-        self.plan.replace(Rc::clone(&plan));
+        self.config.replace(Rc::clone(&plan));
         let listeners = WorkerListener::reconcile(&self.listeners.borrow(), &previous, &plan);
         self.listeners.replace(listeners);
         plan
@@ -213,7 +213,7 @@ impl Worker {
     }
 
     /// Returns the connection counts per client, if they are limited.
-    pub(crate) fn client_slots(&self) -> Option<&Arc<ClientSlots>> {
+    pub(crate) fn client_slots(&self) -> Option<&Arc<ClientConnectionLimit>> {
         self.client_slots.as_ref()
     }
 
@@ -226,7 +226,7 @@ impl Worker {
     ) -> ConnectionGuard {
         let id = self.next_id.get();
         self.next_id.set(id.wrapping_add(1));
-        let plan = self.plan();
+        let plan = self.config();
         let config = &plan.shared.config().proxy;
         let peer = ClientPeer::new(peer, config);
         let connection = Rc::new(Connection::new(
@@ -234,13 +234,13 @@ impl Worker {
             peer,
             config.discard_timeout,
         ));
-        if self.draining.get() || listener.is_removed() {
+        if self.is_draining.get() || listener.is_removed() {
             connection.signal(Signal::Drain);
         }
         self.connections.borrow_mut().insert(id, Rc::clone(&connection));
-        self.shard().connections.add(1);
-        self.shard().accepted.add(1);
-        self.accepted.notify_waiters();
+        self.metrics_shard().connections.add(1);
+        self.metrics_shard().connections_accepted.add(1);
+        self.accept_notify.notify_waiters();
         ConnectionGuard {
             connection,
             id,
@@ -254,7 +254,7 @@ impl Worker {
     }
 
     /// The counters that only this worker writes.
-    pub(crate) fn shard(&self) -> &Shard {
+    pub(crate) fn metrics_shard(&self) -> &Shard {
         self.metrics.shard(self.index)
     }
 
@@ -270,7 +270,7 @@ impl Worker {
 
     /// Returns the current value for the `Date` header.
     pub(crate) fn date(&self) -> HeaderValue {
-        self.dates.at(wall_clock())
+        self.date_cache.value_at(wall_clock())
     }
 
     /// A new request id: 128 random bits in hexadecimal.
@@ -303,9 +303,9 @@ impl Drop for ConnectionGuard {
         let worker = self.connection.worker();
         let mut connections = worker.connections.borrow_mut();
         connections.remove(&self.id);
-        worker.shard().connections.sub(1);
-        if worker.draining.get() && connections.is_empty() {
-            worker.drained.notify_one();
+        worker.metrics_shard().connections.sub(1);
+        if worker.is_draining.get() && connections.is_empty() {
+            worker.drained_notify.notify_one();
         }
     }
 }

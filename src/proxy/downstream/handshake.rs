@@ -40,7 +40,7 @@ impl ClientStream {
     /// Returns the written bytes that the client has not acknowledged (TIOCOUTQ, tcp(7)), or 0 if unknown. The kernel reports a
     /// socket as writable only once a third of its buffer is free, so writes alone would not show the progress of a slow
     /// client.
-    pub(crate) fn unacked(&self) -> u64 {
+    pub(crate) fn unacked_bytes(&self) -> u64 {
         self.socket().unacked_bytes().unwrap_or(0)
     }
 
@@ -70,7 +70,7 @@ impl ClientStream {
 }
 
 /// A connection after its PROXY header and TLS handshake have been processed.
-pub(crate) enum Established {
+pub(crate) enum EstablishedStream {
     Http(ClientStream),
     Passthrough(Box<Passthrough>),
 }
@@ -81,19 +81,19 @@ pub(crate) async fn establish(
     connection: &Connection,
     stream: TcpStream,
     options: &ListenerOptions,
-) -> Option<Established> {
+) -> Option<EstablishedStream> {
     if options.tls.is_none() && !options.proxy_protocol && !options.has_passthrough {
-        return Some(Established::Http(ClientStream::Plain(Socket(stream))));
+        return Some(EstablishedStream::Http(ClientStream::Plain(Socket(stream))));
     }
     // Boxed, so that plain connections do not hold this state.
     let work = Box::pin(negotiate(connection, stream, options));
     let Some(prepared) = unless_closed(connection, work).await else {
         // The handshake timed out, or the node is shutting down.
-        let shard = connection.worker().shard();
+        let shard = connection.worker().metrics_shard();
         if options.tls.is_some() {
-            shard.transport_failed(TransportFailure::TlsHandshake);
+            shard.record_transport_failure(TransportFailure::TlsHandshake);
         } else if options.proxy_protocol {
-            shard.transport_failed(TransportFailure::ProxyHeader);
+            shard.record_transport_failure(TransportFailure::ProxyHeader);
         }
         return None;
     };
@@ -103,7 +103,7 @@ pub(crate) async fn establish(
             Some(stream)
         }
         Err((failure, error)) => {
-            connection.worker().shard().transport_failed(failure);
+            connection.worker().metrics_shard().record_transport_failure(failure);
             let address = connection.peer().address;
             weir_telemetry::log::debug!(%address, failure = failure.label(), %error, "connection closed before the first HTTP request");
             None
@@ -115,7 +115,7 @@ async fn negotiate(
     connection: &Connection,
     mut stream: TcpStream,
     options: &ListenerOptions,
-) -> Result<(Established, ClientPeer), (TransportFailure, io::Error)> {
+) -> Result<(EstablishedStream, ClientPeer), (TransportFailure, io::Error)> {
     let mut address = connection.peer().address;
     let mut has_client = true;
     if options.proxy_protocol {
@@ -128,7 +128,7 @@ async fn negotiate(
         has_client = client.is_some();
         address = client.map_or(address, |client| client.ip());
     }
-    let peer = ClientPeer::new(address, &connection.plan().shared.config().proxy);
+    let peer = ClientPeer::new(address, &connection.config().shared.config().proxy);
     let peer = if has_client { peer } else { peer.into_untrusted() };
     let failed = |error| (TransportFailure::TlsHandshake, error);
     let mut hello = None;
@@ -143,17 +143,17 @@ async fn negotiate(
             hello: std::mem::take(&mut hello.bytes),
             target,
         };
-        return Ok((Established::Passthrough(Box::new(passthrough)), peer));
+        return Ok((EstablishedStream::Passthrough(Box::new(passthrough)), peer));
     }
     match &options.tls {
         None if hello.is_some() => Err(failed(io::Error::other(
             "no passthrough route has this server name",
         ))),
-        None => Ok((Established::Http(ClientStream::Plain(Socket(stream))), peer)),
+        None => Ok((EstablishedStream::Http(ClientStream::Plain(Socket(stream))), peer)),
         Some(terminator) => {
             let (stream, certificate) = handshake(terminator, stream, hello).await.map_err(failed)?;
-            connection.worker().shard().tls_handshakes.add(1);
-            Ok((Established::Http(stream), peer.with_tls(certificate)))
+            connection.worker().metrics_shard().tls_handshakes.add(1);
+            Ok((EstablishedStream::Http(stream), peer.with_tls(certificate)))
         }
     }
 }

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::preface::PrefixedStream;
 use crate::connection::{Connection, Signal};
 
-const READ_BYTES: usize = 16 * 1024;
+const READ_BUFFER_BYTES: usize = 16 * 1024;
 /// The time without input after which a client is considered done. One that is still reading from its receive buffer sends
 /// window updates more often.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);
@@ -32,10 +32,10 @@ pub(crate) async fn linger(connection: &Connection, mut io: PrefixedStream) -> i
 pub(crate) async fn await_delivery(connection: &Connection, mut io: PrefixedStream) {
     let io_state = connection.io_state();
     loop {
-        let (reads, unacked) = (io_state.reads(), io.unacked());
+        let (reads, unacked) = (io_state.reads(), io.unacked_bytes());
         if unacked > 0 {
             // The worker's timer applies `send_timeout`.
-            io_state.set_blocked(unacked);
+            io_state.set_write_blocked(unacked);
         }
         let closed = poll_fn(|cx| match connection.poll_signal(cx) {
             Signal::Close => Poll::Ready(()),
@@ -51,7 +51,7 @@ pub(crate) async fn await_delivery(connection: &Connection, mut io: PrefixedStre
 #[inline(never)]
 fn poll_discard<T: AsyncRead + Unpin>(io: &mut T, cx: &mut Context<'_>) -> Poll<()> {
     loop {
-        let mut buffer = [MaybeUninit::uninit(); READ_BYTES];
+        let mut buffer = [MaybeUninit::uninit(); READ_BUFFER_BYTES];
         let mut read = ReadBuf::uninit(&mut buffer);
         let polled = ready!(Pin::new(&mut *io).poll_read(cx, &mut read));
         if polled.is_err() || read.filled().is_empty() {

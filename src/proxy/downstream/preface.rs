@@ -87,8 +87,8 @@ impl PrefixedStream {
     }
 
     /// Bytes written that the client has not acknowledged.
-    pub(crate) fn unacked(&self) -> u64 {
-        self.stream.unacked()
+    pub(crate) fn unacked_bytes(&self) -> u64 {
+        self.stream.unacked_bytes()
     }
 
     /// Holds back a partial TCP segment until the shutdown, so that it shares a packet with the FIN.
@@ -100,7 +100,7 @@ impl PrefixedStream {
         match polled {
             Poll::Ready(Ok(bytes)) => self.io_state.count_write(*bytes),
             Poll::Ready(Err(_)) => {}
-            Poll::Pending => self.io_state.set_blocked(self.stream.unacked()),
+            Poll::Pending => self.io_state.set_write_blocked(self.stream.unacked_bytes()),
         }
     }
 }

@@ -9,7 +9,7 @@ use std::task::Poll;
 use tokio::net::TcpStream;
 use weir_config::ProxyConfig;
 
-use super::handshake::{Established, establish};
+use super::handshake::{EstablishedStream, establish};
 use super::http1::Http1Connection;
 use super::http2::{Http2Connection, Shutdown};
 use super::linger::await_delivery;
@@ -19,7 +19,7 @@ use crate::connection::worker::ConnectionGuard;
 use crate::connection::{Connection, Signal};
 use crate::protocol::http1::Limits;
 use crate::runtime::deferred::boxed;
-use crate::state::connection_limit::ClientSlot;
+use crate::state::connection_limit::ClientPermit;
 use crate::state::generation::ListenerOptions;
 
 /// Serves a connection from its first byte to its last.
@@ -57,22 +57,22 @@ async fn open(
     connection: Rc<Connection>,
     stream: TcpStream,
     options: Rc<ListenerOptions>,
-) -> Option<(Http1Connection, Option<ClientSlot>)> {
+) -> Option<(Http1Connection, Option<ClientPermit>)> {
     let established = establish(&connection, stream, &options).await?;
     let Some(slot) = connection.take_client_slot() else {
-        connection.worker().shard().connections_rejected.add(1);
+        connection.worker().metrics_shard().connections_rejected.add(1);
         return None;
     };
     let stream = match established {
-        Established::Http(stream) => stream,
-        Established::Passthrough(passthrough) => {
+        EstablishedStream::Http(stream) => stream,
+        EstablishedStream::Passthrough(passthrough) => {
             boxed(relay(&connection, *passthrough)).await;
             return None;
         }
     };
     let io = read_preface(&connection, stream).await?;
     // The plan keeps its configuration alive, so the connection must not hold it.
-    let plan = connection.plan();
+    let plan = connection.config();
     let config = &plan.shared.config().proxy;
     if !io.is_http2() {
         return Some((

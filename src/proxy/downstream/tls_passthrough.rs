@@ -96,7 +96,7 @@ pub(crate) fn find_target(
     hello: &ClientHello,
     client: std::net::IpAddr,
 ) -> Option<PassthroughTarget> {
-    let plan = connection.plan();
+    let plan = connection.config();
     let (route, _) = plan.shared.route(&MatchInput {
         listener: connection.listener().index(),
         host: hello.server_name.as_deref().unwrap_or_default(),
@@ -126,7 +126,7 @@ pub(crate) async fn relay(connection: &Rc<Connection>, passthrough: Passthrough)
 }
 
 async fn connect_and_copy(connection: &Rc<Connection>, passthrough: Passthrough) -> io::Result<()> {
-    let count = |outcome| connection.worker().shard().tls_passthrough(outcome);
+    let count = |outcome| connection.worker().metrics_shard().tls_passthrough(outcome);
     let PassthroughTarget::Upstream(upstream) = passthrough.target else {
         count(AccessOutcome::Denied);
         return Err(io::ErrorKind::PermissionDenied.into());

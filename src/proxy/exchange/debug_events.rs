@@ -73,7 +73,7 @@ pub(super) fn limit_decision(context: &RequestContext<'_>, limits: &RateLimitSta
 
 fn log_decision(context: &RequestContext<'_>, limits: &RateLimitState<'_>) {
     let (request_id, shared) = (id(context), context.shared());
-    for rule in limits.shadowed(shared) {
+    for rule in limits.shadow_denials(shared) {
         debug!(target: REQUEST_TARGET, request_id, rule, outcome = "shadow-denied", "rate limit decision");
     }
     let Some(decision) = &limits.decision else {
@@ -137,7 +137,7 @@ pub(super) fn request_finished(
             source,
             reason = rejection.map(Rejection::default_message),
             error,
-            duration = ?context.started.elapsed(),
+            duration = ?context.started_at.elapsed(),
             "request finished"
         );
     });

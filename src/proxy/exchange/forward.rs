@@ -50,7 +50,7 @@ impl<'r> OutboundRequest<'r> {
         let upgrade = hop_by_hop::requested_upgrade(&request);
         let hints = request.body().responder().map(Arc::clone);
         let (mut parts, body) = request.into_parts();
-        let upstream = &context.plan.upstreams[forwarding.upstream];
+        let upstream = &context.config.upstreams[forwarding.upstream_index];
         let client = context.client_ip(&parts.headers);
         let auth = report.auth_headers.as_deref().zip(route.external_auth.as_deref());
         // Load balancing must hash the authentication service's values, not the client's.
@@ -61,7 +61,7 @@ impl<'r> OutboundRequest<'r> {
         });
         let hash = upstream.hash(&HashInput {
             headers: report
-                .marks()
+                .policy_state()
                 .new_session()
                 .or(approved.as_ref())
                 .unwrap_or(&parts.headers),
@@ -96,7 +96,7 @@ impl<'r> OutboundRequest<'r> {
         if let Some((added, (_, config))) = auth {
             added.apply_to_request(config, &mut parts.headers);
         }
-        if let Some(prefix) = target.prefix.as_deref() {
+        if let Some(prefix) = target.forwarded_prefix.as_deref() {
             // Only a trusted proxy's value is still there, and it takes precedence.
             parts
                 .headers
@@ -104,7 +104,7 @@ impl<'r> OutboundRequest<'r> {
                 .or_insert_with(|| prefix.clone());
         }
         let path = set_caller_headers(target, context.shared().has_auth, &mut parts.headers);
-        route.apply_to_request(report.marks(), &mut parts.headers);
+        route.apply_to_request(report.policy_state(), &mut parts.headers);
         if let Some(span) = report.span() {
             span.pass_on(&mut parts.headers);
         }
@@ -131,13 +131,13 @@ impl<'r> OutboundRequest<'r> {
             mirror(context, forwarding, (&parts, &path, client), &mut body);
         }
         forwarding.rewrite_for_upstream(&mut parts.headers, &parts.uri, target.caller.as_ref());
-        if let Some(meter) = &report.limits.meter {
+        if let Some(meter) = &report.limits.usage_meter {
             meter.prepare_request(&mut parts.headers, &mut body);
         }
         let upload = body.monitor();
         // Both sides of a gRPC stream may be idle for a long time, so only the upstream's timeouts apply.
         if let Some(upload) = upload.as_ref().filter(|_| is_grpc(&parts.headers)) {
-            upload.response_began();
+            upload.record_response_start();
         }
         let request = Request::from_parts(parts, body);
         let params = ForwardParams {
@@ -145,14 +145,14 @@ impl<'r> OutboundRequest<'r> {
             is_mirror: false,
             path,
             hash,
-            shard: context.connection.worker().shard(),
-            pinned: context.connection.pinned(),
+            shard: context.connection.worker().metrics_shard(),
+            pinned: context.connection.pinned_upstream(),
             started: Instant::now(),
             timeouts: forwarding.timeouts,
             options: SendOptions {
-                lines: lines.unwrap_or_default(),
+                header_lines: lines.unwrap_or_default(),
                 allows_raw_lines: version < Version::HTTP_2 && !report.inspects_response(),
-                hints,
+                interim_responder: hints,
                 is_memory_low: context.connection.worker().memory().pressure() > Pressure::Normal,
             },
         };

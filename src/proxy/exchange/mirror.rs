@@ -35,9 +35,9 @@ pub(super) fn mirror(
         if worker.rng().random_range(0..1000) >= mirror.share_permille {
             continue;
         }
-        let upstream = &context.plan.upstreams[mirror.upstream];
+        let upstream = &context.config.upstreams[mirror.upstream_index];
         let Some(permit) = MirrorPermit::try_acquire(upstream) else {
-            worker.shard().mirrors_skipped.add(1);
+            worker.metrics_shard().mirrors_skipped.add(1);
             continue;
         };
         let mut copy = Request::new(());
@@ -48,7 +48,7 @@ pub(super) fn mirror(
         tokio::task::spawn_local(async move {
             match body.await {
                 Some(body) => send(&worker, &permit, copy.map(|()| body), path, client, &id).await,
-                None => worker.shard().mirrors_skipped.add(1),
+                None => worker.metrics_shard().mirrors_skipped.add(1),
             }
         });
     }
@@ -62,7 +62,7 @@ async fn send(
     client: IpAddr,
     request_id: &HeaderValue,
 ) {
-    worker.shard().mirrored.add(1);
+    worker.metrics_shard().requests_mirrored.add(1);
     let upstream = permit.upstream();
     let hash = upstream.hash(&HashInput {
         headers: request.headers(),
@@ -75,7 +75,7 @@ async fn send(
         is_mirror: true,
         path: Cow::Owned(path),
         hash,
-        shard: worker.shard(),
+        shard: worker.metrics_shard(),
         // A mirrored request never uses the client's pinned connection.
         pinned: &Rc::<PinnedConnection>::default(),
         started: Instant::now(),

@@ -12,7 +12,7 @@ use http::{Request, Response};
 
 use super::admission::admit::{AdmissionFuture, dispatch};
 use super::admission::target::ForwardTarget;
-use super::auth::consumer::{Authenticated, identify, try_identify};
+use super::auth::consumer::{AuthenticatedRequest, identify, try_identify};
 use super::auth::{basic, external, failed_logins};
 use super::llm::admit;
 use super::report::RequestReport;
@@ -25,7 +25,7 @@ use crate::exchange::response::body::ResponseBody;
 use crate::exchange::response::reply::{ClientResponse, ForwardedResponse};
 use crate::exchange::{debug_events, request};
 use crate::protocol::body::{InboundBody, discard};
-use crate::runtime::deferred::{Boxed, boxed, done, later};
+use crate::runtime::deferred::{BoxedFuture, boxed, ready_now, ready_later};
 
 /// Returns the target of `request`, or the reply that Weir sends instead.
 pub(super) fn decide<'r, 'c>(
@@ -35,20 +35,20 @@ pub(super) fn decide<'r, 'c>(
 ) -> AdmissionFuture<'r, 'c> {
     let routed = match check_and_route(context, request, report) {
         Ok(routed) => routed,
-        Err(reply) => return done(Err(reply)),
+        Err(reply) => return ready_now(Err(reply)),
     };
     let route = routed.route;
     let may_wait = route.basic_auth.is_some()
         || route.external_auth.is_some()
         || route.llm.is_some()
-        || failed_logins::is_limited(&routed);
+        || failed_logins::has_failure_limit(&routed);
     match (!may_wait).then(|| try_identify(&routed, report)).flatten() {
         Some(Ok(caller)) => {
             let destination = routed.next_destination();
-            dispatch(Authenticated::new(routed, caller), destination, report)
+            dispatch(AuthenticatedRequest::new(routed, caller), destination, report)
         }
-        Some(Err(rejection)) => done(Err(rejection.into())),
-        None => later(authenticate(routed, report)),
+        Some(Err(rejection)) => ready_now(Err(rejection.into())),
+        None => ready_later(authenticate(routed, report)),
     }
 }
 
@@ -73,7 +73,7 @@ async fn authenticate<'c>(
 ) -> Result<ForwardTarget<'c>, LocalReply> {
     let (context, request, route) = (routed.context, routed.request, routed.route);
     let mut attempt = None;
-    if failed_logins::is_limited(&routed) {
+    if failed_logins::has_failure_limit(&routed) {
         attempt = failed_logins::LoginAttempt::begin(&routed, &mut report.limits).await?;
     }
     let mut reject = |status, routed: &RoutedRequest<'_, 'c>, report: &mut RequestReport<'c>| {
@@ -89,7 +89,7 @@ async fn authenticate<'c>(
         checked.inspect_err(|rejection| reject(rejection.status(), &routed, report))?;
     }
     let approved;
-    let mut authed = Authenticated::new(routed, caller);
+    let mut authed = AuthenticatedRequest::new(routed, caller);
     if let Some(service) = &route.external_auth {
         // Boxed to keep the future of other routes small.
         let checked = Box::pin(external::check(&authed, service, report)).await;
@@ -124,7 +124,7 @@ pub(crate) fn serve(
             return Err(h2::Reason::PROTOCOL_ERROR.into());
         }
         let in_flight = RequestGuard::new(&connection);
-        let plan = connection.plan();
+        let plan = connection.config();
         let context = RequestContext::new(&connection, &plan, &mut request);
         debug_events::request_received(&context, &request);
         let mut report = RequestReport::new(&context, &request);
@@ -162,7 +162,7 @@ fn finish_response<'r>(
     is_read: bool,
     mut in_flight: RequestGuard,
     report: &'r mut RequestReport<'_>,
-) -> ControlFlow<Response<ResponseBody>, Boxed<'r, Response<ResponseBody>>> {
+) -> ControlFlow<Response<ResponseBody>, BoxedFuture<'r, Response<ResponseBody>>> {
     let context = report.context();
     // An unread body would be taken for the next request.
     let is_last = context.has_body && reply.is_err() && !is_read;

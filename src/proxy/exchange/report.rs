@@ -14,7 +14,7 @@ use crate::local_reply::Rejection;
 use crate::protocol::body::InboundBody;
 use crate::route::policy::authentication::without_credentials;
 use crate::route::{Destination, PolicyState, RouteState};
-use crate::telemetry::access_log::{AccessEntry, Outcome};
+use crate::telemetry::access_log::{AccessEntry, RequestOutcome};
 use crate::telemetry::metrics::{RefusalReason, ResponseCounts};
 use crate::telemetry::trace::RequestSpan;
 
@@ -32,7 +32,7 @@ pub(super) struct RequestReport<'c> {
     /// The destination that the route selected.
     destination: Option<&'c Destination>,
     /// The values that the route's policies recorded for the upstream request and the response.
-    marks: PolicyState,
+    policy_state: PolicyState,
     /// The caller, if the route authenticates requests.
     caller: Option<Caller<'c>>,
     token_rejection: Option<TokenRejection>,
@@ -60,7 +60,7 @@ impl<'c> RequestReport<'c> {
             context,
             route: None,
             destination: None,
-            marks: PolicyState::default(),
+            policy_state: PolicyState::default(),
             caller: None,
             token_rejection: None,
             auth_headers: None,
@@ -75,7 +75,7 @@ impl<'c> RequestReport<'c> {
     pub(super) fn set_route(&mut self, route: &'c RouteState) -> &mut PolicyState {
         self.route = Some(route);
         self.destination = Some(&route.destination);
-        &mut self.marks
+        &mut self.policy_state
     }
 
     /// Records the `destination` that was selected for the request.
@@ -90,7 +90,7 @@ impl<'c> RequestReport<'c> {
 
     /// Counts and logs a rejected JWT, even if the request continues as anonymous.
     pub(super) fn record_token_rejection(&mut self, reason: TokenRejection) {
-        self.context.connection.worker().shard().token_rejected(reason);
+        self.context.connection.worker().metrics_shard().record_jwt_rejection(reason);
         debug_events::token_rejected(self.context, reason);
         self.token_rejection = Some(reason);
     }
@@ -117,13 +117,13 @@ impl<'c> RequestReport<'c> {
     /// Returns whether the route or the rate limits may inspect any response header.
     pub(super) fn inspects_response(&self) -> bool {
         let hides_cost = |destination: &Destination| destination.charge_plan.has_cost_headers();
-        let limits_need_headers = self.limits.needs_headers() || self.destination.is_some_and(hides_cost);
+        let limits_need_headers = self.limits.needs_response_headers() || self.destination.is_some_and(hides_cost);
         limits_need_headers || self.route.is_some_and(RouteState::needs_response_headers)
     }
 
     /// Returns the values that the route's policies recorded.
-    pub(super) fn marks(&self) -> &PolicyState {
-        &self.marks
+    pub(super) fn policy_state(&self) -> &PolicyState {
+        &self.policy_state
     }
 
     /// Records the outcome in metrics and the trace, and hands the access log entry to the response body, which completes it.
@@ -137,14 +137,14 @@ impl<'c> RequestReport<'c> {
             entry.set_outcome(self.outcome(status, Some(&response.origin)));
             response.response.body_mut().set_log_entry(entry);
         }
-        if let Some(meter) = self.limits.meter.take() {
-            if meter.removes_usage() {
+        if let Some(meter) = self.limits.usage_meter.take() {
+            if meter.strips_usage_event() {
                 response.response.headers_mut().remove(CONTENT_LENGTH);
             }
             response.response.body_mut().meter = Some(meter);
         }
         if let Some(responses) = self.response_counters() {
-            responses.add(status, response.ready_at - self.context.started);
+            responses.add(status, response.ready_at - self.context.started_at);
             if matches!(
                 response.origin,
                 ResponseOrigin::Rejection(Rejection::RateLimited(_))
@@ -158,22 +158,22 @@ impl<'c> RequestReport<'c> {
     /// This worker's response counters for the request's route.
     fn response_counters(&self) -> Option<&ResponseCounts> {
         let responses = match self.destination {
-            Some(destination) => &*destination.responses,
-            None => self.context.shared().metrics().unrouted(),
+            Some(destination) => &*destination.response_counts,
+            None => self.context.shared().metrics().unrouted_responses(),
         };
         responses.shard(self.context.connection.worker().index())
     }
 
     /// Returns the outcome for the access log. `origin` is `None` if the request got no response.
     #[cold]
-    fn outcome(&self, status: StatusCode, origin: Option<&ResponseOrigin>) -> Outcome {
+    fn outcome(&self, status: StatusCode, origin: Option<&ResponseOrigin>) -> RequestOutcome {
         let shared = self.context.shared();
         let (upstream_time, rejection) = match origin {
             Some(ResponseOrigin::Upstream(times)) => (Some(times.received_at - times.sent_at), None),
             Some(ResponseOrigin::Rejection(rejection)) => (None, Some(rejection.client_message().to_owned())),
             Some(ResponseOrigin::Route) | None => (None, None),
         };
-        Outcome {
+        RequestOutcome {
             request_id: self.context.request_id.clone(),
             status,
             consumer: self.caller.as_ref().map(|caller| caller.consumer.name.clone()),
@@ -183,11 +183,11 @@ impl<'c> RequestReport<'c> {
                 .and_then(|destination| shared.upstream_name(destination))
                 .map(str::to_owned),
             upstream_time,
-            limit: self.limits.log_outcome(shared),
-            counted: self.limits.counted_client(),
+            limit_decision: self.limits.log_outcome(shared),
+            counted_client: self.limits.counted_client(),
             costs: self.limits.costs(shared),
             usage: None,
-            shadowed: self.limits.shadowed(shared),
+            shadow_denials: self.limits.shadow_denials(shared),
             rejection,
             token_rejection: self.token_rejection.map(TokenRejection::label),
         }
@@ -201,19 +201,19 @@ impl Drop for RequestReport<'_> {
             return;
         }
         let status = StatusCode::from_u16(CLIENT_CLOSED_STATUS).unwrap_or(StatusCode::REQUEST_TIMEOUT);
-        let shard = self.context.connection.worker().shard();
+        let shard = self.context.connection.worker().metrics_shard();
         shard.rejected(RefusalReason::ClientGone);
         debug_events::request_finished(self.context, status, None);
-        self.limits.abandon(self.context);
+        self.limits.settle_on_disconnect(self.context);
         if let Some(responses) = self.response_counters() {
-            responses.add(status, self.context.started.elapsed());
+            responses.add(status, self.context.started_at.elapsed());
         }
         if let Some(span) = self.span.take() {
             span.end(&self.outcome(status, None));
         }
         if let Some(mut entry) = self.log_entry.take() {
             entry.set_outcome(self.outcome(status, None));
-            if let Some(meter) = &self.limits.meter {
+            if let Some(meter) = &self.limits.usage_meter {
                 meter.log(&mut entry);
             }
         }
@@ -227,7 +227,7 @@ fn begin_log_entry(context: &RequestContext<'_>, request: &Request<InboundBody>)
     let client = context.client_ip(request.headers());
     let client = context.connection.peer().format_address(client);
     let rng = &mut *context.connection.worker().rng();
-    let mut entry = log.begin(request, &client, context.started, rng)?;
+    let mut entry = log.begin(request, &client, context.started_at, rng)?;
     // The credentials of all routes are removed, because a rejected request may have no route yet.
     let target = request.uri().path_and_query();
     let hidden = target.and_then(|target| without_credentials(&shared.query_credentials, target));

@@ -17,7 +17,7 @@ use crate::protocol::headers::forwarded::client_scheme;
 use crate::rate_limit::charge::RequestAttrs;
 use crate::route::{
     ActionInput, Destination, MatchInput, PathForm, PolicyContext, ResolvedRoute, RouteOutcome, RouteState,
-    are_harmless, covers_decoded, has_encoding, may_keep_dots, route_with_parameters,
+    are_unambiguous, is_as_strict_as_decoded, has_percent_encoding, may_keep_dot_segments, route_with_parameters,
 };
 use crate::state::shared::ProxyShared;
 
@@ -32,7 +32,7 @@ pub(super) struct RoutedRequest<'r, 'c> {
     pub(super) host: &'r str,
     pub(super) path: RequestPath<'r>,
     pub(super) scheme: UrlScheme,
-    may_keep_dots: bool,
+    may_keep_dot_segments: bool,
     path_form: PathForm,
 }
 
@@ -52,7 +52,7 @@ pub(super) fn route<'r, 'c>(
     let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
     let scheme = client_scheme(request.headers(), context.connection.peer());
     let lookup = MatchInput {
-        listener: context.listener,
+        listener: context.listener_index,
         host,
         path: path.normal(),
         method: request.method(),
@@ -65,11 +65,11 @@ pub(super) fn route<'r, 'c>(
         return Err(Rejection::NoRoute.into());
     };
     if let Some(decoded) = path.decoded() {
-        check_decoded(shared, (&path, found), decoded, &lookup)?;
+        check_decoded_path(shared, (&path, found), decoded, &lookup)?;
     }
     debug_events::route_matched(context, host, Some(route));
     let marks = report.set_route(route);
-    let visitor = RequestVisitor {
+    let visitor = RequestPolicyContext {
         context,
         request,
         scheme,
@@ -79,7 +79,7 @@ pub(super) fn route<'r, 'c>(
     }
     let is_normal = matches!(path.normal(), Cow::Borrowed(_));
     Ok(RoutedRequest {
-        may_keep_dots: !is_normal && may_keep_dots(request.uri().path(), &lookup, route, &shared.router),
+        may_keep_dot_segments: !is_normal && may_keep_dot_segments(request.uri().path(), &lookup, route, &shared.router),
         context,
         request,
         route,
@@ -98,7 +98,7 @@ fn find_route<'c>(
     path: &RequestPath<'_>,
     lookup: &MatchInput<'_>,
 ) -> Result<Option<ResolvedRoute<'c>>, Rejection> {
-    if path.has_readings() && !are_harmless(path, lookup, |lookup| shared.route(lookup)) {
+    if path.has_readings() && !are_unambiguous(path, lookup, |lookup| shared.route(lookup)) {
         return Err(bad_path(PathError::AmbiguousSlash));
     }
     let Some((route, hit)) = shared.route(lookup) else {
@@ -118,14 +118,14 @@ fn find_route<'c>(
 
 /// Rejects a path such as `/jobs%3Acancel` if a server that decodes it would serve `/jobs:cancel` without its restrictions.
 #[cold]
-fn check_decoded<'c>(
+fn check_decoded_path<'c>(
     shared: &'c ProxyShared,
     sent: (&RequestPath<'_>, ResolvedRoute<'c>),
     decoded: &str,
     lookup: &MatchInput<'_>,
 ) -> Result<(), Rejection> {
     let (_, (_, hit, _)) = sent;
-    if has_encoding(hit.path) {
+    if has_percent_encoding(hit.path) {
         return Ok(());
     }
     let (routes, slashes) = (&shared.config().routes, shared.config().routing.escaped_slashes);
@@ -139,7 +139,7 @@ fn check_decoded<'c>(
         },
     )?;
     match other {
-        Some(other) if !covers_decoded(sent, (&decoded, other), routes, slashes) => Err(
+        Some(other) if !is_as_strict_as_decoded(sent, (&decoded, other), routes, slashes) => Err(
             Rejection::BadRequest("the request path is ambiguous because of encoded punctuation"),
         ),
         _ => Ok(()),
@@ -149,10 +149,10 @@ fn check_decoded<'c>(
 impl<'c> RoutedRequest<'_, 'c> {
     /// Returns the request attributes that rules use, without a caller. `host` is the `normalize_host` of the `Host` header.
     #[inline]
-    pub(super) fn subject<'a>(&'a self, destination: &'a Destination, host: &'a str) -> RequestAttrs<'a> {
+    pub(super) fn request_attrs<'a>(&'a self, destination: &'a Destination, host: &'a str) -> RequestAttrs<'a> {
         let (context, request) = (self.context, self.request);
         RequestAttrs {
-            client: context.client_ip(request.headers()),
+            client_ip: context.client_ip(request.headers()),
             caller: None,
             model: None,
             certificate: &context.connection.peer().certificate,
@@ -193,7 +193,7 @@ impl<'c> RoutedRequest<'_, 'c> {
             path: self.path.normal(),
             target: self.request.uri().path_and_query(),
             headers: self.request.headers(),
-            may_keep_dots: self.may_keep_dots,
+            may_keep_dot_segments: self.may_keep_dot_segments,
         };
         let slashes = self.context.shared().config().routing.escaped_slashes;
         destination
@@ -203,13 +203,13 @@ impl<'c> RoutedRequest<'_, 'c> {
 }
 
 /// Provides the client address, the scheme and request IDs to the policies of a route.
-struct RequestVisitor<'r, 'c> {
+struct RequestPolicyContext<'r, 'c> {
     context: &'r RequestContext<'c>,
     request: &'r Request<InboundBody>,
     scheme: UrlScheme,
 }
 
-impl PolicyContext for RequestVisitor<'_, '_> {
+impl PolicyContext for RequestPolicyContext<'_, '_> {
     fn client(&self) -> IpAddr {
         self.context.client_ip(self.request.headers())
     }

@@ -34,7 +34,7 @@ pub(crate) enum Rejection {
     /// The node is near its memory budget.
     Overloaded,
     /// Authentication could not be performed. Holds the error message.
-    AuthService(&'static str),
+    AuthUnavailable(&'static str),
     /// A rate limit rule rejects the request regardless of the remaining quota.
     AccessDenied(DenyReason),
     /// A rate limit is exceeded. Holds the rule's custom response, or Kong's default.
@@ -42,7 +42,7 @@ pub(crate) enum Rejection {
     /// The request has more headers than allowed.
     TooManyHeaders,
     /// The request is `OPTIONS *`, which asks for the server's capabilities (RFC 9110 §9.3.7).
-    ServerOptions,
+    OptionsAsterisk,
     /// The request violates HTTP/1, or exceeds a protocol limit.
     Protocol(Violation),
     /// The `Expect` header has a value other than `100-continue`.
@@ -71,12 +71,12 @@ impl Rejection {
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
             Self::AccessDenied(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::JwksUnavailable | Self::Overloaded | Self::AuthService(_) => {
+            Self::JwksUnavailable | Self::Overloaded | Self::AuthUnavailable(_) => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
             Self::RateLimited(response) => response.status,
             Self::TooManyHeaders => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
-            Self::ServerOptions => StatusCode::OK,
+            Self::OptionsAsterisk => StatusCode::OK,
             Self::Protocol(violation) => violation.status(),
             Self::ExpectationFailed => StatusCode::EXPECTATION_FAILED,
             Self::UnsupportedCoding => StatusCode::NOT_IMPLEMENTED,
@@ -98,11 +98,11 @@ impl Rejection {
             Self::MethodNotAllowed => RefusalReason::Method,
             Self::Unauthenticated { .. } => RefusalReason::Unauthenticated,
             Self::AccessDenied(_) | Self::Forbidden(_) => RefusalReason::Barred,
-            Self::JwksUnavailable | Self::AuthService(_) | Self::NoUpstream(_) => RefusalReason::Upstream,
+            Self::JwksUnavailable | Self::AuthUnavailable(_) | Self::NoUpstream(_) => RefusalReason::Upstream,
             Self::RateLimited(_) => RefusalReason::RateLimit,
             Self::TooManyHeaders => RefusalReason::TooLarge,
             // Overload has its own counter.
-            Self::ServerOptions | Self::Overloaded => return None,
+            Self::OptionsAsterisk | Self::Overloaded => return None,
             Self::Protocol(violation) => violation_reason(*violation),
             Self::Upstream(UpstreamError::ClientStalled) => RefusalReason::TooSlow,
             Self::Upstream(UpstreamError::ClientGone) => RefusalReason::ClientGone,
@@ -113,7 +113,7 @@ impl Rejection {
 
     /// Returns the party at fault: `client` or `upstream`. Returns `None` if an operator's policy is merely enforced, so that
     /// the body is the same as Kong's.
-    pub(super) fn fault(&self) -> Option<&'static str> {
+    pub(super) fn party_at_fault(&self) -> Option<&'static str> {
         match self.reason()? {
             RefusalReason::RateLimit | RefusalReason::Address | RefusalReason::Barred => None,
             RefusalReason::Upstream => Some("upstream"),
@@ -137,7 +137,7 @@ impl Rejection {
     /// Returns the built-in error message.
     pub(crate) fn default_message(&self) -> &'static str {
         match self {
-            Self::BadRequest(message) | Self::Forbidden(message) | Self::AuthService(message) => message,
+            Self::BadRequest(message) | Self::Forbidden(message) | Self::AuthUnavailable(message) => message,
             Self::NoRoute => "no Route matched with those values",
             Self::MethodNotAllowed => "method not allowed",
             Self::Unauthenticated { has_credential, .. } if *has_credential => "Unauthorized",
@@ -150,7 +150,7 @@ impl Rejection {
             }
             Self::RateLimited(_) => "API rate limit exceeded",
             Self::TooManyHeaders => "too many request headers",
-            Self::ServerOptions => "see the Allow header for supported methods",
+            Self::OptionsAsterisk => "see the Allow header for supported methods",
             Self::Protocol(violation) => violation.message(),
             Self::ExpectationFailed => "unsupported Expect header: only 100-continue is supported",
             Self::UnsupportedCoding => "unsupported Transfer-Encoding: only chunked is supported",

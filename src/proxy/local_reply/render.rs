@@ -39,7 +39,7 @@ impl ReplyFormat {
     /// Copies the `Retry-After` of a denial to the header that the client's SDK reads, unless the operator has set that header.
     pub(crate) fn add_retry_hint(&self, fields: &mut HeaderWriter<'_>) {
         let hint = fields
-            .number(&header::RETRY_AFTER)
+            .numeric_value(&header::RETRY_AFTER)
             .and_then(|seconds| retry_hint(seconds, self.is_grpc));
         if let Some((name, value)) = hint.filter(|(name, _)| !fields.has(name)) {
             fields.set(&name, &value);
@@ -110,7 +110,7 @@ pub(crate) fn render_rejection<B>(
                 None => render(
                     format.format,
                     rejection.client_message(),
-                    rejection.fault(),
+                    rejection.party_at_fault(),
                     request_id,
                 ),
             };
@@ -131,7 +131,7 @@ pub(crate) fn render_rejection<B>(
             headers.append(header::WWW_AUTHENTICATE, challenge.clone());
         }
     }
-    if matches!(rejection, Rejection::ServerOptions) || rejection.status() == StatusCode::METHOD_NOT_ALLOWED {
+    if matches!(rejection, Rejection::OptionsAsterisk) || rejection.status() == StatusCode::METHOD_NOT_ALLOWED {
         let allowed = HeaderValue::from_static("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS");
         headers.insert(header::ALLOW, allowed);
     }

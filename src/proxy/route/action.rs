@@ -36,7 +36,7 @@ pub(crate) struct ActionInput<'r> {
     pub(crate) target: Option<&'r PathAndQuery>,
     pub(crate) headers: &'r HeaderMap,
     /// Whether dot segments can be forwarded unchanged, because they cannot bypass a route or a rule.
-    pub(crate) may_keep_dots: bool,
+    pub(crate) may_keep_dot_segments: bool,
 }
 
 impl ActionInput<'_> {
@@ -104,7 +104,7 @@ impl Action {
     /// that decodes slashes.
     pub(super) fn rewrites_equally(&self, paths: [(&PathMatch, &str); 2]) -> bool {
         let Self::Forward(Forwarding {
-            path: Some(change), ..
+            path_change: Some(change), ..
         }) = self
         else {
             return true;
@@ -126,7 +126,7 @@ impl Action {
     ) -> Result<RouteOutcome<'_>, PathError> {
         match self {
             Self::Forward(forwarding) => {
-                let path = forwarding.path(matched, request, slashes)?;
+                let path = forwarding.path_change(matched, request, slashes)?;
                 Ok(RouteOutcome::Forward(forwarding, path))
             }
             Self::Redirect(redirect) => {
@@ -145,16 +145,16 @@ impl Action {
 /// The settings with which a route forwards requests to one upstream.
 pub(crate) struct Forwarding {
     /// The index of the upstream in the configuration.
-    pub(crate) upstream: usize,
+    pub(crate) upstream_index: usize,
     /// The path to forward for `/`: empty if the upstream's base path has no trailing slash.
     root_path: &'static str,
-    path: Option<PathChange>,
+    path_change: Option<PathChange>,
     forwarded_prefix: bool,
     host: UpstreamHost,
-    headers: HeaderChanges,
+    header_changes: HeaderChanges,
     /// The header changes for this upstream only, applied after the route's.
     upstream_headers: Option<Box<HeaderChanges>>,
-    query: QueryChanges,
+    query_changes: QueryChanges,
     /// The templates in the header and query changes, which are expanded for each request.
     templates: Option<Box<Templates>>,
     pub(crate) timeouts: Timeouts,
@@ -165,7 +165,7 @@ pub(crate) struct Forwarding {
 /// An upstream that gets copies of requests.
 pub(crate) struct MirrorTarget {
     /// The index of the upstream in the configuration.
-    pub(crate) upstream: usize,
+    pub(crate) upstream_index: usize,
     /// The share of requests that are mirrored, in thousandths.
     pub(crate) share_permille: u32,
 }
@@ -180,28 +180,28 @@ impl Forwarding {
         let is_bare = |target: &Target| !target.base_path.is_empty() && !target.base_path.ends_with('/');
         let has_bare_root = config.targets.iter().any(is_bare);
         let mirror_to = |mirror: &Mirror| MirrorTarget {
-            upstream: named(&mirror.upstream).0,
+            upstream_index: named(&mirror.upstream).0,
             share_permille: mirror.share_permille,
         };
         let upstream_headers = Some(&forward.own_headers).filter(|changes| !changes.is_empty());
         Self {
-            upstream,
+            upstream_index: upstream,
             upstream_headers: upstream_headers.cloned().map(Box::new),
             timeouts: Timeouts::new(config).with_overrides(forward.response_timeout, forward.total_timeout),
             mirrors: forward.mirrors.iter().map(mirror_to).collect(),
             root_path: if has_bare_root { "" } else { "/" },
-            path: forward.path.clone(),
+            path_change: forward.path.clone(),
             forwarded_prefix: forward.forwarded_prefix,
             host: forward.host.clone(),
-            headers: forward.headers.clone(),
-            query: forward.query.clone(),
+            header_changes: forward.headers.clone(),
+            query_changes: forward.query.clone(),
             templates: Templates::new(&[&forward.headers, &forward.own_headers], &forward.query, matches),
         }
     }
 
     /// The value of `X-Forwarded-Prefix` for the normalized `path`, if the route sends one. Boxed to keep requests small.
     pub(crate) fn forwarded_prefix(&self, matched: &PathMatch, path: &str) -> Option<Box<HeaderValue>> {
-        let change = self.path.as_ref().filter(|_| self.forwarded_prefix)?;
+        let change = self.path_change.as_ref().filter(|_| self.forwarded_prefix)?;
         HeaderValue::from_str(removed_prefix(change, matched, path)?)
             .ok()
             .map(Box::new)
@@ -209,13 +209,13 @@ impl Forwarding {
 
     /// Returns whether forwarding reads, changes or copies any request header other than `Host`.
     pub(crate) fn needs_headers(&self) -> bool {
-        !self.headers.is_empty() || self.upstream_headers.is_some() || !self.mirrors.is_empty()
+        !self.header_changes.is_empty() || self.upstream_headers.is_some() || !self.mirrors.is_empty()
     }
 
     /// Applies the route's header changes to a request for `uri` from `caller` that is otherwise ready to be sent. If `Host` is
     /// removed, the upstream client sets the target's.
     pub(crate) fn rewrite_headers(&self, headers: &mut HeaderMap, uri: &Uri, caller: Option<&Caller<'_>>) {
-        let changes = self.templates(&self.headers, headers, uri, caller);
+        let changes = self.templates(&self.header_changes, headers, uri, caller);
         match &self.host {
             UpstreamHost::Preserved => {}
             UpstreamHost::Target => drop(headers.remove(header::HOST)),
@@ -258,22 +258,22 @@ impl Forwarding {
     }
 
     /// Returns the path and query to forward: the client's, unless the route rewrites them or dot segments must be resolved.
-    fn path(
+    fn path_change(
         &self,
         matched: &PathMatch,
         request: &ActionInput<'_>,
         slashes: EscapedSlashes,
     ) -> Result<PathAndQuery, PathError> {
         let raw = match request.target {
-            Some(sent) if request.may_keep_dots && self.path.is_none() => RawPath::normally(sent.path()),
+            Some(sent) if request.may_keep_dot_segments && self.path_change.is_none() => RawPath::normally(sent.path()),
             _ => request.raw_path(),
         };
-        let mut changed = match &self.path {
+        let mut changed = match &self.path_change {
             Some(change) => rewrite_path(change, matched, (&**request.path, &raw), slashes)?,
             None if *request.path == "/" && self.root_path.is_empty() => String::new(),
             None => match (raw.into_text(), request.target) {
                 (Cow::Borrowed(same), Some(sent))
-                    if sent.as_str().starts_with(same) && self.query.is_empty() =>
+                    if sent.as_str().starts_with(same) && self.query_changes.is_empty() =>
                 {
                     return Ok(sent.clone());
                 }
@@ -287,11 +287,11 @@ impl Forwarding {
                 _ => "",
             });
         }
-        let whole = if self.query.is_empty() {
+        let whole = if self.query_changes.is_empty() {
             with_query(changed, request.query())
         } else {
             let changes = match &self.templates {
-                None => Cow::Borrowed(&self.query),
+                None => Cow::Borrowed(&self.query_changes),
                 Some(templates) => {
                     let input = TemplateInput {
                         headers: request.headers,
@@ -299,7 +299,7 @@ impl Forwarding {
                         path: request.path,
                         caller: None,
                     };
-                    Cow::Owned(templates.expand_query(&self.query, &input))
+                    Cow::Owned(templates.expand_query(&self.query_changes, &input))
                 }
             };
             with_query(changed, rewrite_query(&changes, request.query()).as_deref())

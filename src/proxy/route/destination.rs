@@ -15,22 +15,22 @@ use crate::rate_limit::charge::ChargePlan;
 use crate::telemetry::metrics::ResponseCounts;
 
 /// The rate limit plan and the response counters of a destination, which depend on its upstream.
-pub(crate) type Accounting = (ChargePlan, Arc<Sharded<ResponseCounts>>);
+pub(crate) type LimitsAndCounters = (ChargePlan, Arc<Sharded<ResponseCounts>>);
 
 /// One target of a route's requests: its action, rate limits and metrics.
 pub(crate) struct Destination {
     /// The rate limit rules that apply to requests for this destination.
     pub(crate) charge_plan: ChargePlan,
     /// The response counters.
-    pub(crate) responses: Arc<Sharded<ResponseCounts>>,
+    pub(crate) response_counts: Arc<Sharded<ResponseCounts>>,
     pub(super) action: Action,
 }
 
 impl Destination {
-    pub(super) fn new((plan, responses): Accounting, action: Action) -> Self {
+    pub(super) fn new((plan, responses): LimitsAndCounters, action: Action) -> Self {
         Self {
             charge_plan: plan,
-            responses,
+            response_counts: responses,
             action,
         }
     }
@@ -38,7 +38,7 @@ impl Destination {
     /// Returns the index of the upstream in the configuration, if this destination forwards requests.
     pub(crate) fn upstream(&self) -> Option<usize> {
         match &self.action {
-            Action::Forward(forwarding) => Some(forwarding.upstream),
+            Action::Forward(forwarding) => Some(forwarding.upstream_index),
             Action::Redirect(_) | Action::Respond(_) | Action::Reject(_) => None,
         }
     }
@@ -89,7 +89,7 @@ impl Destination {
 /// Several destinations that share the requests of a route by weight.
 pub(crate) struct WeightedSplit {
     /// An ID that stays the same while the route keeps its name and weights.
-    pub(super) key: u64,
+    pub(super) id: u64,
     /// The weight of each destination, in order.
     pub(super) weights: Box<[u32]>,
     pub(super) destinations: Box<[Destination]>,
@@ -101,7 +101,7 @@ impl WeightedSplit {
         route: &RouteConfig,
         parts: &[WeightedAction],
         upstreams: &UpstreamsByName<'_>,
-        accounting: impl Fn(Option<&str>) -> Accounting,
+        accounting: impl Fn(Option<&str>) -> LimitsAndCounters,
     ) -> Self {
         let weights: Box<[u32]> = parts.iter().map(|part| part.weight).collect();
         let mut hasher = DefaultHasher::new();
@@ -114,7 +114,7 @@ impl WeightedSplit {
             SplitAction::Refuse(status) => Destination::new(accounting(None), Action::Reject(*status)),
         };
         Self {
-            key: hasher.finish(),
+            id: hasher.finish(),
             destinations: parts.iter().map(destination).collect(),
             weights,
         }

@@ -11,9 +11,9 @@ use super::{Destination, UpstreamsByName};
 /// The state of a route with `llm`.
 #[derive(PartialEq)]
 pub(crate) struct LlmRoute {
-    pub(crate) includes_usage: bool,
+    pub(crate) requests_usage: bool,
     /// Each pattern with the index of its upstream, the most specific first. Empty if all models are allowed.
-    models: Vec<(String, usize)>,
+    upstream_by_model: Vec<(String, usize)>,
 }
 
 impl LlmRoute {
@@ -26,18 +26,18 @@ impl LlmRoute {
         let mut models: Vec<_> = config.models.iter().map(indexed).collect();
         models.sort_by_key(|(pattern, _)| (pattern.ends_with('*'), Reverse(pattern.len())));
         Self {
-            includes_usage: config.include_usage,
-            models,
+            requests_usage: config.include_usage,
+            upstream_by_model: models,
         }
     }
 
-    pub(crate) fn lists_models(&self) -> bool {
-        !self.models.is_empty()
+    pub(crate) fn restricts_models(&self) -> bool {
+        !self.upstream_by_model.is_empty()
     }
 
     /// Returns the destination of `route` that serves `model`, if the model is listed.
     pub(crate) fn destination<'r>(&self, route: &'r RouteState, model: &str) -> Option<&'r Destination> {
-        let mut models = self.models.iter();
+        let mut models = self.upstream_by_model.iter();
         let (_, upstream) = models.find(|(pattern, _)| is_model_match(pattern, model))?;
         route.destinations().find(|to| to.upstream() == Some(*upstream))
     }

@@ -33,10 +33,10 @@ pub(crate) use llm::LlmRoute;
 pub(crate) use matching::candidate::{MatchInput, meets_conditions};
 pub(crate) use matching::host::normalize_host;
 pub(crate) use matching::router::{MatchedRoute, Router};
-pub(crate) use path::dot_segments::may_keep_dots;
-pub(crate) use path::escaped_slashes::are_harmless;
+pub(crate) use path::dot_segments::may_keep_dot_segments;
+pub(crate) use path::escaped_slashes::are_unambiguous;
 pub(crate) use path::parameters::{
-    PathForm, ResolvedRoute, covers_decoded, has_encoding, route_with_parameters,
+    PathForm, ResolvedRoute, is_as_strict_as_decoded, has_percent_encoding, route_with_parameters,
 };
 pub(crate) use policy::checks::{PolicyContext, PolicyState};
 pub(crate) use state::RouteState;

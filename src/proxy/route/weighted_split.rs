@@ -23,7 +23,7 @@ impl SplitBalancer {
     /// Returns the index of the destination for the next request, or `None` if all weights are zero.
     pub(crate) fn next(&self, split: &WeightedSplit, rng: &mut impl RngCore) -> Option<usize> {
         let mut states = self.0.borrow_mut();
-        if states.len() >= SPLITS_MAX && !states.contains_key(&split.key) {
+        if states.len() >= SPLITS_MAX && !states.contains_key(&split.id) {
             states.clear();
         }
         let init = || {
@@ -33,7 +33,7 @@ impl SplitBalancer {
             }
             states
         };
-        let states = states.entry(split.key).or_insert_with(init);
+        let states = states.entry(split.id).or_insert_with(init);
         states.next(&split.weights, |_| true)
     }
 }
@@ -48,7 +48,7 @@ mod tests {
 
     fn split(key: u64, weights: &[u32]) -> WeightedSplit {
         WeightedSplit {
-            key,
+            id: key,
             weights: weights.into(),
             destinations: Box::default(),
         }

@@ -9,26 +9,26 @@ use std::pin::Pin;
 use futures_util::future::Either;
 
 /// A boxed future, whose state and code are not inlined into its caller.
-pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+pub(crate) type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// A future that is usually ready.
-pub(crate) type Deferred<'a, T> = Either<Ready<T>, Boxed<'a, T>>;
+pub(crate) type Deferred<'a, T> = Either<Ready<T>, BoxedFuture<'a, T>>;
 
 /// Returns a [`Deferred`] that is ready with `result`.
 #[inline]
-pub(crate) fn done<'a, T>(result: T) -> Deferred<'a, T> {
+pub(crate) fn ready_now<'a, T>(result: T) -> Deferred<'a, T> {
     Either::Left(ready(result))
 }
 
 /// Returns a [`Deferred`] that completes with the boxed future `rest`.
 #[inline]
-pub(crate) fn later<'a, T>(rest: impl Future<Output = T> + 'a) -> Deferred<'a, T> {
+pub(crate) fn ready_later<'a, T>(rest: impl Future<Output = T> + 'a) -> Deferred<'a, T> {
     Either::Right(boxed(rest))
 }
 
 /// Moves `future` to the heap.
 #[cold]
 #[inline(never)]
-pub(crate) fn boxed<'a, T>(future: impl Future<Output = T> + 'a) -> Boxed<'a, T> {
+pub(crate) fn boxed<'a, T>(future: impl Future<Output = T> + 'a) -> BoxedFuture<'a, T> {
     Box::pin(future)
 }

@@ -15,7 +15,7 @@ const HYSTERESIS_PERCENT: u64 = 3;
 /// stalled upstream.
 const UPLOAD_BYTES_MAX: u64 = 128 << 20;
 /// The bodies of requests that are not being forwarded yet may take an eighth of the budget, or this much.
-const WAITING_BYTES_MAX: u64 = 128 << 20;
+const WAITING_BODY_BYTES_MAX: u64 = 128 << 20;
 
 /// How close the node is to its budget. Each level includes the measures of those below.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +33,7 @@ pub(crate) enum Pressure {
 pub(crate) struct MemoryBudget {
     usage: MemoryUsage,
     /// The budget in bytes if `proxy.memory_bytes_max` is not set.
-    default_bytes: u64,
+    default_bytes_max: u64,
     bytes_max: AtomicU64,
     pressure: AtomicU8,
     upload_bytes: AtomicU64,
@@ -64,11 +64,11 @@ impl Pressure {
 
 impl MemoryBudget {
     pub(crate) fn new() -> Self {
-        let default_bytes = default_budget_bytes();
+        let default_bytes_max = default_budget_bytes();
         Self {
             usage: MemoryUsage::open(),
-            default_bytes,
-            bytes_max: AtomicU64::new(default_bytes),
+            default_bytes_max,
+            bytes_max: AtomicU64::new(default_bytes_max),
             pressure: AtomicU8::new(Pressure::Normal as u8),
             upload_bytes: AtomicU64::new(0),
             waiting_bytes: AtomicU64::new(0),
@@ -80,7 +80,7 @@ impl MemoryBudget {
     /// Applies `proxy.memory_bytes_max`.
     pub(crate) fn configure(&self, bytes_max: Option<u64>) {
         self.bytes_max
-            .store(bytes_max.unwrap_or(self.default_bytes), Relaxed);
+            .store(bytes_max.unwrap_or(self.default_bytes_max), Relaxed);
     }
 
     pub(crate) fn bytes_max(&self) -> u64 {
@@ -125,7 +125,7 @@ impl MemoryBudget {
     }
 
     /// Whether HTTP/2 clients may get upload windows beyond the initial size.
-    pub(crate) fn has_upload_allowance(&self) -> bool {
+    pub(crate) fn may_grow_upload_window(&self) -> bool {
         self.upload_bytes() < UPLOAD_BYTES_MAX.min(self.bytes_max() / 4)
     }
 
@@ -140,13 +140,13 @@ impl MemoryBudget {
     }
 
     /// Whether more may be buffered for requests that are not being forwarded yet.
-    pub(crate) fn has_waiting_allowance(&self) -> bool {
+    pub(crate) fn may_buffer_waiting_body(&self) -> bool {
         self.pressure() == Pressure::Normal && self.waiting_bytes() <= self.waiting_bytes_max()
     }
 
     /// Returns the limit on the bytes buffered for all requests that are not being forwarded yet.
     pub(crate) fn waiting_bytes_max(&self) -> u64 {
-        WAITING_BYTES_MAX.min(self.bytes_max() / 8)
+        WAITING_BODY_BYTES_MAX.min(self.bytes_max() / 8)
     }
 
     /// Returns the bytes buffered for requests that are not being forwarded yet, over any HTTP version.

@@ -70,8 +70,8 @@ fn spawn_connection(
     permit: OwnedSemaphorePermit,
 ) {
     let registered = worker.register(&listener.state, peer.ip(), permit);
-    let plan = registered.connection.plan();
-    let Some(settings) = plan.options.get(listener.state.index()).cloned() else {
+    let plan = registered.connection.config();
+    let Some(settings) = plan.listener_options.get(listener.state.index()).cloned() else {
         return;
     };
     tokio::task::spawn_local(serve(registered, stream, settings));

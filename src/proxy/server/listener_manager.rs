@@ -41,7 +41,7 @@ impl ListenerManager {
     /// # Errors
     /// A socket cannot be registered with the runtime. All other listeners are still opened.
     pub(crate) fn reconcile(&mut self) -> io::Result<()> {
-        let plan = self.worker.plan();
+        let plan = self.worker.config();
         let states = self.worker.listeners();
         let is_removed = |one: &mut AcceptLoop| one.listener.state.is_removed();
         for removed in self.accept_loops.extract_if(.., is_removed) {
@@ -60,7 +60,7 @@ impl ListenerManager {
         }
         let mut result = Ok(());
         for state in states {
-            let socket = state.listening.take_socket(self.worker.index());
+            let socket = state.bound_listener.take_socket(self.worker.index());
             let opened = socket.map_or(Ok(()), |socket| self.open(socket, state));
             result = result.and(opened);
         }
@@ -95,7 +95,7 @@ impl AcceptLoop {
 fn abort_connections(worker: &Worker, state: &Rc<WorkerListener>) {
     let connections = worker.abort_listener(state);
     if connections > 0 {
-        let address = state.listening.address();
+        let address = state.bound_listener.address();
         weir_telemetry::log::warn!(
             connections, %address,
             "drain of a removed listener timed out; aborted in-flight requests"

@@ -46,9 +46,9 @@ impl Proxy {
         let generation = ConfigGeneration {
             shared: Arc::clone(shared).into(),
             listeners,
-            certificates: Arc::new(TlsWatcher::start(certificates, None, shared.metrics())?),
+            tls_watcher: Arc::new(TlsWatcher::start(certificates, None, shared.metrics())?),
             _upstream_tasks: MaintenanceThread::start(&shared.upstreams, shared.metrics())?,
-            _issuers: JwksRefresher::start(shared.consumers.published(), &config.dns, shared.key_signals())?,
+            _jwks_refresher: JwksRefresher::start(shared.consumers.published(), &config.dns, shared.jwks_signals())?,
         };
         let active = Arc::new(ActiveConfig::new(generation, bound));
         let spawn = |index| spawn_worker(Arc::clone(&active), index, open.clone());

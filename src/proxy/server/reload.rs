@@ -77,10 +77,10 @@ pub struct NextGeneration {
     tables: LookupTables,
     upstreams: Arc<Upstreams>,
     upstream_tasks: Option<MaintenanceThread>,
-    issuers: Option<JwksRefresher>,
+    jwks_refresher: Option<JwksRefresher>,
     access_log: Option<Arc<AccessLog>>,
     listeners: Vec<Arc<BoundListener>>,
-    certificates: Arc<TlsWatcher>,
+    tls_watcher: Arc<TlsWatcher>,
 }
 
 impl From<BindError> for ReloadError {
@@ -142,7 +142,7 @@ impl Reloader {
     pub fn prepare(&self, config: Config) -> Result<NextGeneration, ReloadError> {
         let previous = self.active.current();
         let shared = &previous.shared;
-        let needing_restart = shared.config.restart_changes(&config);
+        let needing_restart = shared.config.changes_needing_restart(&config);
         if !needing_restart.is_empty() {
             return Err(ReloadError::NeedsRestart(needing_restart));
         }
@@ -163,17 +163,17 @@ impl Reloader {
         let upstream_tasks =
             MaintenanceThread::start(&upstreams, shared.metrics()).map_err(ReloadError::Thread)?;
         let mut tables = LookupTables::new(&config);
-        let published = tables.inherit_keys(shared);
-        let issuers = JwksRefresher::start(published, &config.dns, shared.key_signals())
+        let published = tables.inherit_jwks(shared);
+        let issuers = JwksRefresher::start(published, &config.dns, shared.jwks_signals())
             .map_err(ReloadError::Thread)?;
-        let (current, metrics) = (Some(&*previous.certificates), shared.metrics());
+        let (current, metrics) = (Some(&*previous.tls_watcher), shared.metrics());
         let certificates = TlsListeners::load(&config.listen, current, metrics)?;
         // Clients can connect once the listeners are bound, so no step that is likely to fail follows.
         let bound = &self.active.listeners;
         let listeners = bound.reconcile(&previous.listeners, &config.listen, workers.max(1))?;
         // This comes last, because the watcher reports its certificates as active.
         let certificates = if shared.config.listen == config.listen {
-            Arc::clone(&previous.certificates)
+            Arc::clone(&previous.tls_watcher)
         } else {
             Arc::new(TlsWatcher::start(certificates, current, metrics).map_err(ReloadError::Thread)?)
         };
@@ -183,10 +183,10 @@ impl Reloader {
             tables,
             upstreams,
             upstream_tasks,
-            issuers,
+            jwks_refresher: issuers,
             access_log,
             listeners,
-            certificates,
+            tls_watcher: certificates,
         })
     }
 }
@@ -223,9 +223,9 @@ impl NextGeneration {
         self.active.publish(ConfigGeneration {
             shared: shared.into(),
             listeners: self.listeners,
-            certificates: self.certificates,
+            tls_watcher: self.tls_watcher,
             _upstream_tasks: self.upstream_tasks,
-            _issuers: self.issuers,
+            _jwks_refresher: self.jwks_refresher,
         });
     }
 }
@@ -272,12 +272,12 @@ impl ProxyShared {
         access_log: Option<Arc<AccessLog>>,
     ) -> Self {
         let limiter = self.limiter();
-        let traits = config.rule_traits();
-        if config.limits.rules != self.config.limits.rules || traits != self.config.rule_traits() {
+        let traits = config.rule_properties();
+        if config.limits.rules != self.config.limits.rules || traits != self.config.rule_properties() {
             let clients = limiter.clients();
             clients.set_rules(config.limiter_rules(), traits, wall_clock());
             // Rows may have become urgent.
-            drop(self.on_due()());
+            drop(self.gossip_waker()());
         }
         limiter.set_overflow(config.limits.overflow);
         self.metrics().retain_routes(&config.routes);

@@ -19,12 +19,12 @@ use crate::state::generation::{ActiveConfig, WorkerConfig};
 /// Node less), so that few requests race with a closing connection.
 const UPSTREAM_IDLE_MAX: Duration = Duration::from_secs(50);
 /// The bounds of the tick period, which is an eighth of the shortest timeout.
-const TICK_MIN: Duration = Duration::from_millis(10);
-const TICK_MAX: Duration = Duration::from_secs(1);
+const TICK_PERIOD_MIN: Duration = Duration::from_millis(10);
+const TICK_PERIOD_MAX: Duration = Duration::from_secs(1);
 
 /// The number of tasks that a busy worker runs between polls for I/O. With tokio's default of 61, the streams of an HTTP/2
 /// connection drift apart, and their responses are written one by one.
-const EVENT_INTERVAL: u32 = 512;
+const TASKS_PER_IO_POLL: u32 = 512;
 
 /// Runs a worker until `stop` fires, and then until its connections have drained or the drain times out. Returns the number of
 /// aborted connections.
@@ -36,7 +36,7 @@ pub(crate) fn run(
     stop: oneshot::Receiver<Duration>,
 ) -> usize {
     let mut builder = Builder::new_current_thread();
-    builder.enable_all().event_interval(EVENT_INTERVAL);
+    builder.enable_all().event_interval(TASKS_PER_IO_POLL);
     let runtime = match builder.build_local(LocalOptions::default()) {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -96,16 +96,16 @@ async fn serve(
 
 /// Advances the tick clock, and closes stalled client connections and idle upstream connections.
 async fn run_ticker(worker: Rc<Worker>) {
-    let mut schedule = TickSchedule::new(&worker.plan(), TICK_MAX);
+    let mut schedule = TickSchedule::new(&worker.config(), TICK_PERIOD_MAX);
     loop {
         tokio::time::sleep(schedule.period).await;
-        let plan = worker.plan();
+        let plan = worker.config();
         if plan.generation != schedule.generation {
             schedule = TickSchedule::new(&plan, schedule.period);
         }
         worker.tick(&schedule.timeouts);
         let upstreams = plan.upstreams.iter();
-        upstreams.for_each(|upstream| upstream.sweep(schedule.upstream_idle_ticks));
+        upstreams.for_each(|upstream| upstream.close_idle(schedule.upstream_idle_ticks));
     }
 }
 
@@ -131,7 +131,7 @@ impl TickSchedule {
             config.tunnel_timeout,
         ];
         let shortest = shortest.into_iter().min().unwrap_or_default();
-        let period = (shortest / 8).clamp(TICK_MIN, period_max);
+        let period = (shortest / 8).clamp(TICK_PERIOD_MIN, period_max);
         let upstream_idle_ticks = UPSTREAM_IDLE_MAX.as_millis().div_ceil(period.as_millis());
         Self {
             generation: plan.generation,

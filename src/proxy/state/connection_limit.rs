@@ -6,44 +6,44 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The number of open connections of each client, across all workers. It is locked once per connection, never per request.
-pub(crate) struct ClientSlots {
+pub(crate) struct ClientConnectionLimit {
     counts: Mutex<HashMap<IpAddr, usize>>,
-    max: usize,
+    per_client_max: usize,
 }
 
 /// A permit for one client connection, which is counted until this is dropped.
-pub(crate) struct ClientSlot {
-    slots: Arc<ClientSlots>,
+pub(crate) struct ClientPermit {
+    limit: Arc<ClientConnectionLimit>,
     client: IpAddr,
 }
 
-impl ClientSlots {
+impl ClientConnectionLimit {
     /// Creates a limit of `max` connections per client. Returns `None` if there is no limit.
     pub(crate) fn new(max: Option<usize>) -> Option<Arc<Self>> {
         let (max, counts) = (max?, Mutex::default());
-        Some(Arc::new(Self { counts, max }))
+        Some(Arc::new(Self { counts, per_client_max: max }))
     }
 
     /// Counts a connection from `address`, or returns `None` if the client is at its limit. An IPv6 /64 counts as one client.
-    pub(crate) fn try_acquire(self: &Arc<Self>, address: IpAddr) -> Option<ClientSlot> {
+    pub(crate) fn try_acquire(self: &Arc<Self>, address: IpAddr) -> Option<ClientPermit> {
         let client = match address {
             IpAddr::V4(_) => address,
             IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & (u128::MAX << 64))),
         };
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         let count = counts.entry(client).or_default();
-        if *count >= self.max {
+        if *count >= self.per_client_max {
             return None;
         }
         *count += 1;
         let slots = Arc::clone(self);
-        Some(ClientSlot { slots, client })
+        Some(ClientPermit { limit: slots, client })
     }
 }
 
-impl Drop for ClientSlot {
+impl Drop for ClientPermit {
     fn drop(&mut self) {
-        let mut counts = self.slots.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.limit.counts.lock().unwrap_or_else(PoisonError::into_inner);
         if let Entry::Occupied(mut count) = counts.entry(self.client) {
             *count.get_mut() = count.get().saturating_sub(1);
             if *count.get() == 0 {
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn a_client_has_its_connections_and_no_more_and_an_ipv6_client_is_its_network() {
-        let slots = ClientSlots::new(Some(2)).unwrap();
+        let slots = ClientConnectionLimit::new(Some(2)).unwrap();
         let take = |address: &str| slots.try_acquire(address.parse().unwrap());
         let first = take("192.0.2.1");
         let _second = take("192.0.2.1");

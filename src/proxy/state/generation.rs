@@ -37,7 +37,7 @@ impl ListenerOptions {
         let routes = config.routes.iter();
         let passthrough: Vec<_> = routes.filter(|route| route.terms.tls_passthrough).collect();
         let with_tls = config.listen.iter().zip(certificates.terminators());
-        let is_auth = |index| config.downstream.forward_auth.contains(&index);
+        let is_auth = |index| config.downstream.forward_auth_listeners.contains(&index);
         let options = with_tls.enumerate().map(|(index, (listener, terminator))| Self {
             tls: terminator.cloned(),
             proxy_protocol: listener.proxy_protocol,
@@ -58,11 +58,11 @@ pub(crate) struct ConfigGeneration {
     /// The listeners, in configuration order.
     pub(crate) listeners: Vec<Arc<BoundListener>>,
     /// The TLS state of the listeners, whose files are watched for changes.
-    pub(crate) certificates: Arc<TlsWatcher>,
+    pub(crate) tls_watcher: Arc<TlsWatcher>,
     /// Keeps the background tasks of the upstreams running.
     pub(crate) _upstream_tasks: Option<MaintenanceThread>,
     /// Keeps the JWKS of token issuers up to date.
-    pub(crate) _issuers: Option<JwksRefresher>,
+    pub(crate) _jwks_refresher: Option<JwksRefresher>,
 }
 
 /// Holds the active configuration generation, and notifies workers when it changes.
@@ -135,7 +135,7 @@ pub(crate) struct WorkerConfig {
     /// The listeners, in configuration order.
     pub(crate) listeners: Vec<Arc<BoundListener>>,
     /// The options of each listener, in the same order.
-    pub(crate) options: Vec<Rc<ListenerOptions>>,
+    pub(crate) listener_options: Vec<Rc<ListenerOptions>>,
     /// The generation number. It is never newer than the configuration, so no later generation is missed.
     pub(crate) generation: u64,
 }
@@ -160,11 +160,11 @@ impl WorkerConfig {
             let new = || Rc::new(Upstream::new(state, (index, workers), ticks));
             kept.cloned().unwrap_or_else(new)
         });
-        let options = ListenerOptions::from_config(shared.config(), &current.certificates);
+        let options = ListenerOptions::from_config(shared.config(), &current.tls_watcher);
         Self {
             upstreams: upstreams.collect(),
             listeners: current.listeners.clone(),
-            options: options.into_iter().map(Rc::new).collect(),
+            listener_options: options.into_iter().map(Rc::new).collect(),
             generation,
             shared,
         }

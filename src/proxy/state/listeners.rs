@@ -14,7 +14,7 @@ use weir_io::sockets;
 /// A bound listening address, with one socket per worker.
 pub(crate) struct BoundListener {
     /// The address as configured, in which port 0 is not resolved.
-    configured: SocketAddr,
+    configured_address: SocketAddr,
     address: SocketAddr,
     /// The socket of each worker, until the worker takes it.
     sockets: Mutex<Vec<Option<TcpListener>>>,
@@ -66,7 +66,7 @@ impl ListenerSet {
         let mut previous: Vec<_> = previous.iter().collect();
         let keep = |listener: &ListenerConfig| {
             let address = listener.address;
-            let index = previous.iter().position(|known| known.configured == address)?;
+            let index = previous.iter().position(|known| known.configured_address == address)?;
             Some(Arc::clone(previous.remove(index)))
         };
         let kept: Vec<_> = listeners.iter().map(keep).collect();
@@ -92,7 +92,7 @@ impl ListenerSet {
             source,
         })?;
         let listening = Arc::new(BoundListener {
-            configured,
+            configured_address: configured,
             address,
             sockets: Mutex::new(sockets.into_iter().map(Some).collect()),
         });

@@ -12,11 +12,11 @@ use weir_core::decide::{HeaderNames, Limiter, Rules};
 use weir_node::admission::GossipWaker;
 use weir_node::{Decider, RuleCounters};
 
-use super::connection_limit::ClientSlots;
-use super::jwks::KeySignals;
+use super::connection_limit::ClientConnectionLimit;
+use super::jwks::JwksSignals;
 use crate::rate_limit::charge::{ChargePlan, RuleIndex};
 use crate::rate_limit::metering::Metering;
-use crate::route::policy::authentication::{RouteAuth, sources_in_queries};
+use crate::route::policy::authentication::{RouteAuth, query_credentials};
 use crate::route::{Destination, LlmRoute, MatchInput, MatchedRoute, RouteState, Router, index_upstreams};
 use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::metrics::ProxyMetrics;
@@ -29,7 +29,7 @@ pub struct ProxyShared {
     pub(crate) process: ProcessState,
     pub(crate) rules: Rules,
     /// The indices of the rules with `hits.hold: false`.
-    pub(crate) deferred_rules: Vec<usize>,
+    pub(crate) deferred_cost_rules: Vec<usize>,
     pub(crate) counters: RuleCounters,
     pub(crate) metering: Arc<Metering>,
     pub(crate) router: Router,
@@ -61,7 +61,7 @@ impl LookupTables {
     }
 
     /// Takes over the issuer keys that the previous configuration has fetched, and returns the key sets of all issuers.
-    pub(crate) fn inherit_keys(&mut self, previous: &ProxyShared) -> Vec<Arc<JwksCache>> {
+    pub(crate) fn inherit_jwks(&mut self, previous: &ProxyShared) -> Vec<Arc<JwksCache>> {
         self.consumers.take_over(&previous.consumers);
         self.consumers.published()
     }
@@ -74,10 +74,10 @@ pub(crate) struct ProcessState {
     hasher: IdentityHasher,
     metrics: Arc<ProxyMetrics>,
     node_id: HeaderValue,
-    connection_slots: Arc<Semaphore>,
-    client_slots: Option<Arc<ClientSlots>>,
+    connection_permits: Arc<Semaphore>,
+    client_limit: Option<Arc<ClientConnectionLimit>>,
     tracer: Option<Arc<RequestTracer>>,
-    key_signals: Arc<KeySignals>,
+    jwks_signals: Arc<JwksSignals>,
 }
 
 impl ProxyShared {
@@ -99,11 +99,11 @@ impl ProxyShared {
             decider: Decider::new(&config, limiter, on_due, Arc::clone(metrics.decisions())),
             metrics,
             node_id: HeaderValue::from_str(config.node_id.as_str()).expect("a node id is visible ASCII"),
-            client_slots: ClientSlots::new(config.proxy.connections_per_client_max),
-            connection_slots: Arc::new(Semaphore::new(connections_max.clamp(1, Semaphore::MAX_PERMITS))),
+            client_limit: ClientConnectionLimit::new(config.proxy.connections_per_client_max),
+            connection_permits: Arc::new(Semaphore::new(connections_max.clamp(1, Semaphore::MAX_PERMITS))),
             hasher,
             tracer: None,
-            key_signals: Arc::default(),
+            jwks_signals: Arc::default(),
         };
         let tables = LookupTables::new(&config);
         let shared = Self::build(config, tables, process, Arc::new(upstreams), None);
@@ -147,12 +147,12 @@ impl ProxyShared {
         let unheld = rules.iter().filter(|(_, rule)| unheld.contains(&rule.name));
         let (decider, costs) = (process.decider.clone(), &process.metrics.costs);
         Self {
-            deferred_rules: unheld.map(|(place, _)| place).collect(),
+            deferred_cost_rules: unheld.map(|(place, _)| place).collect(),
             counters: process.decider.rule_counters(),
             metering: Arc::new(Metering::new(&rules, &config.limits.rules, decider, costs)),
             routes: config.routes.iter().map(state).collect(),
             router,
-            query_credentials: sources_in_queries(&config.routes),
+            query_credentials: query_credentials(&config.routes),
             uses_client_address: crate::telemetry::untrusted_proxies::uses_client_address(&config),
             has_auth: config.routes.iter().any(|route| route.auth.is_some()),
             consumers,
@@ -231,19 +231,19 @@ impl ProxyShared {
         &self.process.node_id
     }
 
-    pub(crate) fn connection_slots(&self) -> &Arc<Semaphore> {
-        &self.process.connection_slots
+    pub(crate) fn connection_permits(&self) -> &Arc<Semaphore> {
+        &self.process.connection_permits
     }
 
-    pub(crate) fn client_slots(&self) -> Option<&Arc<ClientSlots>> {
-        self.process.client_slots.as_ref()
+    pub(crate) fn client_limit(&self) -> Option<&Arc<ClientConnectionLimit>> {
+        self.process.client_limit.as_ref()
     }
 
-    pub(crate) fn key_signals(&self) -> &Arc<KeySignals> {
-        &self.process.key_signals
+    pub(crate) fn jwks_signals(&self) -> &Arc<JwksSignals> {
+        &self.process.jwks_signals
     }
 
-    pub(crate) fn on_due(&self) -> &GossipWaker {
+    pub(crate) fn gossip_waker(&self) -> &GossipWaker {
         self.process.decider.gossip_waker()
     }
 

@@ -11,15 +11,15 @@ use weir_core::{CountBy, Selector, UnixMillis};
 /// The interval after which the evidence is reset, so that old traffic does not dilute it.
 const WINDOW_MILLIS: u64 = 60_000;
 /// The minimum number of forwarded requests per window; fewer are probably a manual test.
-const FORWARDED_MIN: u64 = 5;
+const FORWARDED_REQUESTS_MIN: u64 = 5;
 
 /// Traffic totals since startup.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Traffic {
     /// Requests with a forwarding header from untrusted addresses.
-    pub(crate) forwarded: u64,
+    pub(crate) forwarded_requests: u64,
     /// Connections that were trusted, or had a request without such a header.
-    pub(crate) direct: u64,
+    pub(crate) direct_connections: u64,
 }
 
 #[derive(Default)]
@@ -28,10 +28,10 @@ pub(crate) struct UntrustedProxies(Mutex<Evidence>);
 #[derive(Default)]
 struct Evidence {
     /// The most recent sender, and whether it is certainly a proxy.
-    suspect: Option<(IpAddr, bool)>,
+    suspected_proxy: Option<(IpAddr, bool)>,
     /// The first window starts at the first check, and includes the traffic before it.
     window_start: Option<UnixMillis>,
-    at_start: Traffic,
+    totals_at_start: Traffic,
 }
 
 impl UntrustedProxies {
@@ -41,21 +41,21 @@ impl UntrustedProxies {
         if let Ok(mut state) = self.0.try_lock() {
             let is_private = |ip: IpAddr| Selector::Private.networks().any(|network| network.contains(&ip));
             let trusts_none = config.proxy.trusted_proxies.is_empty();
-            state.suspect = address.map(|address| (address, trusts_none && is_private(address)));
+            state.suspected_proxy = address.map(|address| (address, trusts_none && is_private(address)));
         }
     }
 
     /// Returns the address of a probable proxy, once for each batch of evidence.
     pub(crate) fn detect(&self, totals: Traffic, now: UnixMillis) -> Option<IpAddr> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let forwarded = totals.forwarded.saturating_sub(state.at_start.forwarded);
-        let direct = totals.direct.saturating_sub(state.at_start.direct);
+        let forwarded = totals.forwarded_requests.saturating_sub(state.totals_at_start.forwarded_requests);
+        let direct = totals.direct_connections.saturating_sub(state.totals_at_start.direct_connections);
         let found = state
-            .suspect
-            .filter(|(_, is_certain)| forwarded >= FORWARDED_MIN && (*is_certain || forwarded >= direct));
+            .suspected_proxy
+            .filter(|(_, is_certain)| forwarded >= FORWARDED_REQUESTS_MIN && (*is_certain || forwarded >= direct));
         let start = *state.window_start.get_or_insert(now);
         if found.is_some() || now.0.abs_diff(start.0) >= WINDOW_MILLIS {
-            (state.window_start, state.at_start) = (Some(now), totals);
+            (state.window_start, state.totals_at_start) = (Some(now), totals);
         }
         found.map(|(address, _)| address)
     }
@@ -66,7 +66,7 @@ pub(crate) fn uses_client_address(config: &Config) -> bool {
     let is_address = |who: &Selector| matches!(who, Selector::Network(_) | Selector::Private);
     let has_address = |clients: &[Selector]| clients.iter().any(is_address);
     let limits = &config.limits;
-    !config.downstream.forward_auth.is_empty()
+    !config.downstream.forward_auth_listeners.is_empty()
         || has_address(&limits.exempt)
         || has_address(&limits.deny)
         || config.routes.iter().any(|it| it.terms.ip_restriction.is_some())
@@ -80,16 +80,16 @@ pub(crate) fn uses_client_address(config: &Config) -> bool {
 mod tests {
     use super::*;
 
-    fn detects(address: &str, more: &str, forwarded: u64, direct: u64) -> bool {
+    fn detects_proxy(address: &str, more: &str, forwarded: u64, direct: u64) -> bool {
         let yaml = format!("node_id: a\nupstreams: [{{name: a, targets: 'http://a'}}]\n{more}");
         let proxies = UntrustedProxies::default();
         proxies.record(address.parse().ok(), &Config::from_yaml("test", &yaml).unwrap());
-        let totals = Traffic { forwarded, direct };
+        let totals = Traffic { forwarded_requests: forwarded, direct_connections: direct };
         // The first check can come after some of the requests.
         let (early, now) = (
             Traffic {
-                forwarded: 2,
-                direct: 0,
+                forwarded_requests: 2,
+                direct_connections: 0,
             },
             UnixMillis(1_800_000_000_000),
         );
@@ -101,9 +101,9 @@ mod tests {
 
     #[test]
     fn a_public_or_additional_sender_is_a_proxy_only_if_it_dominates_the_traffic() {
-        assert!(detects("10.0.0.1", "", 5, 1000) && !detects("10.0.0.1", "", 4, 0));
-        assert!(detects("192.0.2.1", "", 50, 50) && !detects("192.0.2.1", "", 50, 51));
+        assert!(detects_proxy("10.0.0.1", "", 5, 1000) && !detects_proxy("10.0.0.1", "", 4, 0));
+        assert!(detects_proxy("192.0.2.1", "", 50, 50) && !detects_proxy("192.0.2.1", "", 50, 51));
         let trusted = "proxy: {trusted_proxies: 10.1.0.0/16}";
-        assert!(detects("10.0.0.1", trusted, 50, 50) && !detects("10.0.0.1", trusted, 50, 51));
+        assert!(detects_proxy("10.0.0.1", trusted, 50, 50) && !detects_proxy("10.0.0.1", trusted, 50, 51));
     }
 }

@@ -39,7 +39,7 @@ pub(super) fn run_logged(yaml: &str) -> (Gateway, Receiver<Vec<u8>>) {
     (Gateway::serve(shared.with_access_log(Some(log))), written)
 }
 
-pub(super) fn next(lines: &Receiver<Vec<u8>>) -> serde_json::Value {
+pub(super) fn next_log_line(lines: &Receiver<Vec<u8>>) -> serde_json::Value {
     let line = lines.recv_timeout(TEST_TIMEOUT).expect("a line is written");
     serde_json::from_slice(&line).unwrap()
 }
@@ -51,10 +51,10 @@ async fn no_key_is_logged_and_a_refused_head_is_named_as_far_as_it_can_be_read()
     let (gateway, lines) = with_access_log(upstream.address, more);
     for (path, status) in [("/a", 401), ("/b", 404), ("/a%2Fb", 400)] {
         let request = format!("GET {path}?x=1&apikey=secret HTTP/1.1\r\nHost: a\r\n\r\n");
-        assert_eq!(within(gateway.send(&request)).await.status(), status);
-        assert_eq!(next(&lines)["path"], format!("{path}?x=1"));
+        assert_eq!(with_timeout(gateway.send(&request)).await.status(), status);
+        assert_eq!(next_log_line(&lines)["path"], format!("{path}?x=1"));
     }
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("HEAD /x?apikey=secret HTTP/1.1\r\nHost: h.test\r\nBad Name: x\r\n\r\n")
@@ -63,7 +63,7 @@ async fn no_key_is_logged_and_a_refused_head_is_named_as_far_as_it_can_be_read()
         assert!(client.is_at_end().await, "a HEAD has no body");
     })
     .await;
-    let line = next(&lines);
+    let line = next_log_line(&lines);
     assert_eq!(
         (&line["method"], &line["host"], &line["path"], &line["status"]),
         (&"HEAD".into(), &"h.test".into(), &"/x".into(), &400.into())
@@ -88,7 +88,7 @@ async fn every_request_has_one_line_that_says_what_became_of_it() {
     let rules =
         "routes: [{name: api, path_prefix: /a, upstream: up}]\nrules: [{name: few, windows: [2/year]}]\n";
     let (gateway, lines) = with_access_log(upstream.address, rules);
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("GET /a?b=%22c HTTP/1.1\r\nHost: h.test\r\nX-Forwarded-For: 192.0.2.9\r\nUser-Agent: t\"1\r\n\r\n")
@@ -96,7 +96,7 @@ async fn every_request_has_one_line_that_says_what_became_of_it() {
         assert_eq!(client.receive().await.status(), 201);
     })
     .await;
-    let line = next(&lines);
+    let line = next_log_line(&lines);
     for (field, value) in [
         ("client", "127.0.0.1".into()),
         ("method", "GET".into()),
@@ -136,8 +136,8 @@ async fn every_request_has_one_line_that_says_what_became_of_it() {
         ("/b", 404, true, serde_json::Value::Null, serde_json::Value::Null),
     ];
     for (path, status, complete, limit, rule) in table {
-        assert_eq!(within(ask(path)).await, Some(status));
-        let line = next(&lines);
+        assert_eq!(with_timeout(ask(path)).await, Some(status));
+        let line = next_log_line(&lines);
         assert_eq!(
             (&line["status"], &line["complete"]),
             (&status.into(), &complete.into()),
@@ -175,8 +175,8 @@ async fn what_clients_choose_is_written_as_far_as_the_configuration_says() {
             upstream.address,
             &format!("access_log: {{text_bytes: {text_bytes}}}\n"),
         );
-        assert_eq!(within(gateway.send(request)).await.status(), 200);
-        let line = next(&lines);
+        assert_eq!(with_timeout(gateway.send(request)).await.status(), 200);
+        let line = next_log_line(&lines);
         let texts = ["host", "path", "user_agent", "referer"].map(|field| line[field].as_str());
         assert_eq!(texts, expected, "{line}");
         assert_eq!(line["method"], "GET");
@@ -218,7 +218,7 @@ async fn requests_do_not_wait_for_a_log_that_cannot_be_written() {
     let output = Arc::new(Output::start(options, BlockedWriter(waits)).unwrap());
     let log = AccessLog::new(output, AccessLogFormat::Text, config);
     let gateway = Gateway::serve(shared.with_access_log(Some(log)));
-    within(async {
+    with_timeout(async {
         for _ in 0..100 {
             let response = gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
             assert_eq!(response.status(), 200);
@@ -244,7 +244,7 @@ async fn the_example_writes_every_second_request_to_its_file() {
     let shared = build_shared(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     let log = AccessLog::open(&shared.config().access_log).unwrap();
     let gateway = Gateway::serve(shared.with_access_log(log));
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         for number in 0..100 {
             client

@@ -39,7 +39,7 @@ async fn the_first_examples_limit_and_route_as_they_say() {
         Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
     };
     let get = |host: &str, path: &str| format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n");
-    within(async {
+    with_timeout(async {
         // Periods that no test outlasts.
         for (example, passing) in [(MINIMAL, 5), (QUOTAS, 50)] {
             let gateway = run(&example.replace("/day", "/year").replace("/minute", "/month"));
@@ -83,7 +83,7 @@ async fn the_tls_example_serves_each_site_its_certificate_and_clients_with_their
     let [plain, sites, internal] = *gateway.proxy.addresses() else {
         panic!("{:?}", gateway.proxy.addresses())
     };
-    within(async {
+    with_timeout(async {
         let get = |host: &str| format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n");
         let mut client = Peer::new(TcpStream::connect(plain).await.unwrap());
         client.send(&get("example.com")).await;
@@ -140,7 +140,7 @@ async fn the_example_of_clients_limits_them_by_what_proxies_say() {
     };
     let by_balancer =
         |client: &str| format!("PROXY TCP6 {client} ::1 1 2\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    within(async {
+    with_timeout(async {
         let first = ask(cdn, by_cdn("2001:db8:0:100::1")).await;
         assert_eq!(first.status(), 200);
         let seen = first.text();
@@ -174,7 +174,7 @@ async fn behind_a_load_balancer_with_tls_each_client_that_it_names_has_a_limit()
         .replace("10.0.0.0/16", "127.0.0.1")
         .replace("0.0.0.0:8443", "127.0.0.1:8443");
     let gateway = run(&example, &authority, &upstream);
-    within(async {
+    with_timeout(async {
         let connector = authority.client().connector();
         for (client, remaining) in [("192.0.2.1", "99"), ("192.0.2.1", "98"), ("192.0.2.2", "99")] {
             let mut balancer = connect_tls_at(&connector, gateway.proxy.addresses()[0], "app.internal")

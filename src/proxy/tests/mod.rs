@@ -36,7 +36,7 @@ use crate::telemetry::metrics::registry::ProxySnapshot;
 /// The time after which a hanging test fails; far more than any test needs.
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-async fn within<F: Future>(future: F) -> F::Output {
+async fn with_timeout<F: Future>(future: F) -> F::Output {
     tokio::time::timeout(TEST_TIMEOUT, future)
         .await
         .expect("the test hangs")
@@ -82,7 +82,7 @@ impl Gateway {
 
     fn serve(shared: ProxyShared) -> Self {
         let shared = Arc::new(shared);
-        let proxy = Proxy::start(&shared, &open_gate()).unwrap();
+        let proxy = Proxy::start(&shared, &ready_signal()).unwrap();
         Self { proxy, shared }
     }
 
@@ -121,7 +121,7 @@ impl Gateway {
 }
 
 /// Returns a readiness signal that is already set, so that clients are served immediately.
-fn open_gate() -> watch::Receiver<bool> {
+fn ready_signal() -> watch::Receiver<bool> {
     watch::channel(true).1
 }
 

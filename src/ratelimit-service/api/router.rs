@@ -81,7 +81,7 @@ impl Router {
         // Even a GET consumes quota, so a web page must not be able to make a browser exhaust other clients' limits.
         if api == Api::Check
             && self.token_hash.is_none()
-            && cross_site::may_be_from_page(version, request.headers(), self.on_loopback)
+            && cross_site::may_be_from_web_page(version, request.headers(), self.on_loopback)
         {
             self.evaluator.metrics.record_call(api, CallOutcome::Unauthorized);
             let message = "browser requests require a token: set `ratelimit.token`; a proxy that checks on behalf of a \

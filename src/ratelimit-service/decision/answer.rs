@@ -17,7 +17,7 @@ pub(crate) struct ServiceDecision {
     /// Whether the call counts in all of its limits or in none, so that a denied call is not counted.
     pub(crate) is_atomic: bool,
     /// The label of the denial reason, if the call is denied.
-    pub(crate) reason: &'static str,
+    pub(crate) denial_reason: &'static str,
     /// Whether any limit applies to the call.
     pub(crate) has_limit: bool,
     /// The status of each descriptor.
@@ -29,7 +29,7 @@ pub(crate) struct ServiceDecision {
 /// The rate limit status of one descriptor.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LimitStatus {
-    pub(crate) is_over: bool,
+    pub(crate) is_over_limit: bool,
     pub(crate) is_unlimited: bool,
     pub(crate) in_quota_mode: bool,
     /// The window with the fewest remaining hits.
@@ -88,7 +88,7 @@ impl LimitStatus {
         match descriptor.limit {
             ResolvedLimit::Unlimited => status.is_unlimited = true,
             ResolvedLimit::Zero(period) => {
-                status.is_over = !descriptor.shadow;
+                status.is_over_limit = !descriptor.shadow;
                 let end = period.window_at(now).end;
                 status.window = Some(StatusWindow {
                     limit: 0,
@@ -107,7 +107,7 @@ impl LimitStatus {
                     .iter()
                     .min_by_key(|w| (w.remaining, std::cmp::Reverse(w.period.nominal())));
                 let is_full = tightest.is_some_and(|state| state.remaining == 0);
-                status.is_over = is_denied && is_full && !descriptor.shadow;
+                status.is_over_limit = is_denied && is_full && !descriptor.shadow;
                 status.window = tightest.map(|state| StatusWindow {
                     limit: state.limit,
                     period: state.period,

@@ -13,7 +13,7 @@ use weir_node::WaitBudget;
 use weir_telemetry::clock::wall_clock;
 
 use super::answer::{LimitStatus, ServiceDecision};
-use crate::decision::state::{ActiveConfig, Evaluator, SHARD};
+use crate::decision::state::{ActiveConfig, Evaluator, METRICS_SHARD};
 use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit, drop_replaced};
 use crate::validation::{CheckDescriptor, RequestError, validate_descriptors};
 
@@ -100,13 +100,13 @@ impl Evaluator {
             let mut outcomes = [(&peeked, &read_only), (&decision, &counted)].into_iter();
             if let Some((denial, charges)) = outcomes.find(|(it, _)| it.outcome != Outcome::Admitted) {
                 let key = denied_key(charges, denial);
-                is_new |= config.counters.record_denied(denial, key, SHARD);
+                is_new |= config.counters.record_denied(denial, key, METRICS_SHARD);
             }
         } else {
             let shadowed = shadows.iter().map(|(_, charge)| charge);
             let charges = counted.iter().chain(&read_only).chain(shadowed);
             let rules = charges.map(|charge| charge.rule);
-            config.counters.count_admitted(rules, SHARD);
+            config.counters.count_admitted(rules, METRICS_SHARD);
             self.record_usage(&counted, &decision, now);
         }
         if is_new {
@@ -114,11 +114,11 @@ impl Evaluator {
             charged.for_each(|item| self.limiter().names().record(item.key, &item.identity));
             self.limiter()
                 .clients()
-                .share_denied_name(&decision, &counted, now);
+                .replicate_denied_name(&decision, &counted, now);
         }
         if self.limiter().clients().needs_tracking() {
             for (item, (rule, key)) in items.iter().filter_map(|item| Some((item, item.rule_and_key()?))) {
-                self.limiter().clients().track(rule, key, &item.identity, now);
+                self.limiter().clients().track_client(rule, key, &item.identity, now);
             }
         }
         if let Some(announcement) = announcement {
@@ -147,7 +147,7 @@ impl Evaluator {
             is_denied,
             is_forbidden: false,
             is_atomic: true,
-            reason: decision.reason.label(),
+            denial_reason: decision.reason.label(),
             has_limit: items.iter().any(CheckItem::has_limit),
             statuses,
             headers: config.headers(decision, peeked),

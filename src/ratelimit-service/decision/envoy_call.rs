@@ -14,7 +14,7 @@ use super::answer::{LimitStatus, ServiceDecision};
 use super::envoy_counting::{CounterAction, CounterUpdate, UpdateResult};
 use super::envoy_response;
 use super::request_log::RequestLog;
-use super::state::{ActiveConfig, Evaluator, ResponseOptions, SHARD};
+use super::state::{ActiveConfig, Evaluator, ResponseOptions, METRICS_SHARD};
 use crate::descriptors::matcher::{DescriptorMatcher, Match, MatchedLimit, ResolvedLimit, drop_replaced};
 use crate::descriptors::tree::{Entry, NodeId};
 use crate::envoy_stats::{EnvoyStats, HitSample, LimitStat, ServiceStat};
@@ -27,7 +27,7 @@ use crate::validation::{RequestError, validate_call};
 struct LimitedDescriptor<'a> {
     matched: MatchedLimit,
     /// The configured descriptor that matched; `None` if the limit came with the request.
-    found: Option<Match<'a>>,
+    config_match: Option<Match<'a>>,
     /// The entries that identify the counter.
     counted_entries: Cow<'a, [Entry]>,
     requested_limit: Option<u32>,
@@ -61,9 +61,9 @@ impl Evaluator {
         let limited = limits.iter().flatten();
         let updates = limited.filter_map(|limited| self.counter_update(limited));
         let default = ResponseOptions::default();
-        let behavior = standalone.map_or(&default, |standalone| &standalone.behavior);
+        let behavior = standalone.map_or(&default, |standalone| &standalone.options);
         let has_zero_limit = limits.iter().flatten().any(LimitedDescriptor::exceeds_zero_limit);
-        let stop_increment = behavior.stop_increment.then_some(has_zero_limit);
+        let stop_increment = behavior.stop_increment_over_limit.then_some(has_zero_limit);
         let counts = self.count_each(updates.collect(), stop_increment).await;
         let mut counts = counts.into_iter();
 
@@ -91,21 +91,21 @@ impl Evaluator {
         }
 
         for (status, limited) in statuses.iter_mut().zip(&limits) {
-            let found = limited.as_ref().and_then(|limited| limited.found);
+            let found = limited.as_ref().and_then(|limited| limited.config_match);
             status.in_quota_mode = behavior.quota_mode || found.is_some_and(|found| found.policy.quota_mode);
         }
-        let is_over = is_over(&statuses);
-        if let (true, Some(stats)) = (is_over && behavior.shadow_mode, stats) {
+        let is_over_limit = is_over_limit(&statuses);
+        if let (true, Some(stats)) = (is_over_limit && behavior.shadow_mode, stats) {
             stats.increment(ServiceStat::GlobalShadowMode);
         }
-        if !is_over {
+        if !is_over_limit {
             enforced.outcome = Verdict::Admitted;
         }
         let result = ServiceDecision {
-            is_denied: is_over && !behavior.shadow_mode,
+            is_denied: is_over_limit && !behavior.shadow_mode,
             is_forbidden: false,
             is_atomic: false,
-            reason: enforced.reason.label(),
+            denial_reason: enforced.reason.label(),
             has_limit: statuses.iter().any(|status| status.window.is_some()),
             headers: match standalone {
                 Some(_) => http::HeaderMap::new(),
@@ -117,10 +117,10 @@ impl Evaluator {
         let entries = call.descriptors.iter().map(|descriptor| &descriptor.entries[..]);
         log.log_result(&result, Some(&call.domain), entries);
         let outcomes = limits.iter().zip(&result.statuses);
-        let passed = outcomes.filter(|(_, status)| !status.is_over && !status.is_unlimited);
-        let passed = passed.filter_map(|(limited, _)| Some(&limited.as_ref()?.found?.policy.metadata));
+        let passed = outcomes.filter(|(_, status)| !status.is_over_limit && !status.is_unlimited);
+        let passed = passed.filter_map(|(limited, _)| Some(&limited.as_ref()?.config_match?.policy.metadata));
         Ok(Reply {
-            response: envoy_response::response(&result, behavior.headers.as_ref()),
+            response: envoy_response::response(&result, behavior.header_names.as_ref()),
             metadata: behavior
                 .dynamic_metadata
                 .then(|| envoy_response::metadata(call, passed)),
@@ -132,7 +132,7 @@ impl Evaluator {
             return None;
         };
         Some(CounterUpdate {
-            rule,
+            rule_index: rule,
             key: self.hasher.hash(&Identity::Descriptor(&limited.counted_entries)),
             limit: limited.requested_limit,
             action: limited.action,
@@ -151,13 +151,13 @@ impl Evaluator {
         let mut is_new = decision.created;
         match (limited.matched.limit, limited.action) {
             (ResolvedLimit::Rule(_), CounterAction::Add(_) | CounterAction::Check)
-                if counted.is_over() && !is_shadow =>
+                if counted.is_over_limit() && !is_shadow =>
             {
-                is_new |= config.counters.record_denied(decision, Some(*key), SHARD);
+                is_new |= config.counters.record_denied(decision, Some(*key), METRICS_SHARD);
             }
             (ResolvedLimit::Rule(rule_index), CounterAction::Add(_) | CounterAction::Check) => {
-                config.counters.count_admitted([rule_index], SHARD);
-                if counted.is_over() {
+                config.counters.count_admitted([rule_index], METRICS_SHARD);
+                if counted.is_over_limit() {
                     config.counters.record_shadowed(rule_index);
                 }
             }
@@ -178,19 +178,19 @@ impl Evaluator {
         counted: Option<&UpdateResult>,
     ) -> (LimitStatus, Option<HitSample>) {
         let now = wall_clock();
-        let is_over = counted.map_or(limited.exceeds_zero_limit(), UpdateResult::is_over);
+        let is_over_limit = counted.map_or(limited.exceeds_zero_limit(), UpdateResult::is_over_limit);
         let windows = counted.map_or(&[][..], |counted| &counted.decision.windows);
-        let mut status = LimitStatus::new(&limited.matched, &config.rules, windows, is_over, now);
-        status.is_over = is_over && !limited.matched.shadow;
-        if is_over && limited.matched.shadow {
+        let mut status = LimitStatus::new(&limited.matched, &config.rules, windows, is_over_limit, now);
+        status.is_over_limit = is_over_limit && !limited.matched.shadow;
+        if is_over_limit && limited.matched.shadow {
             self.metrics.shadow_denied();
         }
         let hits = limited.action.hits();
         let hit = status.window.map(|window| HitSample {
             hits,
-            count: counted.map_or(hits, |counted| counted.count),
+            count_after: counted.map_or(hits, |counted| counted.count),
             limit: window.limit,
-            is_over,
+            is_over_limit,
             shadow_mode: limited.matched.shadow,
         });
         (status, hit)
@@ -228,7 +228,7 @@ fn limits<'a>(
             let counted_entries = descriptors.tree.counted_entries(found.node, &descriptor.entries);
             return Some(LimitedDescriptor {
                 matched: found.to_limit(),
-                found: Some(found),
+                config_match: Some(found),
                 counted_entries,
                 requested_limit: None,
                 action,
@@ -244,7 +244,7 @@ fn limits<'a>(
             }
             _ => {
                 let domain = ("domain".to_owned(), call.domain.clone());
-                let rule_index = config.request_rule(unit.period())?;
+                let rule_index = config.request_limit_rule(unit.period())?;
                 let entries = std::iter::once(domain).chain(descriptor.entries.clone());
                 (ResolvedLimit::Rule(rule_index), entries.collect())
             }
@@ -256,7 +256,7 @@ fn limits<'a>(
         };
         Some(LimitedDescriptor {
             matched: known,
-            found: None,
+            config_match: None,
             counted_entries,
             requested_limit: Some(limit),
             action,
@@ -279,7 +279,7 @@ impl LimitedDescriptor<'_> {
         (domain, entries): (&str, &[Entry]),
         hit: HitSample,
     ) {
-        let counters = match self.found {
+        let counters = match self.config_match {
             Some(found) => {
                 let path = descriptors.tree.path(found.node);
                 stats.for_limit(&path, entries, found.policy.detailed_metric)
@@ -294,12 +294,12 @@ impl LimitedDescriptor<'_> {
 }
 
 /// Returns whether a call is over the limit: if any ordinary descriptor is, or if all descriptors in quota mode are.
-fn is_over(statuses: &[LimitStatus]) -> bool {
+fn is_over_limit(statuses: &[LimitStatus]) -> bool {
     let (mut is_ordinary_over, mut are_quotas_over) = (false, None);
     for status in statuses.iter().filter(|status| !status.is_unlimited) {
         match status.in_quota_mode {
-            true => *are_quotas_over.get_or_insert(true) &= status.is_over,
-            false => is_ordinary_over |= status.is_over,
+            true => *are_quotas_over.get_or_insert(true) &= status.is_over_limit,
+            false => is_ordinary_over |= status.is_over_limit,
         }
     }
     is_ordinary_over || are_quotas_over == Some(true)

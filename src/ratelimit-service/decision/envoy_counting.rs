@@ -24,7 +24,7 @@ use crate::LEASE_WAIT_MAX;
 /// The part of [`LEASE_WAIT_MAX`] that a call may spend waiting for the peers' counts after a process pause.
 const PAUSE_WAIT_MAX: Duration = Duration::from_millis(5);
 /// All waits of a call in gossip mode end within this time. Envoy's timeout is 20 ms, and includes the network.
-const WAITS_MAX: Duration = Duration::from_millis(12);
+const TOTAL_WAIT_MAX: Duration = Duration::from_millis(12);
 /// The delays, in milliseconds, between attempts to count denied hits. Their sum exceeds a peer's timeout.
 const RECOUNT_DELAYS_MS: [u64; 6] = [10, 20, 40, 80, 160, 320];
 /// The number of descriptors after which replication is woken early. On its tick alone, it would process 1,000 changed counters
@@ -37,7 +37,7 @@ const HITS_MAX: u64 = 1 << 32;
 /// The operation that one descriptor performs on its counter.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CounterUpdate {
-    pub(crate) rule: usize,
+    pub(crate) rule_index: usize,
     pub(crate) key: KeyHash,
     /// A limit from the request that replaces the rule's limit.
     pub(crate) limit: Option<u32>,
@@ -71,7 +71,7 @@ impl CounterAction {
 }
 
 impl UpdateResult {
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_over_limit(&self) -> bool {
         self.decision.outcome != Outcome::Admitted
     }
 }
@@ -79,7 +79,7 @@ impl UpdateResult {
 impl Evaluator {
     /// Applies `updates`, and returns their results in the same order.
     ///
-    /// If `stop_increment` is `Some` and any descriptor is over its limit, the others are checked but not counted. The inner
+    /// If `stop_increment_over_limit` is `Some` and any descriptor is over its limit, the others are checked but not counted. The inner
     /// value says whether a descriptor without a counter is over its limit.
     pub(crate) async fn count_each(
         self: &Arc<Self>,
@@ -98,16 +98,16 @@ impl Evaluator {
         let due = counts
             .iter()
             .map(|counted| counted.decision.due)
-            .fold(self.urgency_by_volume(counts.len() as u64), SyncAction::max);
+            .fold(self.sync_action_for_load(counts.len() as u64), SyncAction::max);
         if let Some(announcement) = self.decider.announce(due) {
             announcement
-                .sent_within(WAITS_MAX.saturating_sub(started.elapsed()))
+                .sent_within(TOTAL_WAIT_MAX.saturating_sub(started.elapsed()))
                 .await;
         }
         counts
     }
 
-    fn urgency_by_volume(&self, descriptors: u64) -> SyncAction {
+    fn sync_action_for_load(&self, descriptors: u64) -> SyncAction {
         let before = self.descriptors_counted.fetch_add(descriptors, Relaxed);
         if before % DESCRIPTORS_PER_WAKE + descriptors >= DESCRIPTORS_PER_WAKE {
             SyncAction::Wake
@@ -202,8 +202,8 @@ impl Evaluator {
             return UpdateResult { key, decision, count };
         }
         let now = self.set_request_limit(update);
-        if !limiter.exceeds_counted(update.rule, update.key, hits, now) {
-            self.count_later(*update, hits, now);
+        if !limiter.exceeds_counted(update.rule_index, update.key, hits, now) {
+            self.count_denied_later(*update, hits, now);
             return UpdateResult {
                 decision,
                 ..self.check(update)
@@ -220,17 +220,17 @@ impl Evaluator {
 
     /// Counts denied hits in a background task, once the calls that held the rest of the limit at `now` have been counted. If
     /// their counts do not arrive, for example because a node has failed, the hits are counted after the last delay.
-    fn count_later(&self, update: CounterUpdate, hits: u64, now: UnixMillis) {
+    fn count_denied_later(&self, update: CounterUpdate, hits: u64, now: UnixMillis) {
         let decider = self.decider.clone();
         tokio::spawn(async move {
             let limiter = decider.limiter();
             for pause in RECOUNT_DELAYS_MS {
                 tokio::time::sleep(Duration::from_millis(pause)).await;
-                if limiter.exceeds_counted(update.rule, update.key, hits, now) {
+                if limiter.exceeds_counted(update.rule_index, update.key, hits, now) {
                     break;
                 }
             }
-            let usage = limiter.adjust(update.rule, update.key, Adjustment::Count(hits), now);
+            let usage = limiter.adjust(update.rule_index, update.key, Adjustment::Count(hits), now);
             drop(decider.announce(usage.due));
         });
     }
@@ -243,7 +243,7 @@ impl Evaluator {
     fn adjust(&self, update: &CounterUpdate, change: Adjustment) -> UpdateResult {
         let usage = self
             .limiter()
-            .adjust(update.rule, update.key, change, self.set_request_limit(update));
+            .adjust(update.rule_index, update.key, change, self.set_request_limit(update));
         let windows = usage.windows.iter().zip(usage.used.iter().copied()).enumerate();
         let fullest = windows.max_by_key(|(_, (state, used))| i128::from(*used) - i128::from(state.limit));
         let (outcome, count) = match fullest {
@@ -266,14 +266,14 @@ impl Evaluator {
     fn set_request_limit(&self, update: &CounterUpdate) -> UnixMillis {
         let now = wall_clock();
         self.limiter()
-            .state_limit(update.rule, update.key, update.limit.map(u64::from), now);
+            .state_limit(update.rule_index, update.key, update.limit.map(u64::from), now);
         now
     }
 }
 
 impl CounterUpdate {
     fn charge(&self, hits: Hits) -> Charge {
-        let Self { rule, key, .. } = *self;
+        let Self { rule_index: rule, key, .. } = *self;
         Charge { rule, key, hits }
     }
 }

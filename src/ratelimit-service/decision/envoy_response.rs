@@ -18,7 +18,7 @@ pub(crate) fn response(decision: &ServiceDecision, header_names: Option<&[String
     });
     let named = header_names.and_then(|names| {
         // If several limits are exceeded, envoyproxy/ratelimit reports the last that is not in quota mode.
-        let is_over = |status: &&LimitStatus| status.is_over && !status.in_quota_mode;
+        let is_over = |status: &&LimitStatus| status.is_over_limit && !status.in_quota_mode;
         let over = decision.statuses.iter().rfind(is_over).and_then(|it| it.window);
         let windows = decision.statuses.iter().filter_map(|status| status.window);
         let window = over.or_else(|| windows.min_by_key(|window| window.remaining))?;
@@ -43,7 +43,7 @@ fn code(is_over: bool) -> Code {
 fn descriptor_status(status: &LimitStatus) -> DescriptorStatus {
     let unlimited = if status.is_unlimited { u32::MAX } else { 0 };
     DescriptorStatus {
-        code: code(status.is_over).into(),
+        code: code(status.is_over_limit).into(),
         current_limit: status.window.map(|window| RateLimit {
             requests_per_unit: saturating_u32(window.limit),
             unit: Unit::from_period(window.period).map_or(0, Unit::number),

@@ -82,7 +82,7 @@ fn log_decision(
             keys = keys.as_deref().map(truncated),
             rule = [&status.rule, &status.name].into_iter().find(|name| !name.is_empty()),
             outcome = outcome(decision, status),
-            reason = status.is_over.then_some(decision.reason),
+            reason = status.is_over_limit.then_some(decision.denial_reason),
             window = status.window.map(|window| window.label()),
             limit = status.window.map(|window| window.limit),
             remaining = status.window.map(|window| window.remaining),
@@ -94,7 +94,7 @@ fn log_decision(
 
 fn outcome(decision: &ServiceDecision, status: &LimitStatus) -> &'static str {
     match status.window {
-        _ if status.is_over => "denied",
+        _ if status.is_over_limit => "denied",
         None if status.is_unlimited => "unlimited",
         None => "no-limit",
         Some(_) if decision.is_denied && decision.is_atomic => "not-counted",

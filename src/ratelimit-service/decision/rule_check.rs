@@ -37,30 +37,30 @@ impl Evaluator {
         let identity = match (client.missing_policy(rule), &rule.count_by, key) {
             (Some(MissingPolicy::Ip), ..) => {
                 let address = attrs.address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-                Ok(rule.prefixes(config.prefixes).identity(address))
+                Ok(rule.prefixes(config.ip_prefixes).identity(address))
             }
             (Some(MissingPolicy::Skip), ..) => Err(OnMissingKey::Skip),
             (Some(MissingPolicy::Deny), ..) => Err(OnMissingKey::Deny),
             (None, CountBy::Path, Some(key)) => {
                 let no_path = || RequestError::KeyNotPath(name.to_owned());
                 let text = std::str::from_utf8(key).map_err(|_| no_path())?;
-                path = RequestPath::try_new(text, config.slashes).map_err(|_| no_path())?;
+                path = RequestPath::try_new(text, config.escaped_slashes).map_err(|_| no_path())?;
                 attrs.path = Some(path.normal());
                 Ok(Identity::Path(path.counted()))
             }
-            _ => Ok(identity(rule, key, config.prefixes)?),
+            _ => Ok(identity(rule, key, config.ip_prefixes)?),
         };
         let is_shared = client.missing_policy(rule) == Some(MissingPolicy::Ip) && attrs.address.is_none();
         let text = std::str::from_utf8(key.unwrap_or_default()).ok();
         match &rule.count_by {
             CountBy::Ip => attrs.address = text.and_then(|text| text.parse::<IpAddr>().ok()),
             CountBy::Consumer => attrs.consumer = text,
-            CountBy::Header(header) if !client.is_ambiguous => {
+            CountBy::Header(header) if !client.has_multiple_keys => {
                 attrs.header = Some((header, key.unwrap_or_default()));
             }
             _ => {}
         }
-        let tiers = config.selection.tiers(name);
+        let tiers = config.rule_matcher.tiers(name);
         let tiers = tiers.ok_or_else(|| RequestError::UnknownRule(name.to_owned()))?;
         let (tier, identity) = match self.select_tier(&config, name, tiers, attrs, identity) {
             Ok(selected) => selected,
@@ -106,7 +106,7 @@ impl Evaluator {
             .filter(|_| (1..=NAME_BYTES_MAX).contains(&name.len()))
             .ok_or(RequestError::InvalidNameOrKey)?;
         let (limit, period, rule_index) = parse_limit(&config, limit)?;
-        let tiers = config.selection.unconditional();
+        let tiers = config.rule_matcher.unconditional();
         if let Err(result) = self.select_tier(&config, name, tiers, client.attributes()?, Ok(())) {
             return Ok(*result);
         }
@@ -158,8 +158,8 @@ impl Evaluator {
         attrs: CheckAttributes<'_>,
         key: Result<K, OnMissingKey>,
     ) -> Result<(&'t Tier, K), Box<ServiceDecision>> {
-        let selected = config.selection.select(tiers, &attrs, key);
-        if let Some((list, attribute)) = attrs.unresolved.into_inner() {
+        let selected = config.rule_matcher.select(tiers, &attrs, key);
+        if let Some((list, attribute)) = attrs.unevaluated_list.into_inner() {
             self.metrics
                 .incomplete(|| format!("`{list}` to checks of `{name}` without {attribute}"));
         }
@@ -180,11 +180,11 @@ impl Evaluator {
                 config
                     .counters
                     .record_rejected(rule.map_or(RuleCounters::ALL_RULES, |rule| &rule.name), reason);
-                (result.is_denied, result.is_forbidden, result.reason) = (true, true, reason.label());
+                (result.is_denied, result.is_forbidden, result.denial_reason) = (true, true, reason.label());
             }
         }
         result.statuses.push(LimitStatus {
-            is_over: result.is_denied,
+            is_over_limit: result.is_denied,
             rule: name.to_owned(),
             ..LimitStatus::default()
         });
@@ -202,7 +202,7 @@ fn parse_limit(config: &ActiveConfig, text: &str) -> Result<(u64, Period, usize)
         .then(|| text.parse::<WindowLimit>().ok())
         .flatten();
     let limit = limit.filter(|limit| limit.is_window() && limit.limit.hits() < PLACEHOLDER_LIMIT);
-    let found = limit.and_then(|it| Some((it.limit.hits(), it.period, config.request_rule(it.period)?)));
+    let found = limit.and_then(|it| Some((it.limit.hits(), it.period, config.request_limit_rule(it.period)?)));
     found.ok_or_else(|| RequestError::InvalidLimit(Config::REQUEST_LIMIT_PERIODS.join(", ")))
 }
 
@@ -211,7 +211,7 @@ fn parse_limit(config: &ActiveConfig, text: &str) -> Result<(u64, Period, usize)
 pub(crate) struct CheckClient {
     pub key: Option<Vec<u8>>,
     /// Whether `key` is unset because the request has several `X-Weir-Key` headers.
-    pub is_ambiguous: bool,
+    pub has_multiple_keys: bool,
     /// The address for selectors and `missing: ip`.
     pub ip: Option<String>,
     /// The consumer for selectors; empty for an anonymous client.
@@ -234,7 +234,7 @@ impl CheckClient {
         );
         (is_optional && self.key_for(rule).is_none()).then_some(match rule.missing {
             // Repeating a header must not evade the rule.
-            MissingPolicy::Skip if self.is_ambiguous => MissingPolicy::Ip,
+            MissingPolicy::Skip if self.has_multiple_keys => MissingPolicy::Ip,
             missing => missing,
         })
     }

@@ -23,12 +23,12 @@ pub(crate) struct CheckAttributes<'c> {
     pub(crate) header: Option<(&'c HeaderName, &'c [u8])>,
     pub(crate) path: Option<&'c str>,
     /// Set during selection to the name of a list that could not be evaluated, and the attribute that it needs.
-    pub(crate) unresolved: Cell<Option<(&'static str, &'static str)>>,
+    pub(crate) unevaluated_list: Cell<Option<(&'static str, &'static str)>>,
 }
 
 /// The selector lists of all rules, compiled so that the time of a check does not depend on their length.
 pub(crate) struct RuleMatcher {
-    global: Tier,
+    global_lists: Tier,
     unconditional: Tier,
     /// All rules and tiers. The tiers of each rule precede it, and rules with the same `one_of` are adjacent.
     tiers: Vec<Tier>,
@@ -44,7 +44,7 @@ type Rejection<'t> = (DenyReason, Option<&'t Tier>);
 #[derive(Clone, Copy)]
 pub(crate) struct TierSet<'s> {
     /// The rule or tier that the caller named.
-    named: &'s Tier,
+    requested: &'s Tier,
     /// All members of the set, in order of precedence.
     all: &'s [Tier],
 }
@@ -56,19 +56,19 @@ pub(crate) struct Tier {
     pub(crate) has_variable_cost: bool,
     is_shadow: bool,
     /// The name of the rule that the tier belongs to.
-    family: String,
+    parent_rule: String,
     scope: RuleScope,
     /// The settings that turn the key of a check into a counter key.
     key_settings: (CountBy, MissingPolicy, IpPrefixes),
-    /// The `for` selectors of the rule; `tier_for` has those of the tier.
-    rule_for: SelectorList,
-    tier_for: SelectorList,
+    /// The `for` selectors of the rule; `tier_selectors` has those of the tier.
+    rule_selectors: SelectorList,
+    tier_selectors: SelectorList,
     exempt: SelectorList,
     deny: SelectorList,
 }
 
 struct SelectorList {
-    key: &'static str,
+    setting_name: &'static str,
     networks: Option<Networks>,
     values: Vec<(Attribute, HashSet<Vec<u8>>)>,
 }
@@ -113,7 +113,7 @@ impl RuleMatcher {
         };
         let members = config.consumers.iter().filter(|it| !it.groups.is_empty());
         Self {
-            global: Tier::new(&global.into(), 0, prefixes, ["limits.exempt", "limits.deny"]),
+            global_lists: Tier::new(&global.into(), 0, prefixes, ["limits.exempt", "limits.deny"]),
             unconditional: Tier::new(&Rule::new("", []).into(), 0, prefixes, [""; 2]),
             tiers,
             by_name,
@@ -125,7 +125,7 @@ impl RuleMatcher {
     pub(crate) fn tiers(&self, name: &str) -> Option<TierSet<'_>> {
         let (at, all) = self.by_name.get(name)?;
         Some(TierSet {
-            named: self.tiers.get(*at)?,
+            requested: self.tiers.get(*at)?,
             all: self.tiers.get(all.clone())?,
         })
     }
@@ -133,7 +133,7 @@ impl RuleMatcher {
     /// Returns a single tier without selectors, for a limit that the request supplies.
     pub(crate) fn unconditional(&self) -> TierSet<'_> {
         TierSet {
-            named: &self.unconditional,
+            requested: &self.unconditional,
             all: std::slice::from_ref(&self.unconditional),
         }
     }
@@ -148,11 +148,11 @@ impl RuleMatcher {
         attrs: &CheckAttributes<'_>,
         key: Result<K, OnMissingKey>,
     ) -> Result<Option<(&'t Tier, Option<K>)>, Rejection<'t>> {
-        let (named, tiers) = (tiers.named, tiers.all);
+        let (named, tiers) = (tiers.requested, tiers.all);
         let lists = |tier: &Tier| {
             // A tier that the caller names applies regardless of its own selectors.
-            let tier_for = (tiers.len() > 1).then_some((&tier.tier_for, false));
-            let only = [(&tier.rule_for, tier.family == named.family)]
+            let tier_for = (tiers.len() > 1).then_some((&tier.tier_selectors, false));
+            let only = [(&tier.rule_selectors, tier.parent_rule == named.parent_rule)]
                 .into_iter()
                 .chain(tier_for);
             let only = only.filter(|(list, _)| list.networks.is_some() || !list.values.is_empty());
@@ -165,22 +165,22 @@ impl RuleMatcher {
         };
         let matches = |tier: &Tier| {
             // The route is unknown, so the scope of the named rule stands in for it.
-            if tier.family != named.family && !covers(&tier.scope, &named.scope) {
-                return RuleMatch::Unselected;
+            if tier.parent_rule != named.parent_rule && !covers_scope(&tier.scope, &named.scope) {
+                return RuleMatch::NotSelected;
             }
             match lists(tier) {
                 RuleMatch::Applies if tier.key_settings != named.key_settings => {
                     attrs
-                        .unresolved
+                        .unevaluated_list
                         .set(Some(("one_of", "the key of the other rule")));
-                    RuleMatch::Unselected
+                    RuleMatch::NotSelected
                 }
                 found => found,
             }
         };
         let mut selected = None;
         select(
-            lists(&self.global),
+            lists(&self.global_lists),
             tiers,
             matches,
             |_| key,
@@ -224,13 +224,13 @@ impl RuleMatcher {
         let Some(attribute) = unknown else {
             return Some(false);
         };
-        attrs.unresolved.set(Some((list.key, attribute)));
+        attrs.unevaluated_list.set(Some((list.setting_name, attribute)));
         None
     }
 }
 
 /// Returns whether all routes of `inner` are known to be in `outer`.
-fn covers(outer: &RuleScope, inner: &RuleScope) -> bool {
+fn covers_scope(outer: &RuleScope, inner: &RuleScope) -> bool {
     match (outer, inner) {
         (RuleScope::Everything, _) => true,
         (RuleScope::Routes(all), RuleScope::Routes(some)) => some.iter().all(|name| all.contains(name)),
@@ -253,11 +253,11 @@ impl Tier {
             rule_index,
             has_variable_cost: rule.options.hits != RequestHits::default() || !rule.hits_by_route.is_empty(),
             is_shadow: rule.options.shadow,
-            family: rule.overrides.as_ref().unwrap_or(&rule.name).clone(),
+            parent_rule: rule.overrides.as_ref().unwrap_or(&rule.name).clone(),
             scope: rule.scope.clone(),
             key_settings: (rule.count_by.clone(), rule.missing, rule.prefixes(prefixes)),
-            rule_for: SelectorList::new("for", rule_for),
-            tier_for: SelectorList::new("overrides", tier_for),
+            rule_selectors: SelectorList::new("for", rule_for),
+            tier_selectors: SelectorList::new("overrides", tier_for),
             exempt: SelectorList::new(exempt, &rule.exempt),
             deny: SelectorList::new(deny, &rule.deny),
         }
@@ -269,7 +269,7 @@ impl SelectableRule for Tier {
         self.is_shadow
     }
 
-    fn excludes(&self, _: &Self) -> bool {
+    fn is_exclusive_with(&self, _: &Self) -> bool {
         true
     }
 }
@@ -297,7 +297,7 @@ impl SelectorList {
             known.insert(value.clone().into_bytes());
         }
         Self {
-            key,
+            setting_name: key,
             networks: (!networks.is_empty()).then(|| networks.into_iter().collect()),
             values: values.into_iter().collect(),
         }

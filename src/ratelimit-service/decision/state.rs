@@ -22,7 +22,7 @@ use crate::protocol::unit::Unit;
 use crate::validation::RequestError;
 
 /// The metrics shard for decision counters. All threads of the service share one shard, as they do for its other metrics.
-pub(crate) const SHARD: usize = 0;
+pub(crate) const METRICS_SHARD: usize = 0;
 
 /// The rules and settings of one configuration generation.
 pub(crate) struct ActiveConfig {
@@ -30,14 +30,14 @@ pub(crate) struct ActiveConfig {
     descriptors: Option<DescriptorMatcher>,
     pub(super) rules: Rules,
     pub(crate) counters: RuleCounters,
-    pub(crate) selection: RuleMatcher,
+    pub(crate) rule_matcher: RuleMatcher,
     /// The name of a configured selector list that cannot apply to descriptors ([`Config::lists_ignored_by_descriptors`]).
-    ignored_list: Option<&'static str>,
-    request_rules: Vec<(Period, usize)>,
+    ignored_selector_list: Option<&'static str>,
+    request_limit_rules: Vec<(Period, usize)>,
     header_names: Arc<HeaderNames>,
     header_settings: HeaderSettings,
-    pub(crate) prefixes: IpPrefixes,
-    pub(crate) slashes: EscapedSlashes,
+    pub(crate) ip_prefixes: IpPrefixes,
+    pub(crate) escaped_slashes: EscapedSlashes,
 }
 
 impl ActiveConfig {
@@ -55,16 +55,16 @@ impl ActiveConfig {
         let request_rules =
             hidden.filter_map(|(rule_index, rule)| Some((rule.windows.first()?.period, rule_index)));
         Self {
-            request_rules: request_rules.collect(),
-            selection: RuleMatcher::new(config, &rules),
-            ignored_list: config.lists_ignored_by_descriptors().next(),
+            request_limit_rules: request_rules.collect(),
+            rule_matcher: RuleMatcher::new(config, &rules),
+            ignored_selector_list: config.lists_ignored_by_descriptors().next(),
             descriptors: tree.map(|tree| DescriptorMatcher::new(tree, &rules)),
             rules,
             counters: decider.rule_counters(),
             header_names: limiter.header_names(),
             header_settings: config.limits.headers,
-            prefixes: config.limits.ip_prefixes,
-            slashes: config.routing.escaped_slashes,
+            ip_prefixes: config.limits.ip_prefixes,
+            escaped_slashes: config.routing.escaped_slashes,
         }
     }
 
@@ -81,8 +81,8 @@ impl ActiveConfig {
     }
 
     /// Returns the index of the internal rule that counts request-supplied limits per `period`.
-    pub(crate) fn request_rule(&self, period: Period) -> Option<usize> {
-        let found = self.request_rules.iter().find(|(known, _)| *known == period);
+    pub(crate) fn request_limit_rule(&self, period: Period) -> Option<usize> {
+        let found = self.request_limit_rules.iter().find(|(known, _)| *known == period);
         found.map(|(_, rule_index)| *rule_index)
     }
 }
@@ -152,7 +152,7 @@ impl Evaluator {
 
     /// Reports a call with descriptors if the configuration has a list that cannot apply to it.
     pub(crate) fn report_ignored_list(&self, active: &ActiveConfig) {
-        if let Some(list) = active.ignored_list {
+        if let Some(list) = active.ignored_selector_list {
             self.metrics.incomplete(|| format!("`{list}` to descriptors"));
         }
     }
@@ -180,14 +180,14 @@ pub(crate) struct ResponseOptions {
     pub(crate) quota_mode: bool,
     pub(crate) dynamic_metadata: bool,
     /// While one descriptor is over its limit, the others of the call are not counted.
-    pub(crate) stop_increment: bool,
+    pub(crate) stop_increment_over_limit: bool,
     /// The names of the headers for the limit, the remaining hits and the reset.
-    pub(crate) headers: Option<[String; 3]>,
+    pub(crate) header_names: Option<[String; 3]>,
 }
 
 /// The parts of `weir ratelimit` that decisions use.
 pub(crate) struct StandaloneInputs {
-    pub(crate) behavior: ResponseOptions,
+    pub(crate) options: ResponseOptions,
     pub(crate) metrics: Arc<RatelimitMetrics>,
     pub(crate) stats: Arc<EnvoyStats>,
     /// The latest valid configuration.

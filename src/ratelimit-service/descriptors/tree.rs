@@ -68,7 +68,7 @@ struct Node {
     parent: Option<NodeId>,
     descriptor: Descriptor,
     /// Whether this descriptor or an ancestor has `share_threshold`.
-    is_shared: bool,
+    shares_threshold: bool,
     children: HashMap<String, ValueIndex>,
     patterns: Vec<(Wildcard, NodeId)>,
 }
@@ -77,7 +77,7 @@ struct Node {
 #[derive(Debug, Default)]
 struct ValueIndex {
     exact: HashMap<String, NodeId>,
-    any: Option<NodeId>,
+    any_value: Option<NodeId>,
 }
 
 #[derive(Debug)]
@@ -159,7 +159,7 @@ impl Tree {
         let node = &mut self.nodes[parent.0];
         let values = node.children.entry(descriptor.key.clone()).or_default();
         match &descriptor.value {
-            None if values.any.is_none() => values.any = Some(id),
+            None if values.any_value.is_none() => values.any_value = Some(id),
             // A pattern is an exact value too: Envoy Gateway sends the `*` of a wildcard host name literally.
             Some(value) if !values.exact.contains_key(value) => drop(values.exact.insert(value.clone(), id)),
             _ => return Err(DuplicateError),
@@ -172,7 +172,7 @@ impl Tree {
     fn push(&mut self, parent: Option<NodeId>, descriptor: Descriptor) -> NodeId {
         self.nodes.push(Node {
             parent,
-            is_shared: descriptor.share_threshold || parent.is_some_and(|id| self.nodes[id.0].is_shared),
+            shares_threshold: descriptor.share_threshold || parent.is_some_and(|id| self.nodes[id.0].shares_threshold),
             descriptor,
             children: HashMap::new(),
             patterns: Vec::new(),
@@ -210,7 +210,7 @@ impl Tree {
             patterns.find_map(|(wildcard, id)| wildcard.matches(key, value).then_some(*id))
         };
         let exact = values.and_then(|values| values.exact.get(value).copied());
-        exact.or_else(by_pattern).or(values.and_then(|values| values.any))
+        exact.or_else(by_pattern).or(values.and_then(|values| values.any_value))
     }
 
     /// Returns the domain and the descriptors down to `id`.
@@ -224,7 +224,7 @@ impl Tree {
     /// Returns the entries that identify the counter of `entries`, which matched `id`. At a level with `share_threshold`, the
     /// pattern replaces the value.
     pub(crate) fn counted_entries<'e>(&self, id: NodeId, entries: &'e [Entry]) -> Cow<'e, [Entry]> {
-        if !self.nodes[id.0].is_shared {
+        if !self.nodes[id.0].shares_threshold {
             return Cow::Borrowed(entries);
         }
         let levels = entries.iter().zip(self.path(id).into_iter().skip(1));

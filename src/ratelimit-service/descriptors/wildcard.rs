@@ -39,18 +39,18 @@ mod tests {
 
     use super::*;
 
-    fn by_backtracking(pattern: &[u8], text: &[u8]) -> bool {
+    fn matches_by_backtracking(pattern: &[u8], text: &[u8]) -> bool {
         match pattern {
             [] => text.is_empty(),
-            [b'*', rest @ ..] => (0..=text.len()).any(|skip| by_backtracking(rest, &text[skip..])),
-            [first, rest @ ..] => text.first() == Some(first) && by_backtracking(rest, &text[1..]),
+            [b'*', rest @ ..] => (0..=text.len()).any(|skip| matches_by_backtracking(rest, &text[skip..])),
+            [first, rest @ ..] => text.first() == Some(first) && matches_by_backtracking(rest, &text[1..]),
         }
     }
 
     proptest! {
         #[test]
         fn a_pattern_matches_like_a_backtracking_matcher(pattern in "[ab*]{0,4}\\*[ab*]{0,4}", text in "[ab]{0,8}") {
-            let expected = by_backtracking(pattern.as_bytes(), text.as_bytes());
+            let expected = matches_by_backtracking(pattern.as_bytes(), text.as_bytes());
             prop_assert_eq!(Pattern::new(&pattern).unwrap().matches(&text), expected);
         }
     }

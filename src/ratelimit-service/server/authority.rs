@@ -19,15 +19,15 @@ use super::stream::Stream;
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const FRAME_HEAD_BYTES: usize = 9;
 const FRAME_BYTES_MAX: usize = 16_384;
-const HEADERS: u8 = 1;
-const PADDED: u8 = 0x08;
-const PRIORITY: u8 = 0x20;
+const HEADERS_FRAME: u8 = 1;
+const PADDED_FLAG: u8 = 0x08;
+const PRIORITY_FLAG: u8 = 0x20;
 
 /// The index of `:authority` in HPACK's static table.
-const AUTHORITY: usize = 1;
+const AUTHORITY_INDEX: usize = 1;
 /// The number of Huffman codes of each length in bits (RFC 7541, appendix B). The code is canonical, so this suffices
 /// to count the symbols of a string.
-const CODES_BY_LENGTH: [u32; 31] = [
+const HUFFMAN_CODE_COUNTS: [u32; 31] = [
     0, 0, 0, 0, 0, 10, 26, 32, 6, 0, 5, 3, 2, 6, 2, 3, 0, 0, 0, 3, 8, 13, 26, 29, 12, 4, 15, 19, 29, 0, 4,
 ];
 
@@ -94,14 +94,14 @@ impl FrameFilter {
         let &[high, middle, low, kind, flags, ..] = self.input.first_chunk::<FRAME_HEAD_BYTES>()?;
         let length = usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
         let end = FRAME_HEAD_BYTES + length;
-        if kind != HEADERS || length > FRAME_BYTES_MAX {
+        if kind != HEADERS_FRAME || length > FRAME_BYTES_MAX {
             return Some(end);
         }
         let frame = self.input.get(..end)?;
-        let padding = frame.get(FRAME_HEAD_BYTES).filter(|_| flags & PADDED != 0);
+        let padding = frame.get(FRAME_HEAD_BYTES).filter(|_| flags & PADDED_FLAG != 0);
         let padding = padding.map(|bytes| usize::from(*bytes));
         let start =
-            FRAME_HEAD_BYTES + usize::from(padding.is_some()) + if flags & PRIORITY != 0 { 5 } else { 0 };
+            FRAME_HEAD_BYTES + usize::from(padding.is_some()) + if flags & PRIORITY_FLAG != 0 { 5 } else { 0 };
         let mut block = HeaderBlock {
             bytes: &frame[..end.saturating_sub(padding.unwrap_or(0))],
             offset: start,
@@ -138,13 +138,13 @@ impl<'a> HeaderBlock<'a> {
                 0x20.. => (5, false),
                 _ => (4, true),
             };
-            let index = self.integer(prefix_bits)?;
+            let index = self.read_integer(prefix_bits)?;
             if !is_literal {
                 continue;
             }
-            let is_authority = index == AUTHORITY || (index == 0 && self.string()? == (false, b":authority"));
+            let is_authority = index == AUTHORITY_INDEX || (index == 0 && self.read_string()? == (false, b":authority"));
             let start = self.offset;
-            let (is_huffman, text) = self.string()?;
+            let (is_huffman, text) = self.read_string()?;
             if is_authority {
                 let characters = match is_huffman {
                     true => count_symbols(text),
@@ -156,14 +156,14 @@ impl<'a> HeaderBlock<'a> {
     }
 
     /// Reads an integer of up to 21 bits beyond its prefix (section 5.1).
-    fn integer(&mut self, prefix_bits: u32) -> Option<usize> {
+    fn read_integer(&mut self, prefix_bits: u32) -> Option<usize> {
         let mask = (1 << prefix_bits) - 1;
-        let mut value = self.byte()? & mask;
+        let mut value = self.read_byte()? & mask;
         if value < mask {
             return Some(value);
         }
         for shift in [0, 7, 14] {
-            let byte = self.byte()?;
+            let byte = self.read_byte()?;
             value += (byte & 0x7f) << shift;
             if byte < 0x80 {
                 return Some(value);
@@ -173,14 +173,14 @@ impl<'a> HeaderBlock<'a> {
     }
 
     /// Returns whether a string is Huffman-coded, and its bytes (section 5.2).
-    fn string(&mut self) -> Option<(bool, &'a [u8])> {
+    fn read_string(&mut self) -> Option<(bool, &'a [u8])> {
         let is_huffman = *self.bytes.get(self.offset)? >= 0x80;
-        let length = self.integer(7)?;
+        let length = self.read_integer(7)?;
         self.offset += length;
         Some((is_huffman, self.bytes.get(self.offset - length..self.offset)?))
     }
 
-    fn byte(&mut self) -> Option<usize> {
+    fn read_byte(&mut self) -> Option<usize> {
         self.offset += 1;
         self.bytes.get(self.offset - 1).copied().map(usize::from)
     }
@@ -194,7 +194,7 @@ fn count_symbols(huffman: &[u8]) -> usize {
     let (mut symbols, mut length, mut rank) = (0, 0, 0);
     for bit in bits {
         (length, rank) = (length + 1, 2 * rank + bit);
-        match rank.checked_sub(CODES_BY_LENGTH[length]) {
+        match rank.checked_sub(HUFFMAN_CODE_COUNTS[length]) {
             Some(beyond) => rank = beyond,
             None => (symbols, length, rank) = (symbols + 1, 0, 0),
         }
@@ -308,7 +308,7 @@ mod tests {
             ),
             (0, b"\x40\x0a:authority\x02%2", b"\x40\x0a:authority\x02aa"),
             (
-                PADDED | PRIORITY,
+                PADDED_FLAG | PRIORITY_FLAG,
                 b"\x02\0\0\0\0\x10\x11\x01|\0\0",
                 b"\x02\0\0\0\0\x10\x11\x01a\0\0",
             ),
@@ -320,7 +320,7 @@ mod tests {
                 [
                     PREFACE,
                     &frame(0, 0, before),
-                    &frame(HEADERS, flags, block).repeat(2),
+                    &frame(HEADERS_FRAME, flags, block).repeat(2),
                 ]
                 .concat()
             };
@@ -338,9 +338,9 @@ mod tests {
 
     #[test]
     fn the_huffman_code_is_complete() {
-        assert_eq!(CODES_BY_LENGTH.iter().sum::<u32>(), 257);
+        assert_eq!(HUFFMAN_CODE_COUNTS.iter().sum::<u32>(), 257);
         assert_eq!(
-            CODES_BY_LENGTH.iter().fold(0, |leaves, codes| 2 * leaves + codes),
+            HUFFMAN_CODE_COUNTS.iter().fold(0, |leaves, codes| 2 * leaves + codes),
             1 << 30
         );
     }
@@ -348,9 +348,9 @@ mod tests {
     proptest! {
         #[test]
         fn any_header_block_stays_one_whole_frame(flags: u8, block in prop::collection::vec(any::<u8>(), 0..64)) {
-            let output = filtered(&[PREFACE, &frame(HEADERS, flags, &block)].concat(), 5);
+            let output = filtered(&[PREFACE, &frame(HEADERS_FRAME, flags, &block)].concat(), 5);
             let payload = &output[PREFACE.len() + FRAME_HEAD_BYTES..];
-            prop_assert_eq!(&output, &[PREFACE, &frame(HEADERS, flags, payload)].concat());
+            prop_assert_eq!(&output, &[PREFACE, &frame(HEADERS_FRAME, flags, payload)].concat());
         }
     }
 }

@@ -15,7 +15,7 @@ type SignatureResult = Result<HandshakeSignatureValid, Error>;
 #[derive(Debug)]
 pub(crate) struct ClientOrReplicaVerifier {
     pub(crate) verifier: Arc<dyn ClientCertVerifier>,
-    pub(crate) name: Option<ServerName<'static>>,
+    pub(crate) client_name: Option<ServerName<'static>>,
     pub(crate) server_cert: Option<CertificateDer<'static>>,
 }
 
@@ -33,7 +33,7 @@ impl ClientCertVerifier for ClientOrReplicaVerifier {
         if self.server_cert.as_deref() == Some(&**leaf) {
             return Ok(ClientCertVerified::assertion());
         }
-        if let Some(name) = &self.name {
+        if let Some(name) = &self.client_name {
             verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
         }
         self.verifier.verify_client_cert(leaf, chain, now)

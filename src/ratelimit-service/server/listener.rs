@@ -41,10 +41,10 @@ const KEEP_ALIVE: Duration = Duration::from_secs(75);
 /// The maximum time from a request's headers to its response.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time without a request after which a connection is closed, whatever its state.
-const IDLE_MAX: Duration = Duration::from_secs(300);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// The random factor on the maximum connection age, so that connections opened together do not close together. gRPC servers do
 /// the same.
-const AGE_JITTER: std::ops::Range<f64> = 0.9..1.1;
+const CONNECTION_AGE_JITTER: std::ops::Range<f64> = 0.9..1.1;
 /// The time that requests in flight have to finish once their connection starts to close.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of headers in a request. `HEAD_BYTES_MAX` limits their size.
@@ -57,12 +57,12 @@ type Handler =
 /// The settings and handler of one listening address, shared by its threads.
 pub(crate) struct Server {
     handler: Box<Handler>,
-    permits: Arc<Semaphore>,
+    connection_permits: Arc<Semaphore>,
     /// The metrics in which open connections are counted, if any.
     pub(crate) metrics: Option<Arc<RatelimitMetrics>>,
     pub(crate) tls: Option<Arc<ServerTls>>,
     /// The age at which connections are closed. If `None`, they are closed when idle.
-    pub(crate) age_max: Option<Duration>,
+    pub(crate) connection_age_max: Option<Duration>,
 }
 
 /// A bound socket.
@@ -85,10 +85,10 @@ impl Server {
         let state = Arc::clone(state);
         Self {
             handler: Box::new(move |request| Box::pin(handler(Arc::clone(&state), request))),
-            permits: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+            connection_permits: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
             metrics: None,
             tls: None,
-            age_max: None,
+            connection_age_max: None,
         }
     }
 
@@ -138,7 +138,7 @@ async fn accept(listener: Listener, server: Arc<Server>, mut stop: watch::Receiv
     loop {
         while connections.try_join_next().is_some() {}
         let accepted = async {
-            let permit = Arc::clone(&server.permits).acquire_owned().await;
+            let permit = Arc::clone(&server.connection_permits).acquire_owned().await;
             (permit.expect("never closed"), listener.accept().await)
         };
         tokio::select! {
@@ -184,7 +184,7 @@ async fn serve(mut stream: Box<dyn Stream>, server: Arc<Server>, mut stop: watch
         };
     }
     let requests = Arc::new(AtomicU64::new(0));
-    let (count, age_max) = (Arc::clone(&requests), server.age_max);
+    let (count, age_max) = (Arc::clone(&requests), server.connection_age_max);
     let service = service_fn(move |request| {
         count.fetch_add(1, Relaxed);
         let response = (server.handler)(request);
@@ -192,7 +192,7 @@ async fn serve(mut stream: Box<dyn Stream>, server: Arc<Server>, mut stop: watch
     });
     let expired = async {
         match age_max {
-            Some(age) => tokio::time::sleep(age.mul_f64(rand::random_range(AGE_JITTER))).await,
+            Some(age) => tokio::time::sleep(age.mul_f64(rand::random_range(CONNECTION_AGE_JITTER))).await,
             None => wait_until_idle(&requests).await,
         }
     };
@@ -236,11 +236,11 @@ fn builder() -> auto::Builder<TokioExecutor> {
     builder
 }
 
-/// Waits until `requests` has not changed for [`IDLE_MAX`].
+/// Waits until `requests` has not changed for [`IDLE_TIMEOUT`].
 async fn wait_until_idle(requests: &AtomicU64) {
     let mut before = requests.load(Relaxed);
     loop {
-        tokio::time::sleep(IDLE_MAX).await;
+        tokio::time::sleep(IDLE_TIMEOUT).await;
         let now = requests.load(Relaxed);
         if now == before {
             return;

@@ -118,7 +118,7 @@ impl LoadedTls {
                 let name = files.client_name.clone().map(ServerName::try_from).transpose();
                 builder.with_client_cert_verifier(Arc::new(ClientOrReplicaVerifier {
                     verifier: Arc::new(ClientVerifier::new(authorities).map_err(explain_error)?),
-                    name: name.map_err(|error| io::Error::other(format!("GRPC_CLIENT_TLS_SAN: {error}")))?,
+                    client_name: name.map_err(|error| io::Error::other(format!("GRPC_CLIENT_TLS_SAN: {error}")))?,
                     server_cert: material.identity.chain.first().cloned(),
                 }))
             }
@@ -144,8 +144,8 @@ impl LoadedTls {
 /// Builds the TLS configuration of the xDS client from `files`. Blocks on file I/O.
 pub(crate) fn client_config(files: &ClientTlsFiles) -> io::Result<Arc<ClientConfig>> {
     let verifier = match &files.ca {
-        Some(path) => ServerVerifier::private(&certificates(path)?),
-        None => ServerVerifier::public(&rustls_native_certs::load_native_certs().certs),
+        Some(path) => ServerVerifier::from_ca_file(&certificates(path)?),
+        None => ServerVerifier::from_system_cas(&rustls_native_certs::load_native_certs().certs),
     };
     let identity = files.identity.as_ref().map(TlsIdentity::read).transpose()?;
     client(verifier.map_err(explain_error)?, identity.as_ref())

@@ -47,12 +47,12 @@ pub struct Environment {
     pub(crate) grpc_socket: Option<PathBuf>,
     pub(crate) connection_age_max: Duration,
     pub(crate) tls: Option<ServerTlsFiles>,
-    pub(crate) source: ConfigSource,
+    pub(crate) config_source: ConfigSource,
     pub(crate) merge_domains: bool,
     /// Whether to start without waiting for the first configuration.
     pub force_start: bool,
     pub(crate) health_requires_domain: bool,
-    pub(crate) behavior: ResponseOptions,
+    pub(crate) response_options: ResponseOptions,
     pub(crate) near_limit_ratio: f32,
     pub(crate) statsd: Option<StatsdSettings>,
     pub(crate) prometheus: Option<PrometheusSettings>,
@@ -82,7 +82,7 @@ pub(crate) struct FileSettings {
     pub(crate) directory: PathBuf,
     /// The parent directory and name prefix of siblings of `directory` that are also loaded, such as `config.yaml`. With
     /// `watch_root`, envoyproxy/ratelimit loads every path whose dotted name starts with `RUNTIME_APPDIRECTORY` and a dot.
-    pub(crate) siblings: Option<(PathBuf, String)>,
+    pub(crate) sibling_prefix: Option<(PathBuf, String)>,
     pub(crate) watch_root: bool,
     pub(crate) ignore_dotfiles: bool,
 }
@@ -109,7 +109,7 @@ pub(crate) struct PrometheusSettings {
     pub(crate) address: HostPort,
     pub(crate) path: String,
     pub(crate) mapper_path: Option<PathBuf>,
-    pub(crate) in_milliseconds: bool,
+    pub(crate) response_time_in_ms: bool,
 }
 
 impl Environment {
@@ -134,7 +134,7 @@ impl Environment {
     /// Returns the conventional name of the Kubernetes Service in front of the replicas.
     #[must_use]
     pub fn service_name(&self) -> &str {
-        match &self.source {
+        match &self.config_source {
             ConfigSource::Xds(xds) if xds.node_id != "default" => &xds.node_id,
             _ => "ratelimit",
         }
@@ -162,11 +162,11 @@ impl EnvReader {
             grpc_socket: self.path("GRPC_UDS"),
             connection_age_max: self.duration("GRPC_MAX_CONNECTION_AGE", 86_400),
             tls: self.server_tls(),
-            source: self.source(),
+            config_source: self.source(),
             merge_domains: self.flag("MERGE_DOMAIN_CONFIG", false),
             force_start: self.flag("FORCE_START_WITHOUT_INITIAL_CONFIG", false),
             health_requires_domain: self.flag("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", false),
-            behavior: self.behavior(),
+            response_options: self.response_options(),
             near_limit_ratio: self
                 .parse("NEAR_LIMIT_RATIO", "a number such as `0.8`", |text| {
                     text.parse().ok()
@@ -181,7 +181,7 @@ impl EnvReader {
         }
     }
 
-    fn behavior(&mut self) -> ResponseOptions {
+    fn response_options(&mut self) -> ResponseOptions {
         let headers = [
             self.text("LIMIT_LIMIT_HEADER", "RateLimit-Limit"),
             self.text("LIMIT_REMAINING_HEADER", "RateLimit-Remaining"),
@@ -191,8 +191,8 @@ impl EnvReader {
             shadow_mode: self.flag("SHADOW_MODE", false),
             quota_mode: self.flag("QUOTA_MODE", false),
             dynamic_metadata: self.flag("RESPONSE_DYNAMIC_METADATA", false),
-            stop_increment: self.flag("STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT", false),
-            headers: self
+            stop_increment_over_limit: self.flag("STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT", false),
+            header_names: self
                 .flag("LIMIT_RESPONSE_HEADERS_ENABLED", false)
                 .then_some(headers),
         }
@@ -238,7 +238,7 @@ impl EnvReader {
         ConfigSource::Files(FileSettings {
             root,
             directory: parent.join(name.trim_start_matches('/')),
-            siblings: watch_root.then(|| (parent, format!("{name}."))),
+            sibling_prefix: watch_root.then(|| (parent, format!("{name}."))),
             watch_root,
             ignore_dotfiles: self.flag("RUNTIME_IGNOREDOTFILES", false),
         })
@@ -303,7 +303,7 @@ impl EnvReader {
                 .unwrap_or_else(|| HostPort::new("", 9090)),
             path: self.text("PROMETHEUS_PATH", "/metrics"),
             mapper_path: self.path("PROMETHEUS_MAPPER_YAML"),
-            in_milliseconds: self.flag("PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS", false),
+            response_time_in_ms: self.flag("PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS", false),
         })
     }
 

@@ -35,7 +35,7 @@ impl Standalone {
     /// # Errors
     /// A certificate or key cannot be used.
     pub fn new(environment: Environment) -> io::Result<Self> {
-        if let ConfigSource::Xds(xds) = &environment.source {
+        if let ConfigSource::Xds(xds) = &environment.config_source {
             let files = xds.tls.as_ref();
             files.map(crate::server::tls::client_config).transpose()?;
         }
@@ -53,7 +53,7 @@ impl Standalone {
 
     /// Sends the initial configuration and every change to `updates`.
     pub async fn follow_configuration(self: Arc<Self>, updates: mpsc::Sender<ConfigUpdate>) {
-        match &self.environment.source {
+        match &self.environment.config_source {
             ConfigSource::Files(settings) => config::files::watch(&self, settings, updates).await,
             ConfigSource::Xds(settings) => config::xds::watch(&self, settings, updates).await,
         }
@@ -106,7 +106,7 @@ impl Standalone {
 
     pub(super) fn decision_inputs(&self) -> StandaloneInputs {
         StandaloneInputs {
-            behavior: self.environment.behavior.clone(),
+            options: self.environment.response_options.clone(),
             metrics: Arc::clone(&self.metrics),
             stats: Arc::clone(&self.stats),
             tree: Arc::clone(&self.tree),
@@ -152,7 +152,7 @@ impl Standalone {
         let mut grpc = Server::new(&endpoints, Handlers::grpc);
         grpc.metrics = Some(Arc::clone(&self.metrics));
         grpc.tls.clone_from(&self.tls);
-        grpc.age_max = Some(self.environment.connection_age_max);
+        grpc.connection_age_max = Some(self.environment.connection_age_max);
         // Each port has its own threads, so that a large scrape delays no call.
         let mut threads = grpc.spawn("ratelimit", sockets.grpc.sockets, &stopped)?;
         let http = Server::new(&endpoints, Handlers::http);
@@ -196,7 +196,7 @@ fn load_mapper(settings: &PrometheusSettings) -> MetricMapper {
         };
         mapper.inspect_err(warn).ok()
     });
-    custom.unwrap_or_else(|| MetricMapper::standard(settings.in_milliseconds))
+    custom.unwrap_or_else(|| MetricMapper::envoy_default(settings.response_time_in_ms))
 }
 
 /// Keeps calls that relied on deref coercion compiling.

@@ -8,7 +8,7 @@ use regex::bytes::{Captures, Regex, RegexBuilder};
 use serde::Deserialize;
 
 use super::config::yaml;
-use crate::envoy_stats::{LIMIT_STATS, RESPONSE_TIME};
+use crate::envoy_stats::{LIMIT_STAT_NAMES, RESPONSE_TIME_STAT};
 
 /// The default histogram buckets of Prometheus clients.
 const BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
@@ -46,7 +46,7 @@ struct Series {
 
 impl MetricMapper {
     /// Returns the default mapping of envoyproxy/ratelimit (src/stats/prom/default_mapper.yaml).
-    pub(crate) fn standard(in_milliseconds: bool) -> Self {
+    pub(crate) fn envoy_default(in_milliseconds: bool) -> Self {
         let mapping = |pattern: &str, name: &str, labels: &[&str]| Mapping {
             r#match: pattern.to_owned(),
             name: format!("ratelimit_service_{name}"),
@@ -68,7 +68,7 @@ impl MetricMapper {
                 ..method_mapping("response_time", "response_time_seconds")
             },
         ];
-        for stat in LIMIT_STATS.into_iter().filter(|stat| *stat != "domain_not_found") {
+        for stat in LIMIT_STAT_NAMES.into_iter().filter(|stat| *stat != "domain_not_found") {
             let name = format!("rate_limit_{stat}");
             let flat = format!("ratelimit.service.rate_limit.*.*.{stat}");
             mappings.push(mapping(&flat, &name, &["domain", "key1"]));
@@ -152,7 +152,7 @@ impl MetricMapper {
         for (name, series) in metrics {
             writeln!(page, "# TYPE {name} counter")?;
             for (labels, value) in series {
-                writeln!(page, "{name}{} {value}", braced(&labels))?;
+                writeln!(page, "{name}{} {value}", wrap_in_braces(&labels))?;
             }
         }
         Ok(())
@@ -165,7 +165,7 @@ impl MetricMapper {
         counts: &[u64],
         total: Duration,
     ) -> fmt::Result {
-        let Some(Series { name, labels, scale }) = self.map(RESPONSE_TIME, &["timer", "observer"]) else {
+        let Some(Series { name, labels, scale }) = self.map(RESPONSE_TIME_STAT, &["timer", "observer"]) else {
             return Ok(());
         };
         let comma = if labels.is_empty() { "" } else { "," };
@@ -178,13 +178,13 @@ impl MetricMapper {
         }
         let calls: u64 = counts.iter().sum();
         writeln!(page, "{name}_bucket{{{labels}{comma}le=\"+Inf\"}} {calls}")?;
-        let (labels, sum) = (braced(&labels), total.as_secs_f64() * 1000.0 * scale);
+        let (labels, sum) = (wrap_in_braces(&labels), total.as_secs_f64() * 1000.0 * scale);
         writeln!(page, "{name}_sum{labels} {sum}")?;
         writeln!(page, "{name}_count{labels} {calls}")
     }
 }
 
-fn braced(labels: &str) -> String {
+fn wrap_in_braces(labels: &str) -> String {
     if labels.is_empty() {
         String::new()
     } else {

@@ -9,15 +9,15 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpStream, UdpSocket};
 
 use super::environment::StatsdSettings;
-use crate::envoy_stats::{EnvoyStats, RESPONSE_TIME};
+use crate::envoy_stats::{EnvoyStats, RESPONSE_TIME_STAT};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends the increase of each statistic since the previous flush.
 pub(crate) struct StatsdSink<'a> {
     settings: &'a StatsdSettings,
-    counters: HashMap<String, u64>,
-    response_times: Vec<u64>,
+    last_counters: HashMap<String, u64>,
+    last_response_times: Vec<u64>,
     is_failing: bool,
 }
 
@@ -25,8 +25,8 @@ impl<'a> StatsdSink<'a> {
     pub(crate) fn new(settings: &'a StatsdSettings) -> Self {
         Self {
             settings,
-            counters: HashMap::new(),
-            response_times: Vec::new(),
+            last_counters: HashMap::new(),
+            last_response_times: Vec::new(),
             is_failing: false,
         }
     }
@@ -49,25 +49,25 @@ impl<'a> StatsdSink<'a> {
     fn lines(&mut self, counters: Vec<(String, u64)>, response_times: Vec<u64>) -> Vec<String> {
         let mut lines = Vec::new();
         // A removed counter starts at zero if it returns.
-        let previous = std::mem::take(&mut self.counters);
+        let previous = std::mem::take(&mut self.last_counters);
         for (name, count) in counters {
             let increase = count.saturating_sub(previous.get(&name).copied().unwrap_or_default());
             if increase > 0 {
                 lines.push(self.line(&name, &format!("{increase}|c")));
             }
-            self.counters.insert(name, count);
+            self.last_counters.insert(name, count);
         }
         for (millis, count) in response_times.iter().enumerate() {
             // With a sample rate, one line stands for all calls that took this long.
-            match count - self.response_times.get(millis).copied().unwrap_or_default() {
+            match count - self.last_response_times.get(millis).copied().unwrap_or_default() {
                 0 => {}
-                1 => lines.push(self.line(RESPONSE_TIME, &format!("{millis}|ms"))),
+                1 => lines.push(self.line(RESPONSE_TIME_STAT, &format!("{millis}|ms"))),
                 calls => {
-                    lines.push(self.line(RESPONSE_TIME, &format!("{millis}|ms|@{}", 1.0 / calls as f64)));
+                    lines.push(self.line(RESPONSE_TIME_STAT, &format!("{millis}|ms|@{}", 1.0 / calls as f64)));
                 }
             }
         }
-        self.response_times = response_times;
+        self.last_response_times = response_times;
         lines
     }
 

@@ -20,7 +20,7 @@ use crate::protocol::json;
 
 struct Service {
     service: Arc<Standalone>,
-    judge: Arc<Evaluator>,
+    evaluator: Arc<Evaluator>,
 }
 
 fn environment(variables: &[(&str, &str)]) -> Result<Environment, Vec<ConfigError>> {
@@ -93,7 +93,7 @@ impl Service {
             &config,
             Some(service.decision_inputs()),
         ));
-        Self { service, judge }
+        Self { service, evaluator: judge }
     }
 
     /// Calls with descriptors that are separated by `; `.
@@ -104,7 +104,7 @@ impl Service {
     async fn post(&self, body: &Value) -> Value {
         let call = json::decode(body.to_string().as_bytes()).unwrap();
         json::encode(
-            self.judge
+            self.evaluator
                 .should_rate_limit(&call, &RequestLog::default())
                 .await
                 .unwrap(),
@@ -292,7 +292,7 @@ async fn long_units_have_fixed_lengths_and_headers_need_enabling() {
         let response = service.call("a=1").await;
         assert_eq!(response["statuses"][0]["currentLimit"]["unit"], unit);
         assert_eq!(response.get("responseHeadersToAdd"), None);
-        let period = service.judge.tree().unwrap().rules()[0].windows[0].period;
+        let period = service.evaluator.tree().unwrap().rules()[0].windows[0].period;
         assert_eq!(period.to_string(), format!("{days}d"));
     }
     let variables = [
@@ -501,7 +501,7 @@ fn values_have_the_syntax_of_go_and_of_grpc() {
             ("CONFIG_TYPE", "GRPC_XDS_SOTW"),
             ("CONFIG_GRPC_XDS_SERVER_URL", url),
         ];
-        let ConfigSource::Xds(xds) = environment(&variables).unwrap().source else {
+        let ConfigSource::Xds(xds) = environment(&variables).unwrap().config_source else {
             unreachable!()
         };
         let socket = xds.socket.map(|path| path.display().to_string());

@@ -17,7 +17,7 @@ use weir_telemetry::clock::wall_clock;
 use super::*;
 use crate::decision::envoy_counting::{CounterAction, CounterUpdate};
 
-const CALLS: usize = 30;
+const CALLS_PER_BURST: usize = 30;
 /// The number of replicas, the limit, and the cost of a call.
 const CASES: [(usize, u64, u64); 5] = [(3, 2, 1), (3, 20, 1), (3, 100, 7), (10, 5, 1), (10, 10, 3)];
 /// With these seeds, a timeout on one of ten replicas exhausts the limit while two others have yet to use their leases.
@@ -26,7 +26,7 @@ const KEY: KeyHash = KeyHash(7);
 
 /// A replica with its own runtime, so that its calls run only when the test lets them.
 struct Replica {
-    judge: Arc<Evaluator>,
+    evaluator: Arc<Evaluator>,
     runtime: Runtime,
     replication: Replication,
     inbox: VecDeque<Vec<u8>>,
@@ -35,7 +35,7 @@ struct Replica {
 
 struct Replicas {
     all: Vec<Replica>,
-    monotonic: Duration,
+    elapsed: Duration,
 }
 
 fn member(index: usize) -> (ReplicaId, SocketAddr) {
@@ -65,7 +65,7 @@ impl Replica {
         let on_due: GossipWaker = Arc::new(|| Box::pin(std::future::ready(())));
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         Self {
-            judge: Arc::new(Evaluator::new(limiter, on_due, config, None)),
+            evaluator: Arc::new(Evaluator::new(limiter, on_due, config, None)),
             runtime: runtime.enable_time().start_paused(true).build().unwrap(),
             replication,
             inbox: VecDeque::new(),
@@ -74,9 +74,9 @@ impl Replica {
     }
 
     fn call(&mut self, cost: u64) {
-        let judge = Arc::clone(&self.judge);
+        let judge = Arc::clone(&self.evaluator);
         let demand = CounterUpdate {
-            rule: 0,
+            rule_index: 0,
             key: KEY,
             limit: None,
             action: CounterAction::Add(cost),
@@ -103,7 +103,7 @@ impl Replica {
     }
 
     fn count(&self) -> u64 {
-        let limiter = self.judge.limiter();
+        let limiter = self.evaluator.limiter();
         limiter.adjust(0, KEY, Adjustment::Count(0), wall_clock()).used[0]
     }
 }
@@ -116,7 +116,7 @@ impl Replicas {
         let config = Config::from_yaml("w.yaml", &yaml).unwrap();
         let mut replicas = Self {
             all: Vec::new(),
-            monotonic: Duration::ZERO,
+            elapsed: Duration::ZERO,
         };
         let now = replicas.now();
         replicas.all = (0..count)
@@ -128,7 +128,7 @@ impl Replicas {
 
     fn now(&self) -> Now {
         Now {
-            monotonic: self.monotonic,
+            monotonic: self.elapsed,
             wall: wall_clock(),
         }
     }
@@ -156,9 +156,9 @@ impl Replicas {
     }
 
     fn idle(&mut self, time: Duration) {
-        let (step, end) = (Duration::from_millis(20), self.monotonic + time);
-        while self.monotonic < end {
-            self.monotonic += step;
+        let (step, end) = (Duration::from_millis(20), self.elapsed + time);
+        while self.elapsed < end {
+            self.elapsed += step;
             for index in 0..self.all.len() {
                 self.all[index].run_calls(step);
                 self.gossip(index, usize::MAX);
@@ -168,20 +168,20 @@ impl Replicas {
 
     /// Runs a burst of calls, and returns how many were admitted. Waits for leases time out only if `with_timeouts` is set.
     fn burst(&mut self, cost: u64, with_timeouts: bool, rng: &mut StdRng) -> u64 {
-        let (mut started, deadline) = (0, self.monotonic + Duration::from_millis(150));
-        while started < CALLS || !self.all.iter().all(Replica::is_done) {
-            self.monotonic += Duration::from_micros(10);
-            assert!(self.monotonic < deadline, "calls are stuck");
+        let (mut started, deadline) = (0, self.elapsed + Duration::from_millis(150));
+        while started < CALLS_PER_BURST || !self.all.iter().all(Replica::is_done) {
+            self.elapsed += Duration::from_micros(10);
+            assert!(self.elapsed < deadline, "calls are stuck");
             let index = rng.random_range(0..self.all.len());
             match rng.random_range(0..10) {
-                0..3 if started < CALLS => {
+                0..3 if started < CALLS_PER_BURST => {
                     self.all[index].call(cost);
                     started += 1;
                 }
                 // The calls of one replica are slow to use their leases.
                 3 if index != 1 || rng.random_bool(0.1) => {
                     // A replica that has answered its calls gets far ahead of the others.
-                    let is_ahead = started == CALLS && self.all[index].is_done();
+                    let is_ahead = started == CALLS_PER_BURST && self.all[index].is_done();
                     let millis = if is_ahead || with_timeouts && rng.random_bool(0.5) {
                         6
                     } else {
@@ -212,7 +212,7 @@ fn a_burst_gets_exactly_the_limit_and_all_its_hits_are_counted() {
             assert_eq!(admitted, limit / cost, "{case}");
             replicas.idle(Duration::from_secs(1));
             for replica in &replicas.all {
-                assert_eq!(replica.count(), CALLS as u64 * cost, "{case}");
+                assert_eq!(replica.count(), CALLS_PER_BURST as u64 * cost, "{case}");
             }
         }
     }
@@ -225,7 +225,7 @@ fn lease_timeouts_add_at_most_one_call_each_and_never_reduce_the_limit() {
         for seed in (0..30).chain(MUTUAL_DENIAL_SEEDS) {
             let mut replicas = Replicas::new(count, limit);
             let admitted = replicas.burst(cost, true, &mut StdRng::seed_from_u64(seed));
-            let overdue = |replica: &Replica| replica.judge.metrics.confirmations().overdue();
+            let overdue = |replica: &Replica| replica.evaluator.metrics.confirmations().overdue();
             let timeouts: u64 = replicas.all.iter().map(overdue).sum();
             assert!(
                 (limit / cost..=limit / cost + timeouts).contains(&admitted),
@@ -243,7 +243,7 @@ fn a_call_waits_ten_milliseconds_for_a_frozen_arbiter_and_counts_the_timeout() {
     let mut replicas = Replicas::new(3, 2);
     let asked = &mut replicas.all[1];
     asked.call(1);
-    let state = |replica: &Replica| (replica.is_done(), replica.judge.metrics.confirmations().overdue());
+    let state = |replica: &Replica| (replica.is_done(), replica.evaluator.metrics.confirmations().overdue());
     asked.run_calls(Duration::from_millis(9));
     assert_eq!(state(asked), (false, 0));
     asked.run_calls(Duration::from_millis(2));

@@ -7,7 +7,7 @@ async fn a_check_counts_in_the_rules_of_the_file_as_the_gateway_does() {
     let rules = "rules:\n  - {name: ips, by: ip, windows: [2/year]}\n  - {name: keys, by: 'header:x-k', windows: [2/year]}\n  \
                  - {name: paths, by: path, windows: [2/year]}\n  - {name: all, by: all, windows: [9/year], hits: 3}\n  \
                  - {name: routes, by: route, windows: [2/year]}\n";
-    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
     for (target, left) in [
         ("rule=ips&key=2001:db8::1", 1),
         // Of the same /64.
@@ -76,7 +76,7 @@ async fn missing_decides_a_check_without_a_key() {
                  - {name: deny, by: 'cookie:k', windows: [1/year], missing: deny}\n  \
                  - {name: trial, by: 'header:x-k', windows: [1/year], missing: deny, shadow: true}\n  \
                  - {name: ip, by: 'header:x-k', windows: [1/year]}\n";
-    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
     let repeated = "\r\nX-Weir-Key: a\r\nX-Weir-Key: b";
     for (query, headers, expected) in [
         ("skip", "", ["200", "200"]),
@@ -109,7 +109,7 @@ async fn missing_decides_a_check_without_a_key() {
 
 #[tokio::test]
 async fn descriptors_are_checked_over_http_too() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     let (status, answer) = service
         .get("/v1/check?domain=edge&entry=path:/login&entry=address:a:b")
         .await;
@@ -152,7 +152,7 @@ async fn descriptors_are_checked_over_http_too() {
 
 #[tokio::test]
 async fn a_check_counts_in_all_descriptors_or_in_none() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     let both = r#"{"domain":"edge","descriptors":[{"entries":[{"key":"all"}]},{"entries":[{"key":"address","value":"10.1"}]}]}"#;
     for status in ["200", "429", "429"] {
         assert_eq!(
@@ -176,7 +176,7 @@ async fn a_check_counts_in_all_descriptors_or_in_none() {
 #[tokio::test]
 async fn no_page_in_a_browser_uses_up_the_limits_of_others() {
     let service = Service::start(&format!(
-        "{DOMAIN}rules: [{{name: all, by: all, windows: [9/year]}}]\n"
+        "{DOMAIN_YAML}rules: [{{name: all, by: all, windows: [9/year]}}]\n"
     ));
     let ask = async |head: &str| {
         let (head, body) = service.http(head, "").await;
@@ -204,7 +204,7 @@ async fn no_page_in_a_browser_uses_up_the_limits_of_others() {
 async fn a_check_names_the_tightest_of_a_bucket_and_a_window_with_the_same_period() {
     let rules = "rules:\n  - {name: bucket, by: all, rate: 2/minute, burst: 2, windows: [9/minute]}\n  \
                  - {name: window, by: all, rate: 9/minute, burst: 9, windows: [2/minute]}\n";
-    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
     for (rule, period) in [("bucket", "rate"), ("window", "minute")] {
         let (status, answer) = service.get(&format!("/v1/check?rule={rule}")).await;
         let tightest = (answer["period"].as_str(), answer["remaining"].as_u64());
@@ -216,7 +216,7 @@ async fn a_check_names_the_tightest_of_a_bucket_and_a_window_with_the_same_perio
 async fn a_concurrency_limit_is_reported_and_the_other_limits_of_its_rule_apply() {
     let rules = "rules:\n  - {name: file, by: all, windows: [2/year], concurrent: 1}\n  \
                  - {name: set, by: all, windows: [2/year]}\n  - {name: unused, by: all, concurrent: 1}\n";
-    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
     let wall_clock = weir_telemetry::clock::wall_clock;
     let amendment = |rule: &str| {
         let amendment = weir_core::decide::Amendment {
@@ -301,7 +301,7 @@ async fn a_setting_that_a_check_lacks_the_facts_for_is_reported_and_the_rule_sti
     ] {
         let consumers = format!("consumers: [{{name: ann, keys: ['sha256:{}']}}]", "1".repeat(64));
         let rules = format!("rules: [{{name: r, by: 'header:k', windows: 1/year, {settings}}}]");
-        let service = Service::start(&format!("{DOMAIN}{consumers}\n{rules}"));
+        let service = Service::start(&format!("{DOMAIN_YAML}{consumers}\n{rules}"));
         for query in [complete, lacking] {
             assert_eq!(service.problems(), "", "{settings}");
             for status in [200, 429] {
@@ -329,7 +329,7 @@ async fn the_key_is_the_fact_that_its_rule_counts_by() {
     ] {
         let tier = format!("overrides: [{{name: t, for: '{selector}', windows: 5/year}}]");
         let service = Service::start(&format!(
-            "{DOMAIN}{consumers}\nrules: [{{name: r, by: '{by}', windows: 1/year, {tier}}}]"
+            "{DOMAIN_YAML}{consumers}\nrules: [{{name: r, by: '{by}', windows: 1/year, {tier}}}]"
         ));
         for (key, rule) in [(selected, "r/t"), (other, "r")] {
             assert_eq!(
@@ -345,7 +345,7 @@ async fn the_key_is_the_fact_that_its_rule_counts_by() {
 #[tokio::test]
 async fn a_named_tier_applies_to_any_client_that_no_list_excludes() {
     let rules = "rules: [{name: r, windows: 1/year, deny: [10.0.0.9], overrides: [{name: t, for: 10.0.0.1, windows: 5/year}]}]";
-    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
     for (query, status, limit) in [
         ("r&key=10.0.0.1", 200, Some(5)),
         ("r&key=10.0.0.2", 200, Some(1)),
@@ -361,7 +361,7 @@ async fn a_named_tier_applies_to_any_client_that_no_list_excludes() {
 #[tokio::test]
 async fn a_limit_that_comes_with_the_check_counts_by_name_key_and_period() {
     let service = Service::start(&format!(
-        "{DOMAIN}limits: {{deny: [10.0.0.9], exempt: [10.0.0.8]}}"
+        "{DOMAIN_YAML}limits: {{deny: [10.0.0.9], exempt: [10.0.0.8]}}"
     ));
     let (head, body) = service
         .http(
@@ -414,7 +414,7 @@ async fn the_first_rule_of_a_group_counts_a_check_or_is_reported() {
   - {name: unrelated, windows: 7/year}
   - {name: free, one_of: plan, windows: 2/year}
 ";
-    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
     for (query, rule) in [
         ("free&key=10.0.0.1", "paid"),
         ("paid&key=10.0.0.1", "paid"),
@@ -435,7 +435,7 @@ async fn the_first_rule_of_a_group_counts_a_check_or_is_reported() {
 #[tokio::test]
 async fn the_consumer_parameter_is_the_default_key_of_a_rule_by_consumer() {
     let rules = "rules: [{name: r, by: consumer, missing: skip, windows: 1/year}]";
-    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    let service = Service::start(&format!("{DOMAIN_YAML}{rules}"));
     for (query, status) in [
         ("consumer=ann", 200),
         ("key=ann", 429),
@@ -450,7 +450,7 @@ async fn the_consumer_parameter_is_the_default_key_of_a_rule_by_consumer() {
 
 #[tokio::test]
 async fn descriptors_report_the_lists_that_do_not_apply_to_them() {
-    let start = |list: &str| Service::start(&format!("{DOMAIN}limits: {{{list}: [192.0.2.7]}}"));
+    let start = |list: &str| Service::start(&format!("{DOMAIN_YAML}limits: {{{list}: [192.0.2.7]}}"));
     let (checked, called) = (start("deny"), start("exempt"));
     assert_eq!(checked.problems(), "");
     checked.get("/v1/check?domain=edge&entry=address:192.0.2.7").await;

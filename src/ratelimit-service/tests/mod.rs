@@ -27,7 +27,7 @@ use crate::protocol::messages::{
     Unit,
 };
 
-const DOMAIN: &str = "
+const DOMAIN_YAML: &str = "
 ratelimit:
   listen: 127.0.0.1:0
   domains:
@@ -194,7 +194,7 @@ fn summarize(response: &RateLimitResponse) -> (Code, Vec<(Code, u32, u32)>) {
 
 #[tokio::test]
 async fn a_descriptor_is_limited_by_the_values_of_its_entries_in_all_windows() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     for left in [2, 1, 0] {
         let response = service
             .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.7")])]))
@@ -233,7 +233,7 @@ async fn a_descriptor_is_limited_by_the_values_of_its_entries_in_all_windows() {
 
 #[tokio::test]
 async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     let unlimited = service
         .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.1")])]))
         .await;
@@ -292,7 +292,7 @@ async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
 
 #[tokio::test]
 async fn each_descriptor_counts_even_when_another_is_over() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     let both = request_for(&[
         descriptor(&[("all", "")]),
         descriptor(&[("path", "/login"), ("address", "a")]),
@@ -319,7 +319,7 @@ async fn each_descriptor_counts_even_when_another_is_over() {
 #[tokio::test]
 async fn wildcards_options_and_limits_in_the_request_apply() {
     let service = Service::start(&format!(
-        "{DOMAIN}        - {{key: url, value: /api/*/export, share_threshold: true, name: export, windows: [2/year]}}\n        \
+        "{DOMAIN_YAML}        - {{key: url, value: /api/*/export, share_threshold: true, name: export, windows: [2/year]}}\n        \
          - {{key: vip, rate_limit: {{unit: week, requests_per_unit: 9, replaces: [{{name: export}}]}}}}\n"
     ));
     let export = |id: &str| descriptor(&[("url", &format!("/api/{id}/export"))]);
@@ -361,7 +361,7 @@ async fn wildcards_options_and_limits_in_the_request_apply() {
 
 #[tokio::test]
 async fn a_value_that_is_not_utf8_is_limited() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     let mut message = request_for(&[descriptor(&[("address", "10.~")])]).encode_to_vec();
     *message.last_mut().unwrap() = 0xff;
     for code in [Code::Ok, Code::OverLimit] {
@@ -374,7 +374,7 @@ async fn a_value_that_is_not_utf8_is_limited() {
 
 #[tokio::test]
 async fn hits_come_from_the_request_or_descriptor_and_zero_only_checks() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     let all = |hits: Option<u64>| RateLimitDescriptor {
         hits_addend: hits.map(|value| UInt64Value { value }),
         ..descriptor(&[("all", "")])
@@ -412,7 +412,7 @@ async fn hits_come_from_the_request_or_descriptor_and_zero_only_checks() {
 
 #[tokio::test]
 async fn a_shadow_limit_counts_but_never_denies() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     for left in [0, 0, 0] {
         let response = service
             .should_rate_limit(&request_for(&[descriptor(&[("watched", "x")])]))
@@ -433,7 +433,7 @@ async fn a_shadow_limit_counts_but_never_denies() {
 
 #[tokio::test]
 async fn an_invalid_call_is_rejected_with_a_reason_and_not_counted() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     let all = descriptor(&[("all", "")]);
     let no_domain = RateLimitRequest {
         domain: String::new(),
@@ -464,7 +464,7 @@ async fn an_invalid_call_is_rejected_with_a_reason_and_not_counted() {
 
 #[tokio::test]
 async fn a_call_without_local_tokens_waits_for_them() {
-    let yaml = format!("sync: {{mode: bounded}}\nbounded: {{wait: 10s, allow_long_windows: true}}\n{DOMAIN}");
+    let yaml = format!("sync: {{mode: bounded}}\nbounded: {{wait: 10s, allow_long_windows: true}}\n{DOMAIN_YAML}");
     let mut service = Service::start(&yaml);
     let asking = request_for(&[descriptor(&[("all", "")])]);
     let granting = async {
@@ -522,7 +522,7 @@ async fn a_call_without_local_tokens_waits_for_them() {
 #[tokio::test]
 async fn only_health_checks_succeed_without_the_token() {
     let service =
-        Service::start(&DOMAIN.replace("listen: 127.0.0.1:0", "listen: 127.0.0.1:0\n  token: secret"));
+        Service::start(&DOMAIN_YAML.replace("listen: 127.0.0.1:0", "listen: 127.0.0.1:0\n  token: secret"));
     let message = request_for(&[descriptor(&[("all", "")])]).encode_to_vec();
     for (token, status) in [(None, "16"), (Some("secre"), "16"), (Some("secret"), "0")] {
         let (fields, _) = service
@@ -545,7 +545,7 @@ async fn only_health_checks_succeed_without_the_token() {
 
 #[tokio::test]
 async fn a_reload_applies_the_new_configuration_and_preserves_counts() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     let all = request_for(&[descriptor(&[("all", "")])]);
     assert_eq!(
         summarize(&service.should_rate_limit(&all).await).1,
@@ -589,7 +589,7 @@ proptest! {
 
 #[tokio::test]
 async fn of_two_descriptors_of_one_rule_a_denial_is_counted_for_the_one_that_is_over() {
-    let service = Service::start(DOMAIN);
+    let service = Service::start(DOMAIN_YAML);
     let [fresh, full] = ["192.0.2.6", "192.0.2.7"].map(|address| descriptor(&[("address", address)]));
     for _ in 0..4 {
         service
@@ -605,7 +605,7 @@ async fn of_two_descriptors_of_one_rule_a_denial_is_counted_for_the_one_that_is_
 
 #[tokio::test]
 async fn replication_takes_in_small_counts_in_small_batches() {
-    let service = Service::start(&DOMAIN.replace("[3/month, 5/year]", "[1000000/year]"));
+    let service = Service::start(&DOMAIN_YAML.replace("[3/month, 5/year]", "[1000000/year]"));
     for call in 0..crate::decision::envoy_counting::DESCRIPTORS_PER_WAKE / 2 {
         let client = |host| descriptor(&[("address", &format!("172.16.{call}.{host}"))]);
         service

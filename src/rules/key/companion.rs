@@ -27,11 +27,11 @@ pub enum CompanionKind {
     /// The end of the last ban that was lifted.
     Unban = b'u',
     /// The hits that were served, for usage reports. No decision reads them.
-    Metered = b'm',
+    ServedHits = b'm',
 }
 
 /// A companion's ID is `w:`, its kind, and the low 40 bits of the ID of its limit.
-const PREFIX: u64 = u16::from_be_bytes(*b"w:") as u64;
+const COMPANION_ID_PREFIX: u64 = u16::from_be_bytes(*b"w:") as u64;
 const KIND_SHIFT: u32 = 40;
 
 impl CompanionKind {
@@ -44,12 +44,12 @@ impl CompanionKind {
         Self::Denials,
         Self::Ban,
         Self::Unban,
-        Self::Metered,
+        Self::ServedHits,
     ];
 
     /// Returns whether the value of a row is the maximum of the replicas' counts instead of their sum.
     #[must_use]
-    pub fn is_register(self) -> bool {
+    pub fn is_max_register(self) -> bool {
         matches!(
             self,
             Self::BucketLevel | Self::Ban | Self::Unban | Self::HoldGeneration
@@ -62,7 +62,7 @@ impl RuleId {
     #[doc(hidden)]
     #[must_use]
     pub fn companion(self, kind: CompanionKind) -> Self {
-        Self((PREFIX << 8 | kind as u64) << KIND_SHIFT | self.0 & ((1 << KIND_SHIFT) - 1))
+        Self((COMPANION_ID_PREFIX << 8 | kind as u64) << KIND_SHIFT | self.0 & ((1 << KIND_SHIFT) - 1))
     }
 
     /// Returns the kind of companion row that this ID denotes, if any.
@@ -70,7 +70,7 @@ impl RuleId {
     #[must_use]
     pub fn companion_kind(self) -> Option<CompanionKind> {
         let tag = self.0 >> KIND_SHIFT;
-        if tag >> 8 != PREFIX {
+        if tag >> 8 != COMPANION_ID_PREFIX {
             return None;
         }
         CompanionKind::ALL

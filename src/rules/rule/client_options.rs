@@ -13,11 +13,11 @@ pub struct RuleProperties {
     /// The period of usage reports, if it replaces the periods of the rule's windows.
     pub report_period: Option<Period>,
     /// Whether this is a tier that uses the counters of its parent rule.
-    pub shares_counters: bool,
+    pub uses_parent_counters: bool,
     /// Whether the tier of each client's last request is replicated.
     pub tracks_tier: bool,
     /// Whether the rule counts by a part of the request that authentication reads credentials from.
-    pub counts_credentials: bool,
+    pub counts_by_credential: bool,
 }
 
 /// The properties of rules and tiers, by name. Those that are not listed have the defaults.
@@ -25,7 +25,7 @@ pub type PropertiesByRule = HashMap<String, RuleProperties>;
 
 /// Returns the name of `rule`, or of its parent rule if it is a tier.
 #[must_use]
-pub fn family_name(rule: &Rule) -> &str {
+pub fn parent_rule_name(rule: &Rule) -> &str {
     rule.overrides.as_ref().unwrap_or(&rule.name)
 }
 

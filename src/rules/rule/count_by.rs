@@ -45,8 +45,8 @@ pub enum CountBy {
 /// The parts are sorted by their text form, because their order affects the rule's ID.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CompositeKey {
-    all: Box<[KeyPart]>,
-    basic: Box<[CountBy]>,
+    all_parts: Box<[KeyPart]>,
+    basic_parts: Box<[CountBy]>,
 }
 
 /// One part of a rate limit key.
@@ -94,14 +94,14 @@ impl CompositeKey {
     /// Returns the parts that are variants of [`CountBy`], in order.
     #[must_use]
     pub fn parts(&self) -> &[CountBy] {
-        &self.basic
+        &self.basic_parts
     }
 
     /// Returns all parts, in order.
     #[doc(hidden)]
     #[must_use]
     pub fn key_parts(&self) -> &[KeyPart] {
-        &self.all
+        &self.all_parts
     }
 
     fn try_new(mut parts: Vec<KeyPart>) -> Result<Self, RuleError> {
@@ -128,8 +128,8 @@ impl CompositeKey {
             KeyPart::Group | KeyPart::ClientCert | KeyPart::Model => None,
         });
         Ok(Self {
-            basic: basic.collect(),
-            all: parts.into(),
+            basic_parts: basic.collect(),
+            all_parts: parts.into(),
         })
     }
 }
@@ -173,7 +173,7 @@ impl CountBy {
     /// Returns whether a request can lack a value for this key.
     #[must_use]
     pub fn may_be_missing(&self) -> bool {
-        matches!(self, Self::Combination(it) if it.all.len() > it.basic.len())
+        matches!(self, Self::Combination(it) if it.all_parts.len() > it.basic_parts.len())
             || self.parts().iter().any(|part| {
                 matches!(
                     part,

@@ -4,7 +4,7 @@ use std::hash::Hasher as _;
 
 use siphasher::sip::SipHasher24;
 
-use super::{Rule, family_name};
+use super::{Rule, parent_rule_name};
 use crate::key::{FIXED_HASH_KEY, RuleId};
 
 /// Derives the IDs of the limits that one rule has or could have.
@@ -20,8 +20,8 @@ impl RuleIds {
 
     /// Returns the IDs of `rule`, or of its parent rule if it is a tier.
     #[must_use]
-    pub fn for_family(rule: &Rule) -> Self {
-        Self::new(family_name(rule), &rule.count_by.to_string())
+    pub fn for_parent_rule(rule: &Rule) -> Self {
+        Self::new(parent_rule_name(rule), &rule.count_by.to_string())
     }
 
     pub(crate) fn new(name: &str, count_by: &str) -> Self {

@@ -32,7 +32,7 @@ pub enum LimitKind {
 }
 
 /// The longest ban, and the longest time for a bucket to refill. Both are replicated in windows of limited length.
-const SPAN_MAX: Duration = Duration::from_secs(31 * 24 * 60 * 60);
+const BAN_OR_REFILL_MAX: Duration = Duration::from_secs(31 * 24 * 60 * 60);
 /// The maximum wait in a queue. Clients and load balancers give up well before this.
 const QUEUE_WAIT_MAX: Duration = Duration::from_secs(300);
 /// The maximum length of a queue, which exceeds the number of connections that a node has.
@@ -93,7 +93,7 @@ impl WindowLimit {
         let (rate, period) = (u128::from(self.limit.hits()), self.period.nominal().as_millis());
         // Buckets refill once per millisecond.
         let min = rate.div_ceil(period);
-        let max = (rate * SPAN_MAX.as_millis() / period).min(Limit::MAX.into());
+        let max = (rate * BAN_OR_REFILL_MAX.as_millis() / period).min(Limit::MAX.into());
         if max == 0 {
             return Err(RuleError(format!(
                 "rate `{self}` is too low for a token bucket: expected at least one token in 31 days"
@@ -141,7 +141,7 @@ impl WindowLimit {
     /// # Errors
     /// `duration` is out of range.
     pub fn with_ban(self, duration: Duration) -> Result<Self, RuleError> {
-        if !(Duration::from_secs(1)..=SPAN_MAX).contains(&duration) || duration.subsec_nanos() > 0 {
+        if !(Duration::from_secs(1)..=BAN_OR_REFILL_MAX).contains(&duration) || duration.subsec_nanos() > 0 {
             return Err(RuleError(format!(
                 "ban duration `{}` is out of range: expected whole seconds from 1s to 31d",
                 DurationText(duration)

@@ -128,13 +128,13 @@ impl Rule {
     #[must_use]
     pub fn hits_on_route(&self, route: Option<Hits>, method: &Method, headers: &HeaderMap) -> Hits {
         let smallest = self.windows.iter().filter_map(|window| window.cost_max()).min();
-        self.hits_within(smallest, route, method, headers)
+        self.capped_hits(smallest, route, method, headers)
     }
 
     /// Like [`Rule::hits_on_route`], but caps the cost at `smallest`, the client's smallest limit.
     #[doc(hidden)]
     #[must_use]
-    pub fn hits_within(
+    pub fn capped_hits(
         &self,
         smallest: Option<u64>,
         route: Option<Hits>,

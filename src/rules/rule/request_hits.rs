@@ -38,14 +38,14 @@ impl RequestHits {
     /// Returns whether responses with some statuses are free.
     #[doc(hidden)]
     #[must_use]
-    pub fn selects_statuses(&self) -> bool {
+    pub fn has_status_filter(&self) -> bool {
         !self.statuses.is_empty() && !self.statuses.contains(&StatusRange::ALL)
     }
 
     /// Returns the cost in `response_header`, if `headers` have it and it is a whole number.
     #[doc(hidden)]
     #[must_use]
-    pub fn cost_in(&self, headers: &HeaderMap) -> Option<u64> {
+    pub fn response_header_cost(&self, headers: &HeaderMap) -> Option<u64> {
         header_number(headers, self.response_header.as_ref()?)
     }
 
@@ -95,7 +95,7 @@ impl RequestHits {
         if !counts {
             return 0;
         }
-        self.cost_in(headers).unwrap_or(hits.get().into())
+        self.response_header_cost(headers).unwrap_or(hits.get().into())
     }
 }
 

@@ -21,7 +21,7 @@ pub struct LlmTokens {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenCost {
     /// One hit for each token, except for cache reads.
-    Count,
+    PerToken,
     /// One hit for each millionth of the currency. The keys are prefixes of model names, with an optional `*`.
     Priced(BTreeMap<String, Price>),
 }
@@ -53,7 +53,7 @@ impl TokenCost {
         let (mut millionths, mut unpriced) = (0_u128, None);
         for (model, tokens) in parts {
             let (price, is_exact) = match self {
-                Self::Count => (Price::COUNT, true),
+                Self::PerToken => (Price::HIT_PER_TOKEN, true),
                 Self::Priced(prices) => find_price(prices, model),
             };
             millionths = millionths.saturating_add(price.cost(*tokens));
@@ -83,16 +83,16 @@ fn find_price(prices: &BTreeMap<String, Price>, model: &str) -> (Price, bool) {
         pattern.replace_range(.., prefix);
         pattern.push('*');
         match (prices.get(prefix), prices.get(&pattern)) {
-            (Some(price), _) if is_version(rest) => Some((*price, true)),
+            (Some(price), _) if is_version_suffix(rest) => Some((*price, true)),
             (_, Some(price)) => Some((*price, true)),
             (price, None) => Some((*price?, false)),
         }
     });
-    known.unwrap_or_else(|| (prices.values().fold(Price::default(), Price::max_each), false))
+    known.unwrap_or_else(|| (prices.values().fold(Price::default(), Price::fieldwise_max), false))
 }
 
 /// Returns whether `suffix` is empty or names a snapshot, such as `-2026-01-01` or `-001`. `-5` and `-pro` name other models.
-fn is_version(suffix: &str) -> bool {
+fn is_version_suffix(suffix: &str) -> bool {
     let version = suffix.strip_prefix(['-', '@', ':']).unwrap_or_default();
     let is_date = version.find('-').unwrap_or(version.len()) >= 3
         && version.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
@@ -103,14 +103,14 @@ impl Price {
     /// A price of one unit of the currency.
     pub const UNIT: u64 = 1_000_000;
     /// One hit for each token, except for cache reads.
-    const COUNT: Self = Self {
+    const HIT_PER_TOKEN: Self = Self {
         input: Self::UNIT,
         cache_read: 0,
         cache_write: Self::UNIT,
         output: Self::UNIT,
     };
 
-    fn max_each(self, other: &Self) -> Self {
+    fn fieldwise_max(self, other: &Self) -> Self {
         Self {
             input: self.input.max(other.input),
             cache_read: self.cache_read.max(other.cache_read),
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_count_of_tokens_excludes_cache_reads() {
-        assert_eq!(hits(&TokenCost::Count, [1, 20, 300, 4000], ""), 4301);
+        assert_eq!(hits(&TokenCost::PerToken, [1, 20, 300, 4000], ""), 4301);
     }
 
     #[test]

@@ -19,7 +19,7 @@ use super::zone::Zone;
 use crate::rule::RuleError;
 
 /// The first byte of a packed billing period.
-const TAG: u8 = 0xca;
+const PACKED_TAG: u8 = 0xca;
 const START_DAY_MARKER: &str = "-from-";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl BillingPeriod {
         let Period::Every(packed) = period else {
             return None;
         };
-        let [TAG, 0, 0, 0, unit, first_day @ 1..=31, high, low] = packed.get().to_be_bytes() else {
+        let [PACKED_TAG, 0, 0, 0, unit, first_day @ 1..=31, high, low] = packed.get().to_be_bytes() else {
             return None;
         };
         Some(Self {
@@ -77,14 +77,14 @@ impl BillingPeriod {
             (Unit::Year, _, Zone::UTC) => Period::Year,
             (unit, first_day, zone) => {
                 let [high, low] = zone.index().to_be_bytes();
-                let bytes = [TAG, 0, 0, 0, unit as u8, first_day.unsigned_abs(), high, low];
+                let bytes = [PACKED_TAG, 0, 0, 0, unit as u8, first_day.unsigned_abs(), high, low];
                 Period::Every(NonZeroU64::new(u64::from_be_bytes(bytes)).expect("the tag is not zero"))
             }
         }
     }
 
     /// Whether `text` has a time zone or a start day.
-    pub(super) fn is_qualified(text: &str) -> bool {
+    pub(super) fn has_zone_or_start_day(text: &str) -> bool {
         text.contains('@') || text.contains(START_DAY_MARKER)
     }
 
@@ -131,7 +131,7 @@ impl BillingPeriod {
         (self.zone != Zone::UTC).then(|| self.zone.fingerprint())
     }
 
-    pub(super) fn nominal(self) -> Duration {
+    pub(super) fn nominal_length(self) -> Duration {
         let days = match self.unit {
             Unit::Day => 1,
             Unit::Week => 7,

@@ -135,7 +135,7 @@ impl Period {
             Self::Month => 30 * DAY,
             Self::Year => 365 * DAY,
             Self::Every(length) => match BillingPeriod::unpack(self) {
-                Some(calendar) => return calendar.nominal(),
+                Some(calendar) => return calendar.nominal_length(),
                 None => length.get(),
             },
         })
@@ -191,7 +191,7 @@ impl FromStr for Period {
     /// Reads a calendar unit (`second` to `year`, or short for one: `s`, `min`, `h`) or a duration (`10s`, `1m30s`, `100ms`).
     /// `day`, `week`, `month` and `year` take a time zone, and `month` a start day: `month-from-15@Europe/Berlin`.
     fn from_str(text: &str) -> Result<Self, RuleError> {
-        if BillingPeriod::is_qualified(text) {
+        if BillingPeriod::has_zone_or_start_day(text) {
             return BillingPeriod::parse(text).map(BillingPeriod::pack);
         }
         if text.starts_with(|c: char| c.is_ascii_digit()) {

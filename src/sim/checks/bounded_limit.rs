@@ -22,14 +22,14 @@ pub(crate) struct RowAdmission {
     /// Whether the node decided in bounded mode.
     pub(crate) is_bounded: bool,
     /// Whether the node started after the last mode switch.
-    pub(crate) is_by_new_node: bool,
+    pub(crate) started_after_switch: bool,
 }
 
 /// The hits admitted for one row, in bounded mode and in other modes.
 #[derive(Clone, Copy, Debug, Default)]
 struct RowTotals {
-    bounded: u64,
-    unbounded: u64,
+    bounded_hits: u64,
+    unbounded_hits: u64,
     is_exempt: bool,
 }
 
@@ -42,19 +42,19 @@ pub(crate) struct LimitChecker {
     /// The time after which new windows must be decided in bounded mode, by the nodes that know of the switch.
     bounded_from: Option<UnixMillis>,
     /// The number of admissions checked.
-    pub(crate) checked: u64,
+    pub(crate) admissions_checked: u64,
     /// The number of rows that reached exactly their limit.
     pub(crate) rows_at_limit: u64,
 }
 
 impl LimitChecker {
     /// Records a switch away from bounded mode at `now`, by the clock of the node that received the command.
-    pub(crate) fn switched_away(&mut self, now: UnixMillis) {
+    pub(crate) fn record_unbounded_switch(&mut self, now: UnixMillis) {
         self.unbounded_from.get_or_insert(now);
     }
 
     /// Records a switch to bounded mode, for windows that start after `from`.
-    pub(crate) fn switched_to_bounded(&mut self, from: UnixMillis) {
+    pub(crate) fn record_bounded_switch(&mut self, from: UnixMillis) {
         self.bounded_from = self.bounded_from.max(Some(from));
     }
 
@@ -63,18 +63,18 @@ impl LimitChecker {
         let RowAdmission { row, limit, hits, .. } = *admission;
         let totals = self.rows.entry(row).or_default();
         if admission.is_bounded {
-            totals.bounded += hits;
+            totals.bounded_hits += hits;
         } else {
-            totals.unbounded += hits;
+            totals.unbounded_hits += hits;
             let after_switch = self.unbounded_from.is_some_and(|from| row.window.start > from);
             let before_switch = self.bounded_from.is_some_and(|from| row.window.start <= from);
-            totals.is_exempt |= admission.is_by_new_node || after_switch || before_switch;
+            totals.is_exempt |= admission.started_after_switch || after_switch || before_switch;
         }
-        if totals.bounded == 0 || totals.is_exempt {
+        if totals.bounded_hits == 0 || totals.is_exempt {
             return Ok(());
         }
-        self.checked += 1;
-        let admitted = totals.bounded + totals.unbounded;
+        self.admissions_checked += 1;
+        let admitted = totals.bounded_hits + totals.unbounded_hits;
         self.rows_at_limit += u64::from(admitted == limit);
         if admitted > limit {
             return Err(format!("{admitted} of {limit} admitted of {row:?} ({totals:?})"));
@@ -83,8 +83,8 @@ impl LimitChecker {
     }
 
     /// Returns the hits admitted for `row` so far, or `None` if a node admitted any outside bounded mode.
-    pub(crate) fn spent(&self, row: &RowKey) -> Option<u64> {
+    pub(crate) fn bounded_hits(&self, row: &RowKey) -> Option<u64> {
         let totals = self.rows.get(row).copied().unwrap_or_default();
-        (totals.unbounded == 0).then_some(totals.bounded)
+        (totals.unbounded_hits == 0).then_some(totals.bounded_hits)
     }
 }

@@ -31,7 +31,7 @@ type GroupKey = (RuleId, Window);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TouchedRow {
     pub(crate) row: RowKey,
-    pub(crate) claimed: Option<u64>,
+    pub(crate) count_in_frame: Option<u64>,
 }
 
 /// A row's entry in a node's table, from its creation to its eviction.
@@ -39,13 +39,13 @@ pub(crate) struct TouchedRow {
 struct TableEntry {
     row: RowRef,
     /// The highest count with which the sum of the peers may have started.
-    inherited_max: u64,
+    initial_peer_sum_max: u64,
 }
 
 /// A row's count as published in a replica's log.
 #[derive(Clone, Debug)]
 pub(crate) struct PublishedRow {
-    pub(crate) subject: ReplicaId,
+    pub(crate) owner: ReplicaId,
     pub(crate) row: RowKey,
     pub(crate) count: u64,
 }
@@ -55,13 +55,13 @@ pub(crate) struct PublishedRow {
 pub(crate) struct ReplicaHistory {
     entries: BTreeMap<RowKey, TableEntry>,
     totals: BTreeMap<RowKey, u64>,
-    group_max: BTreeMap<GroupKey, u64>,
+    max_total_by_group: BTreeMap<GroupKey, u64>,
     evictions: u64,
     /// The rows that the node has evicted, or rejected while it evicted others.
     lost_rows: BTreeSet<RowKey>,
     /// The node's log, reconstructed from the frames that it sent.
     pub(crate) log: BTreeMap<Version, Vec<PublishedRow>>,
-    own_published: BTreeMap<RowKey, u64>,
+    published_counts: BTreeMap<RowKey, u64>,
     is_hostile: bool,
 }
 
@@ -90,7 +90,7 @@ impl TableChecker {
         let rows = deltas.into_iter().flat_map(|delta| delta.rows);
         rows.map(|row| TouchedRow {
             row: row.key,
-            claimed: Some(row.count),
+            count_in_frame: Some(row.count),
         })
         .collect()
     }
@@ -105,16 +105,16 @@ impl TableChecker {
             for row in delta.rows {
                 let subject = row.subject.unwrap_or_else(|| sender.clone());
                 if subject == *sender {
-                    let released = history.own_published.entry(row.key).or_default();
+                    let released = history.published_counts.entry(row.key).or_default();
                     *released = (*released).max(row.count);
                 }
                 let here = history.log.entry(row.version).or_default();
-                let same = |r: &&mut PublishedRow| r.subject == subject && r.row == row.key;
+                let same = |r: &&mut PublishedRow| r.owner == subject && r.row == row.key;
                 match here.iter_mut().find(same) {
                     // A repair may carry a newer count at the same version, but the version guarantees only the first.
                     Some(known) => known.count = known.count.min(row.count),
                     None => here.push(PublishedRow {
-                        subject,
+                        owner: subject,
                         row: row.key,
                         count: row.count,
                     }),
@@ -138,11 +138,11 @@ impl TableChecker {
             history.record_evictions(node);
             // A row that was created and evicted within the event was never observed, so use an upper bound of its total.
             for touched in touched {
-                if let Some(claimed) = touched.claimed
+                if let Some(claimed) = touched.count_in_frame
                     && node.limiter.counters().find(&touched.row).is_none()
                 {
                     history.lost_rows.insert(touched.row);
-                    let group_max = history.group_max.entry(group_of(&touched.row)).or_default();
+                    let group_max = history.max_total_by_group.entry(group_key(&touched.row)).or_default();
                     *group_max = group_max.saturating_add(claimed);
                 }
             }
@@ -193,14 +193,14 @@ impl TableChecker {
             return Ok(());
         };
         let entry = history.current_entry(row, found);
-        if view.peers > held.saturating_add(entry.inherited_max) {
-            let inherited_max = entry.inherited_max;
+        if view.peers > held.saturating_add(entry.initial_peer_sum_max) {
+            let inherited_max = entry.initial_peer_sum_max;
             return Err(format!(
                 "{me} counts {} for its peers on {row:?}, holds {held} and began with at most {inherited_max}",
                 view.peers
             ));
         }
-        let released = history.own_published.get(row).copied().unwrap_or(0);
+        let released = history.published_counts.get(row).copied().unwrap_or(0);
         if view.own < released && !history.lost_rows.contains(row) {
             return Err(format!(
                 "{me} released {released} of {row:?} and counts {}",
@@ -212,7 +212,7 @@ impl TableChecker {
         if total < before {
             return Err(format!("{me} counted {before} of {row:?} and now {total}"));
         }
-        let group_max = history.group_max.entry(group_of(row)).or_default();
+        let group_max = history.max_total_by_group.entry(group_key(row)).or_default();
         *group_max = (*group_max).max(total);
         Ok(())
     }
@@ -232,14 +232,14 @@ impl ReplicaHistory {
     fn current_entry(&mut self, row: &RowKey, found: RowRef) -> &mut TableEntry {
         let inherited_max = if self.evictions > 0 {
             // Large counts are rounded up.
-            let group_max = self.group_max.get(&group_of(row)).copied().unwrap_or(0);
+            let group_max = self.max_total_by_group.get(&group_key(row)).copied().unwrap_or(0);
             group_max.saturating_add(group_max / 1_024)
         } else {
             0
         };
         let fresh = TableEntry {
             row: found,
-            inherited_max,
+            initial_peer_sum_max: inherited_max,
         };
         let entry = self.entries.entry(*row).or_insert(fresh);
         if entry.row != found {
@@ -249,12 +249,12 @@ impl ReplicaHistory {
     }
 }
 
-fn group_of(row: &RowKey) -> GroupKey {
+fn group_key(row: &RowKey) -> GroupKey {
     (row.rule, row.window)
 }
 
 /// The number of log slots that may be retained regardless of the number of rows (see `VersionLog`).
-const LOG_MIN: usize = 1_024;
+const LOG_SLOTS_MIN: usize = 1_024;
 
 /// Checks that the sizes in `kept` are proportional to a table of `capacity` rows, to `replicas` live or recently stopped
 /// nodes, and to the `forged` replicas that peers have invented.
@@ -277,8 +277,8 @@ pub(crate) fn check_memory(
             kept.origins,
             1 + replicas + kept.origins_with_rows + forged,
         ),
-        ("log entries", kept.log_entries, 2 * (LOG_MIN + 2 * slots)),
-        ("pending rows", kept.pending, 2 * (capacity + LOG_MIN)),
+        ("log entries", kept.log_entries, 2 * (LOG_SLOTS_MIN + 2 * slots)),
+        ("pending rows", kept.pending, 2 * (capacity + LOG_SLOTS_MIN)),
         ("received stretches", kept.received, 256 + 2),
         ("unplaced rows", kept.unplaced, (4_096 + slots) * kept.origins),
         ("unsent rows", kept.unsent, 4 * slots + 256),

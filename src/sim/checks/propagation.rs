@@ -8,7 +8,7 @@ use weir_core::replica::ReplicaId;
 use crate::cluster::node::Node;
 
 /// The maximum number of admissions tracked at once. Each is looked up after every datagram.
-const PENDING_MAX: usize = 16;
+const PENDING_SAMPLES_MAX: usize = 16;
 
 /// The maximum number of samples in total: enough for a stable 99th percentile.
 const SAMPLES_MAX: usize = 4_000;
@@ -37,7 +37,7 @@ impl PropagationTracker {
     /// Starts tracking the current count of `row` on `nodes[index]`, unless too many are tracked.
     pub(crate) fn track(&mut self, nodes: &[Node], index: usize, row: RowKey, now: Duration) {
         let counters = nodes[index].limiter.counters();
-        let has_room = self.pending.len() < PENDING_MAX && self.latencies.len() < SAMPLES_MAX;
+        let has_room = self.pending.len() < PENDING_SAMPLES_MAX && self.latencies.len() < SAMPLES_MAX;
         let Some(view) = counters
             .find(&row)
             .and_then(|found| counters.view(found))

@@ -38,7 +38,7 @@ pub(crate) enum LeaveStage {
 
 /// The result of one poll of the escrow.
 #[derive(Debug, Default)]
-pub(crate) struct TurnResult {
+pub(crate) struct EscrowPollResult {
     /// The number of token handoffs that this node received.
     pub(crate) handoffs: usize,
     /// Whether the node has new records to publish.
@@ -48,17 +48,17 @@ pub(crate) struct TurnResult {
 /// The escrow and the membership state of one node.
 pub(crate) struct BoundedNode {
     pub(crate) escrow: Escrow,
-    pub(crate) stage: LeaveStage,
-    me: ReplicaId,
+    pub(crate) leave_stage: LeaveStage,
+    local_id: ReplicaId,
     table: MemberTable,
     members: BTreeMap<ReplicaId, MemberState>,
-    live: BTreeSet<ReplicaId>,
+    live_replicas: BTreeSet<ReplicaId>,
     /// The time at which each dead replica was first seen as dead.
     dead_since: BTreeMap<ReplicaId, Duration>,
     /// The dead replicas whose state has expired.
-    forgotten: BTreeSet<ReplicaId>,
+    expired_replicas: BTreeSet<ReplicaId>,
     mode: ModeVersion,
-    announced: ModeAnnouncement,
+    announced_mode: ModeAnnouncement,
     published_versions: [u64; 2],
     /// Whether an update of the membership view is already scheduled.
     pub(crate) is_view_scheduled: bool,
@@ -86,17 +86,17 @@ impl BoundedNode {
         let myself = MemberState { address, attributes };
         Self {
             escrow: Escrow::new(me.clone(), config, grace, mode.into(), shares),
-            stage: LeaveStage::Staying,
+            leave_stage: LeaveStage::Staying,
             table: MemberTable::new(me.clone(), 1),
             members: BTreeMap::from([(me.clone(), myself)]),
-            live: BTreeSet::new(),
+            live_replicas: BTreeSet::new(),
             dead_since: BTreeMap::new(),
-            forgotten: BTreeSet::new(),
+            expired_replicas: BTreeSet::new(),
             mode,
-            announced,
+            announced_mode: announced,
             published_versions: [0; 2],
             is_view_scheduled: false,
-            me,
+            local_id: me,
         }
     }
 
@@ -107,7 +107,7 @@ impl BoundedNode {
 
     /// Returns the node's own membership state.
     pub(crate) fn local_state(&self) -> (ReplicaId, MemberState) {
-        (self.me.clone(), self.members[&self.me].clone())
+        (self.local_id.clone(), self.members[&self.local_id].clone())
     }
 
     /// Returns the states of all known replicas.
@@ -121,7 +121,7 @@ impl BoundedNode {
     pub(crate) fn merge_updates(&mut self, updates: MemberUpdates) -> bool {
         let mut is_new = false;
         for (replica, received) in updates {
-            if replica == self.me || self.forgotten.contains(&replica) && !self.live.contains(&replica) {
+            if replica == self.local_id || self.expired_replicas.contains(&replica) && !self.live_replicas.contains(&replica) {
                 continue;
             }
             match self.members.get_mut(&replica) {
@@ -137,8 +137,8 @@ impl BoundedNode {
 
     /// Sets the live replicas at virtual time `at`, and forgets those that have been dead for `retention`.
     pub(crate) fn set_live(&mut self, live: BTreeSet<ReplicaId>, at: Duration, retention: Duration) {
-        self.live = live;
-        let (live, me) = (&self.live, &self.me);
+        self.live_replicas = live;
+        let (live, me) = (&self.live_replicas, &self.local_id);
         self.dead_since.retain(|replica, _| !live.contains(replica));
         for replica in self.members.keys() {
             if replica != me && !live.contains(replica) {
@@ -153,7 +153,7 @@ impl BoundedNode {
         for replica in long_gone {
             self.members.remove(&replica);
             self.dead_since.remove(&replica);
-            self.forgotten.insert(replica);
+            self.expired_replicas.insert(replica);
         }
     }
 
@@ -163,14 +163,14 @@ impl BoundedNode {
     }
 
     fn adopt_mode(&mut self, mode: ModeVersion, limiter: &Limiter, now: Now) {
-        self.announced = self.announced.adopt(mode, limiter, || now.wall);
+        self.announced_mode = self.announced_mode.adopt(mode, limiter, || now.wall);
         self.mode = mode;
-        let announced = self.announced;
+        let announced = self.announced_mode;
         self.update_local(|local| local.mode = Some(announced));
     }
 
     fn update_local(&mut self, change: impl FnOnce(&mut Attributes)) {
-        if let Some(local) = self.members.get_mut(&self.me) {
+        if let Some(local) = self.members.get_mut(&self.local_id) {
             change(&mut local.attributes);
         }
     }
@@ -185,7 +185,7 @@ impl BoundedNode {
         let sightings = self.members.iter().map(|(replica, known)| MemberReport {
             replica: replica.clone(),
             address: known.address,
-            live: self.live.contains(replica),
+            live: self.live_replicas.contains(replica),
             is_unnumbered: false,
             attributes: known.attributes.clone(),
         });
@@ -208,10 +208,10 @@ impl BoundedNode {
         limiter: &Limiter,
         replication: &mut Replication,
         now: Now,
-    ) -> TurnResult {
+    ) -> EscrowPollResult {
         self.escrow.look_at_rules(limiter, self.mode.into(), now);
         let outcome = replication.advance_escrow(&mut self.escrow, now.wall);
-        TurnResult {
+        EscrowPollResult {
             handoffs: outcome.inherited.len(),
             has_update: self.publish(),
         }
@@ -219,7 +219,7 @@ impl BoundedNode {
 
     /// Starts a graceful leave.
     pub(crate) fn leave(&mut self, replication: &mut Replication, now: Now) {
-        self.stage = LeaveStage::Leaving;
+        self.leave_stage = LeaveStage::Leaving;
         self.escrow.leave(now.wall);
         replication.handle_leave(now);
         self.update_local(|local| local.presence = Presence::Leaving);
@@ -227,12 +227,12 @@ impl BoundedNode {
 
     /// Returns whether the node may finish leaving: its counts are acknowledged, and its tokens are handed off.
     pub(crate) fn may_depart(&self, replication: &Replication) -> bool {
-        self.stage == LeaveStage::Leaving && replication.is_acknowledged() && self.escrow.is_settled()
+        self.leave_stage == LeaveStage::Leaving && replication.is_acknowledged() && self.escrow.is_settled()
     }
 
     /// Marks the node as having left.
     pub(crate) fn depart(&mut self) {
-        self.stage = LeaveStage::Departed;
+        self.leave_stage = LeaveStage::Departed;
         self.update_local(|local| local.presence = Presence::Left);
     }
 

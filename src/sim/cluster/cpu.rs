@@ -9,14 +9,14 @@ use std::time::Duration;
 pub(crate) const QUOTA_PERIOD: Duration = Duration::from_millis(100);
 
 /// The size of the receive buffer: twice the default of `net.core.rmem_max` on Linux.
-const SOCKET_BYTES: usize = 416 << 10;
+const RECV_BUFFER_BYTES: usize = 416 << 10;
 
 /// The most CPU time that a socket's backlog may cost. A scenario with few, expensive datagrams then has the delays of real
 /// load.
-const SOCKET_WORK_MAX: Duration = Duration::from_millis(130);
+const BACKLOG_CPU_TIME_MAX: Duration = Duration::from_millis(130);
 
 /// The fixed CPU cost of receiving or sending a datagram, as a number of extra bytes.
-pub(crate) const DATAGRAM_OVERHEAD: usize = 100;
+pub(crate) const OVERHEAD_BYTES: usize = 100;
 
 /// Membership declares a node dead after this much silence.
 pub(crate) const FAILURE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -58,16 +58,16 @@ impl Cpu {
     }
 
     /// Returns whether membership has declared the node dead at `at`.
-    pub(crate) fn seems_dead(&self, at: Duration) -> bool {
+    pub(crate) fn is_declared_dead(&self, at: Duration) -> bool {
         (self.stall.start + FAILURE_TIMEOUT..self.stall.end).contains(&at)
     }
 
     /// Puts a datagram into the socket. Returns false if that is full.
     pub(crate) fn receive(&mut self, frame: Vec<u8>, now: Duration) -> bool {
         let has_room =
-            self.socket_bytes < SOCKET_BYTES && self.cost(0, self.socket_bytes, now) < SOCKET_WORK_MAX;
+            self.socket_bytes < RECV_BUFFER_BYTES && self.cost(0, self.socket_bytes, now) < BACKLOG_CPU_TIME_MAX;
         if has_room {
-            self.socket_bytes += frame.len() + DATAGRAM_OVERHEAD;
+            self.socket_bytes += frame.len() + OVERHEAD_BYTES;
             self.socket.push_back((frame, now));
         }
         has_room
@@ -99,6 +99,6 @@ impl Cpu {
         } else {
             self.time_per_byte
         };
-        time_per_byte * u32::try_from(bytes + datagrams * DATAGRAM_OVERHEAD).unwrap_or(u32::MAX)
+        time_per_byte * u32::try_from(bytes + datagrams * OVERHEAD_BYTES).unwrap_or(u32::MAX)
     }
 }

@@ -55,7 +55,7 @@ pub struct Traffic {
 pub struct Network {
     link: Link,
     mtu: usize,
-    cut_depths: BTreeMap<(usize, usize), u32>,
+    partitions_by_link: BTreeMap<(usize, usize), u32>,
     last_arrival: BTreeMap<(usize, usize), Duration>,
     /// The traffic statistics so far.
     pub traffic: Traffic,
@@ -68,7 +68,7 @@ impl Network {
         Self {
             link,
             mtu,
-            cut_depths: BTreeMap::new(),
+            partitions_by_link: BTreeMap::new(),
             last_arrival: BTreeMap::new(),
             traffic: Traffic::default(),
         }
@@ -81,7 +81,7 @@ impl Network {
 
     /// Blocks or unblocks the direction from one node to another. Each block needs its own unblock.
     pub fn cut(&mut self, from: usize, to: usize, is_cut: bool) {
-        let depth = self.cut_depths.entry((from, to)).or_default();
+        let depth = self.partitions_by_link.entry((from, to)).or_default();
         *depth = if is_cut {
             *depth + 1
         } else {
@@ -91,7 +91,7 @@ impl Network {
 
     /// Ends all partitions, loss and duplication.
     pub fn heal(&mut self) {
-        self.cut_depths.clear();
+        self.partitions_by_link.clear();
         self.link.loss = 0.0;
         self.link.duplication = 0.0;
     }
@@ -99,7 +99,7 @@ impl Network {
     /// Returns whether the direction from one node to another is blocked.
     #[must_use]
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.cut_depths.get(&(from, to)).is_some_and(|depth| *depth > 0)
+        self.partitions_by_link.get(&(from, to)).is_some_and(|depth| *depth > 0)
     }
 
     /// The share of datagrams lost.

@@ -39,7 +39,7 @@ impl ClockError {
 pub(crate) struct NodeConfig {
     pub(crate) rules: Vec<Rule>,
     pub(crate) mode: SyncMode,
-    pub(crate) significance: SendThresholds,
+    pub(crate) send_thresholds: SendThresholds,
     pub(crate) max_keys: u32,
     pub(crate) replication: ReplicationConfig,
     /// The true wall-clock time at virtual time zero.
@@ -59,7 +59,7 @@ pub(crate) struct Node {
     pub(crate) unread_datagrams: usize,
     /// Whether the node only sends forged frames, and does not run its replication core.
     pub(crate) is_hostile: bool,
-    pub(crate) clock: ClockError,
+    pub(crate) clock_error: ClockError,
     /// The CPU model. Without one, work takes no time.
     pub(crate) cpu: Option<Cpu>,
     /// The node's bounded mode state, if that mode is simulated.
@@ -124,7 +124,7 @@ impl Node {
         let limiter = Limiter::new(
             config.rules.clone(),
             config.mode,
-            config.significance,
+            config.send_thresholds,
             config.max_keys,
         );
         let counters = Arc::clone(limiter.counters());
@@ -143,7 +143,7 @@ impl Node {
             paused_until: Duration::ZERO,
             unread_datagrams: 0,
             is_hostile: false,
-            clock,
+            clock_error: clock,
             cpu: None,
             started_at: now,
             wall_start: config.wall_start,
@@ -154,7 +154,7 @@ impl Node {
     /// Returns the time on the node's clocks at virtual time `at`.
     pub(crate) fn now(&self, at: Duration) -> Now {
         let true_ms = i128::from(self.wall_start.0) + at.as_millis() as i128;
-        let wall = true_ms + self.clock.offset_ms(at);
+        let wall = true_ms + self.clock_error.offset_ms(at);
         Now {
             monotonic: at.saturating_sub(self.started_at),
             wall: UnixMillis(u64::try_from(wall).unwrap_or(0)),
@@ -172,8 +172,8 @@ impl Node {
         if self.now(earliest).wall >= wall {
             return Some(earliest);
         }
-        let ms = i128::from(wall.0) - i128::from(self.wall_start.0) - i128::from(self.clock.skew_ms);
-        let at = ms * 1_000_000 / (1_000_000 + i128::from(self.clock.drift_ppm));
+        let ms = i128::from(wall.0) - i128::from(self.wall_start.0) - i128::from(self.clock_error.skew_ms);
+        let at = ms * 1_000_000 / (1_000_000 + i128::from(self.clock_error.drift_ppm));
         let at = u64::try_from(at - 2).unwrap_or(0);
         // This is later than any simulation runs.
         if at > 1 << 40 {
@@ -194,7 +194,7 @@ impl Node {
     }
 
     /// Returns the number of rows that the node evicted, and of peers' rows that it rejected.
-    pub(crate) fn evicted_and_rejected(&self) -> (u64, u64) {
+    pub(crate) fn dropped_row_counts(&self) -> (u64, u64) {
         let evicted = self.limiter.counters().stats().evicted;
         (evicted, self.replication.stats().rows_refused)
     }

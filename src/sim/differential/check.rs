@@ -5,12 +5,12 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::model::{FIRST, LAST, LimitModel, LimitType, PickTime, Usage};
+use super::model::{PICK_START, PICK_END, LimitModel, LimitType, PickTime, Usage};
 use super::run::{Reply, ReplyKind, RunResult};
 use super::scenario::{DENIALS_PER_BAN, FaultClass, HitSource, MS, Rule, SECOND, Scenario, Situation, TICK};
 
 /// The longest time for which a client may be denied early, and for which the effects of a fault may outlast it.
-const GRACE: Duration = Duration::from_secs(3);
+const GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// The longest round trip on a local network.
 const LAN_ROUND_TRIP: Duration = Duration::from_millis(1);
 /// Absorbs the rounding of floating-point sums.
@@ -23,10 +23,10 @@ pub(super) type Violations = BTreeMap<&'static str, String>;
 #[derive(Default)]
 pub(super) struct AccuracyStats {
     /// The sum and the maximum of each run's largest over-admission, as a fraction of the limit.
-    excess: (f64, f64),
+    over_admission: (f64, f64),
     early_denials: u64,
     /// The hits admitted for clients that exceed their limits: by the cluster, and by a single node.
-    hits: (u64, u64),
+    admitted_hits: (u64, u64),
     /// The waits of requests on healthy nodes, under rules without a queue.
     waits: Vec<Duration>,
     datagrams: u64,
@@ -38,29 +38,29 @@ struct Checker<'a> {
     run: &'a RunResult,
     fault_class: FaultClass,
     /// The interval that the fault affects; empty without a fault.
-    fault: Range<Duration>,
+    fault_interval: Range<Duration>,
     violations: Violations,
     /// The first decision that would be a violation without a fault.
-    deviation: Option<String>,
-    excess: f64,
+    first_deviation: Option<String>,
+    over_admission: f64,
     stats: &'a mut AccuracyStats,
 }
 
 pub(super) fn check(scenario: &Scenario, run: &RunResult, stats: &mut AccuracyStats) -> Violations {
-    let (row, Range { start, end }) = (scenario.situation.fault_class(), scenario.interval.clone());
+    let (row, Range { start, end }) = (scenario.situation.fault_class(), scenario.situation_interval.clone());
     let mut checker = Checker {
         scenario,
         run,
         fault_class: row,
-        fault: match row {
+        fault_interval: match row {
             FaultClass::NoFault => Duration::MAX..Duration::MAX,
             // The table stays full.
             FaultClass::FullTable => start..Duration::MAX,
-            FaultClass::FaultyNode | FaultClass::Partition => start..end + GRACE,
+            FaultClass::FaultyNode | FaultClass::Partition => start..end + GRACE_PERIOD,
         },
         violations: Violations::new(),
-        deviation: None,
-        excess: 0.0,
+        first_deviation: None,
+        over_admission: 0.0,
         stats,
     };
     let mut clients: BTreeMap<u64, Vec<Reply>> = BTreeMap::new();
@@ -75,7 +75,7 @@ pub(super) fn check(scenario: &Scenario, run: &RunResult, stats: &mut AccuracySt
         checker.check_ban(replies);
         checker.check_throughput(replies);
     }
-    if let Some(index) = scenario.rules.iter().position(|rule| rule.is_shared) {
+    if let Some(index) = scenario.rules.iter().position(|rule| rule.counts_all_clients) {
         checker.check_admitted(index, &run.replies);
     }
     checker.check_findings(run);
@@ -119,22 +119,22 @@ impl Checker<'_> {
     /// Records a difference from a single node. It is a violation unless the fault allows it.
     fn record_deviation(&mut self, kind: &'static str, is_allowed: bool, detail: String) {
         if is_allowed {
-            self.deviation.get_or_insert(format!("{kind}: {detail}"));
+            self.first_deviation.get_or_insert(format!("{kind}: {detail}"));
         } else {
             self.record_violation(kind, detail);
         }
     }
 
     fn overlaps_fault(&self, reply: &Reply) -> bool {
-        reply.at >= self.fault.start && reply.request.at < self.fault.end
+        reply.at >= self.fault_interval.start && reply.request.at < self.fault_interval.end
     }
 
-    fn is_affected(&self, reply: &Reply) -> bool {
-        self.scenario.affected.contains(&reply.request.node)
+    fn is_affected_by_fault(&self, reply: &Reply) -> bool {
+        self.scenario.affected_nodes.contains(&reply.request.node)
     }
 
-    fn is_faulty(&self, reply: &Reply) -> bool {
-        self.fault_class == FaultClass::FaultyNode && self.is_affected(reply)
+    fn is_from_faulty_node(&self, reply: &Reply) -> bool {
+        self.fault_class == FaultClass::FaultyNode && self.is_affected_by_fault(reply)
     }
 
     /// Returns the usage that a decided request causes under rule `index`.
@@ -143,30 +143,30 @@ impl Checker<'_> {
         let mut usage = reply.request.usage(rule, reply.at);
         usage.sent_at = reply.request.at;
         usage.replicated_at += scenario.replication_delay();
-        let is_cut_off = self.is_faulty(reply) || self.fault_class == FaultClass::Partition;
+        let is_cut_off = self.is_from_faulty_node(reply) || self.fault_class == FaultClass::Partition;
         // A request counts as in flight until the news of its response can arrive.
-        if is_cut_off && self.fault.contains(&usage.replicated_at) {
-            usage.replicated_at = self.fault.end;
+        if is_cut_off && self.fault_interval.contains(&usage.replicated_at) {
+            usage.replicated_at = self.fault_interval.end;
         }
-        if is_cut_off && scenario.situation == Situation::Crash && usage.replicated_at >= self.fault.start {
-            (usage.ended_at, usage.replicated_at) = (usage.ended_at.min(self.fault.start), Duration::MAX);
+        if is_cut_off && scenario.situation == Situation::Crash && usage.replicated_at >= self.fault_interval.start {
+            (usage.ended_at, usage.replicated_at) = (usage.ended_at.min(self.fault_interval.start), Duration::MAX);
         }
         usage
     }
 
     /// Returns whether the fault can have hidden the `earlier` request from the node that sent `reply`.
-    fn is_hidden(&self, rule: &Rule, earlier: &Reply, reply: &Reply, has_met_fault: bool) -> bool {
+    fn is_hidden_by_fault(&self, rule: &Rule, earlier: &Reply, reply: &Reply, has_met_fault: bool) -> bool {
         // The holds of a crashed node are refunded.
-        let is_unsent = || self.fault.start <= earlier.request.usage(rule, earlier.at).counted_at + 2 * TICK;
+        let is_unsent = || self.fault_interval.start <= earlier.request.usage(rule, earlier.at).counted_at + 2 * TICK;
         let is_lost = |since| {
-            self.is_affected(earlier) && earlier.at <= self.fault.start && since <= reply.at && is_unsent()
+            self.is_affected_by_fault(earlier) && earlier.at <= self.fault_interval.start && since <= reply.at && is_unsent()
         };
         match self.scenario.situation {
-            Situation::Partition => has_met_fault && self.is_affected(earlier) != self.is_affected(reply),
-            Situation::Crash => is_lost(self.fault.start),
+            Situation::Partition => has_met_fault && self.is_affected_by_fault(earlier) != self.is_affected_by_fault(reply),
+            Situation::Crash => is_lost(self.fault_interval.start),
             // A node that is silent for this long counts as crashed.
-            Situation::Stall if self.fault.start + GRACE < self.scenario.interval.end => {
-                is_lost(self.fault.start + GRACE)
+            Situation::Stall if self.fault_interval.start + GRACE_PERIOD < self.scenario.situation_interval.end => {
+                is_lost(self.fault_interval.start + GRACE_PERIOD)
             }
             _ => false,
         }
@@ -185,31 +185,31 @@ impl Checker<'_> {
             LimitType::Concurrency => 1,
             _ => admitted
                 .iter()
-                .map(|(_, usage)| usage.hold.max(usage.cost))
+                .map(|(_, usage)| usage.provisional_hits.max(usage.cost))
                 .max()
                 .unwrap_or(0),
         };
-        let is_older = replies[0].request.at < self.fault.end;
+        let is_older = replies[0].request.at < self.fault_interval.end;
         for (index, (reply, request)) in admitted.iter().enumerate() {
             // A bucket does not repay an excess.
             let has_met_fault =
-                self.overlaps_fault(reply) || is_bucket && is_older && reply.at >= self.fault.start;
+                self.overlaps_fault(reply) || is_bucket && is_older && reply.at >= self.fault_interval.start;
             let (earlier, size) = (&admitted[..index], model.largest_size(request));
             // A response that costs more than its hold revokes no leases.
             let overruns = earlier
                 .iter()
-                .map(|(_, usage)| usage.cost.saturating_sub(usage.hold));
+                .map(|(_, usage)| usage.cost.saturating_sub(usage.provisional_hits));
             let overruns = (overruns.sum::<u64>() as f64).min(size / 2.0);
             let excess = |model: &LimitModel, counts: &dyn Fn(&Reply) -> bool| {
                 let counted = earlier.iter().filter(|(reply, _)| counts(reply));
-                let used = model.least_usage(counted.map(|(_, usage)| *usage), request, request_max);
+                let used = model.min_usage(counted.map(|(_, usage)| *usage), request, request_max);
                 used - model.largest_size(request) - overruns - EPSILON
             };
             if excess(&model, &|_| true) <= 0.0 {
                 continue;
             }
             let visible = excess(&model, &|earlier| {
-                !self.is_hidden(rule, earlier, reply, has_met_fault)
+                !self.is_hidden_by_fault(rule, earlier, reply, has_met_fault)
             });
             let is_permitted = visible <= 0.0
                 || has_met_fault
@@ -217,17 +217,17 @@ impl Checker<'_> {
                         FaultClass::NoFault => false,
                         FaultClass::FaultyNode => {
                             let per_node = (self.scenario.nodes as u64 * request_max) as f64;
-                            visible <= per_node.max(size / 4.0 * self.scenario.affected.len() as f64)
+                            visible <= per_node.max(size / 4.0 * self.scenario.affected_nodes.len() as f64)
                         }
                         // Once the network has healed, a node can use the rest of the other side's limit.
                         FaultClass::Partition => {
-                            reply.at >= self.scenario.interval.end
-                                && excess(&model.doubled(), &|_| true) <= 0.0
+                            reply.at >= self.scenario.situation_interval.end
+                                && excess(&model.for_partition(), &|_| true) <= 0.0
                         }
                         // The holds of an evicted key are forgotten.
                         FaultClass::FullTable => rule.hit_source != HitSource::Requests && visible <= size,
                     };
-            self.excess = self.excess.max(visible / size);
+            self.over_admission = self.over_admission.max(visible / size);
             let detail = format!("{visible:.1} over {size} of rule {rule_index}: {reply:?}");
             self.record_deviation("excess", is_permitted, detail);
         }
@@ -237,7 +237,7 @@ impl Checker<'_> {
     /// an arbiter changes, or on a faulty node.
     fn double_charge_time(&self, index: usize, reply: &Reply) -> Option<Duration> {
         let (usage, replication) = (self.usage(index, reply), self.scenario.replication_delay());
-        let fault = self.is_faulty(reply).then_some(&self.scenario.interval);
+        let fault = self.is_from_faulty_node(reply).then_some(&self.scenario.situation_interval);
         let events = self.run.arbiter_changes.iter().chain(fault);
         let met = events
             .filter(|event| usage.replicated_at >= event.start && usage.sent_at <= event.end + replication);
@@ -248,27 +248,27 @@ impl Checker<'_> {
     }
 
     /// Returns whether rule `index` has room for the request of `reply` even if all `others` are admitted.
-    fn has_room<'a>(&self, index: usize, reply: &Reply, others: impl Iterator<Item = &'a Reply>) -> bool {
+    fn has_capacity<'a>(&self, index: usize, reply: &Reply, others: impl Iterator<Item = &'a Reply>) -> bool {
         let model = self.scenario.model(index, reply.request.client);
         let others = others.filter(|other| !std::ptr::eq(*other, reply)).map(|other| {
             let mut usage = self.usage(index, other);
             // A request waits for the holds of failed logins, unless a fault delays their end.
-            let ends_in_time = usage.replicated_at < self.fault.end;
+            let ends_in_time = usage.replicated_at < self.fault_interval.end;
             if self.scenario.rules[index].hit_source == HitSource::Failures && ends_in_time {
-                usage.hold = usage.cost;
+                usage.provisional_hits = usage.cost;
             }
             // The hits of an evicted row can count twice.
             if self.fault_class == FaultClass::FullTable && self.overlaps_fault(reply) {
-                (usage.hold, usage.cost) = (2 * usage.hold, 2 * usage.cost);
+                (usage.provisional_hits, usage.cost) = (2 * usage.provisional_hits, 2 * usage.cost);
             }
             if let Some(end) = self.double_charge_time(index, other) {
-                (usage.hold, usage.cost) = (2 * usage.hold, 2 * usage.cost);
+                (usage.provisional_hits, usage.cost) = (2 * usage.provisional_hits, 2 * usage.cost);
                 (usage.decided_at, usage.ended_at) = (usage.decided_at.max(end), usage.ended_at.max(end));
             }
             usage
         });
         let request = self.usage(index, reply);
-        model.most_usage(others, &request) <= model.smallest_size(&request) + EPSILON
+        model.max_usage(others, &request) <= model.smallest_size(&request) + EPSILON
     }
 
     /// Checks the `replies` to one client against the fault table's "Early denials" column.
@@ -280,14 +280,14 @@ impl Checker<'_> {
             };
             let mut own_rules = self.scenario.client_rules();
             let admitted = run.replies.iter().filter(|other| other.is_admitted());
-            if !own_rules.all(|(index, _)| self.has_room(index, reply, replies.iter()))
-                || self.scenario.rules[denier].is_shared && !self.has_room(denier, reply, admitted)
+            if !own_rules.all(|(index, _)| self.has_capacity(index, reply, replies.iter()))
+                || self.scenario.rules[denier].counts_all_clients && !self.has_capacity(denier, reply, admitted)
             {
                 continue;
             }
             self.stats.early_denials += 1;
             let is_permitted = self.fault_class != FaultClass::FullTable
-                && (self.is_faulty(reply) || reply.request.at <= *first.get_or_insert(reply.at) + GRACE);
+                && (self.is_from_faulty_node(reply) || reply.request.at <= *first.get_or_insert(reply.at) + GRACE_PERIOD);
             self.record_deviation(
                 "early denial",
                 self.overlaps_fault(reply) && is_permitted,
@@ -298,7 +298,7 @@ impl Checker<'_> {
 
     /// Checks that a ban follows the rule's denials, applies on all nodes, and ends on time.
     fn check_ban(&mut self, replies: &[Reply]) {
-        let Some(lasts) = self.scenario.rules[0].ban else {
+        let Some(lasts) = self.scenario.rules[0].ban_duration else {
             return;
         };
         let denials = replies.iter().filter(|reply| reply.kind == ReplyKind::Denied(0));
@@ -320,8 +320,8 @@ impl Checker<'_> {
                 && reply.request.at >= latest.at + replication
                 && reply.at + MS < earliest.at + lasts
             {
-                let is_delayed = reply.at >= self.fault.start && earliest.at < self.fault.end;
-                let has_ended = reply.request.at >= self.fault.end && latest.at >= self.fault.end;
+                let is_delayed = reply.at >= self.fault_interval.start && earliest.at < self.fault_interval.end;
+                let has_ended = reply.request.at >= self.fault_interval.end && latest.at >= self.fault_interval.end;
                 self.record_deviation(
                     "missed ban",
                     is_delayed && !has_ended && self.fault_class != FaultClass::FullTable,
@@ -339,7 +339,7 @@ impl Checker<'_> {
         }
         let (event, queue) = (
             scenario.model(0, client).event_interval(),
-            scenario.rules[0].queue,
+            scenario.rules[0].queue_wait,
         );
         // A node may deny a request because a reset or a change has not reached it yet.
         let is_offered = |reply: &&Reply| match (reply.kind, &event) {
@@ -361,14 +361,14 @@ impl Checker<'_> {
             let mut offered = Vec::from_iter(replies.iter().filter(is_offered));
             offered.sort_by_key(|reply| time(reply));
             let mut one_node =
-                scenario.one_node(client, wait.saturating_sub(scenario.replication_delay()), moment);
+                scenario.reference_limiter(client, wait.saturating_sub(scenario.replication_delay()), moment);
             let admitted = offered.into_iter().filter(|reply| {
                 let under = |index: usize, at| {
                     let rule = &scenario.rules[index];
                     let mut usage = reply.request.usage(rule, at);
                     // A hold that the refill has paid for returns nothing.
                     if matches!(rule.limit.kind, LimitType::Bucket(_)) && rule.limit.period <= SECOND {
-                        usage.cost = usage.cost.max(usage.hold);
+                        usage.cost = usage.cost.max(usage.provisional_hits);
                     }
                     usage
                 };
@@ -386,12 +386,12 @@ impl Checker<'_> {
         };
         let expected = event
             .as_ref()
-            .map_or(u64::MAX, |_| expected(FIRST))
-            .min(expected(LAST));
+            .map_or(u64::MAX, |_| expected(PICK_START))
+            .min(expected(PICK_END));
         let got: u64 = replies.iter().filter(|reply| reply.is_admitted()).map(hits).sum();
-        self.stats.hits = (
-            self.stats.hits.0 + got.min(expected),
-            self.stats.hits.1 + expected,
+        self.stats.admitted_hits = (
+            self.stats.admitted_hits.0 + got.min(expected),
+            self.stats.admitted_hits.1 + expected,
         );
         // Only whole requests are admitted.
         let rounding = replies.iter().map(hits).max().unwrap_or(1) - 1;
@@ -416,7 +416,7 @@ impl Checker<'_> {
     /// Checks the run against the fault table's "Finding" column.
     fn check_findings(&mut self, run: &RunResult) {
         let takeover = (!run.arbiter_changes.is_empty()).then(|| "a takeover".to_owned());
-        match (self.fault_class, self.deviation.take().or(takeover)) {
+        match (self.fault_class, self.first_deviation.take().or(takeover)) {
             (FaultClass::NoFault, _) if run.findings.is_empty() => {}
             (FaultClass::NoFault, _) => self.record_violation("false alarm", format!("{:?}", run.findings)),
             (row, Some(cause))
@@ -433,15 +433,15 @@ impl Checker<'_> {
 
     fn record_stats(&mut self, run: &RunResult) {
         let rule = &self.scenario.rules[0];
-        let can_queue = rule.queue.is_some() || rule.hit_source == HitSource::Failures;
+        let can_queue = rule.queue_wait.is_some() || rule.hit_source == HitSource::Failures;
         let prompt = run
             .replies
             .iter()
-            .filter(|reply| !can_queue && !self.is_faulty(reply));
+            .filter(|reply| !can_queue && !self.is_from_faulty_node(reply));
         let waits = Vec::from_iter(prompt.map(|reply| reply.at - reply.request.at));
         let stats = &mut *self.stats;
         stats.waits.extend(waits);
-        stats.excess = (stats.excess.0 + self.excess, stats.excess.1.max(self.excess));
+        stats.over_admission = (stats.over_admission.0 + self.over_admission, stats.over_admission.1.max(self.over_admission));
         (stats.datagrams, stats.runs) = (stats.datagrams + run.datagrams, stats.runs + 1);
     }
 }
@@ -454,9 +454,9 @@ impl fmt::Display for AccuracyStats {
         write!(
             f,
             "excess {:.1}% (worst {:.0}%), throughput {:.1}%, {:.2} early denials, wait {:.1} ms (p99 {} ms), {:.0} datagrams",
-            100.0 * self.excess.0 / runs,
-            100.0 * self.excess.1,
-            100.0 * self.hits.0 as f64 / self.hits.1 as f64,
+            100.0 * self.over_admission.0 / runs,
+            100.0 * self.over_admission.1,
+            100.0 * self.admitted_hits.0 as f64 / self.admitted_hits.1 as f64,
             self.early_denials as f64 / runs,
             1_000.0 * mean.as_secs_f64(),
             waits.get(waits.len() * 99 / 100).map_or(0, Duration::as_millis),

@@ -7,7 +7,7 @@ use super::model::{Limit, LimitType};
 use super::run::simulate;
 use super::scenario::{Arrival, MS, Rule, SECOND, Scenario, Situation};
 
-const START: Duration = Duration::from_secs(7);
+const START_TIME: Duration = Duration::from_secs(7);
 
 impl Scenario {
     /// Returns three nodes 10 ms apart, of which the `affected` ones have a fault of five seconds.
@@ -17,13 +17,13 @@ impl Scenario {
         Self {
             seed: 24,
             situation,
-            interval: START..START + 5 * SECOND,
+            situation_interval: START_TIME..START_TIME + 5 * SECOND,
             nodes: 3,
             final_nodes: 3,
             round_trip: 10 * MS,
-            affected: affected.to_vec(),
+            affected_nodes: affected.to_vec(),
             rules: vec![Rule::new(limit)],
-            change: (limit, true),
+            limit_change: (limit, true),
             arrivals: Vec::new(),
         }
     }
@@ -42,7 +42,7 @@ impl Scenario {
             .extend((0..self.rules[0].limit.size).map(|_| request));
     }
 
-    fn assert_contract(&self) {
+    fn assert_guarantees(&self) {
         let violations = check(self, &simulate(self), &mut AccuracyStats::default());
         assert!(violations.is_empty(), "{violations:?}: {self}");
     }
@@ -51,21 +51,21 @@ impl Scenario {
 #[test]
 fn a_node_that_was_declared_dead_spends_no_grant_from_before_its_stall() {
     let mut scenario = Scenario::three_nodes(Situation::Stall, &[1], LimitType::Bucket(10), 40);
-    scenario.add_burst(0, 1, START - 7 * MS);
-    scenario.add_burst(0, 2, START + 4 * SECOND);
-    scenario.add_burst(0, 2, START + 9 * SECOND);
-    scenario.assert_contract();
+    scenario.add_burst(0, 1, START_TIME - 7 * MS);
+    scenario.add_burst(0, 2, START_TIME + 4 * SECOND);
+    scenario.add_burst(0, 2, START_TIME + 9 * SECOND);
+    scenario.assert_guarantees();
 }
 
 #[test]
 fn a_successor_knows_the_tokens_that_a_stalled_arbiter_has_just_spent() {
     let mut scenario = Scenario::three_nodes(Situation::Stall, &[0], LimitType::Bucket(10), 40);
-    scenario.interval.end = START + 2 * SECOND;
+    scenario.situation_interval.end = START_TIME + 2 * SECOND;
     for client in 0..4 {
-        scenario.add_burst(client.into(), 0, START - (client + 1) * 5 * MS);
+        scenario.add_burst(client.into(), 0, START_TIME - (client + 1) * 5 * MS);
         // Half of the burst needs no recall.
         scenario.arrivals.truncate(scenario.arrivals.len() - 20);
-        scenario.add_burst(client.into(), 1, START + SECOND);
+        scenario.add_burst(client.into(), 1, START_TIME + SECOND);
     }
-    scenario.assert_contract();
+    scenario.assert_guarantees();
 }

@@ -25,7 +25,7 @@ use check::AccuracyStats;
 use run::{ReplyKind, Runner};
 use scenario::{FaultClass, SECOND, Scenario, Situation};
 
-const SEEDS: u64 = 600;
+const SEED_COUNT: u64 = 600;
 /// Seeds that reach rare cases. The default run includes them too.
 const RARE_SEEDS: [u64; 9] = [
     2_015,   // holds that a full table forgets
@@ -40,7 +40,7 @@ const RARE_SEEDS: [u64; 9] = [
 ];
 
 fn seeds() -> Range<u64> {
-    std::env::var("WEIR_SCENARIOS").map_or(0..SEEDS, |text| {
+    std::env::var("WEIR_SCENARIOS").map_or(0..SEED_COUNT, |text| {
         let (from, to) = text.split_once("..").expect("WEIR_SCENARIOS is FROM..TO");
         from.parse().unwrap()..to.parse().unwrap()
     })
@@ -48,9 +48,9 @@ fn seeds() -> Range<u64> {
 
 /// Runs the seeds of one fault class, and fails if any violates the fault table. With the default seeds, it stops at the first
 /// failure.
-fn assert_contract(row: FaultClass) {
+fn assert_guarantees(row: FaultClass) {
     let (mut failed, mut figures) = (Vec::new(), BTreeMap::<_, AccuracyStats>::new());
-    let is_default = seeds() == (0..SEEDS);
+    let is_default = seeds() == (0..SEED_COUNT);
     let rare = RARE_SEEDS.into_iter().filter(|_| is_default);
     for seed in rare
         .chain(seeds())
@@ -75,29 +75,29 @@ fn assert_contract(row: FaultClass) {
 
 #[test]
 fn without_a_fault_a_cluster_limits_like_one_node() {
-    assert_contract(FaultClass::NoFault);
+    assert_guarantees(FaultClass::NoFault);
 }
 
 #[test]
 fn a_slow_stalled_or_crashed_node_has_a_bounded_cost() {
-    assert_contract(FaultClass::FaultyNode);
+    assert_guarantees(FaultClass::FaultyNode);
 }
 
 #[test]
 fn each_side_of_a_partition_keeps_the_limit() {
-    assert_contract(FaultClass::Partition);
+    assert_guarantees(FaultClass::Partition);
 }
 
 #[test]
 fn a_full_table_costs_as_much_as_on_one_node() {
-    assert_contract(FaultClass::FullTable);
+    assert_guarantees(FaultClass::FullTable);
 }
 
 #[test]
 fn a_silent_peer_causes_no_denial_by_a_shared_limit_with_twice_the_room() {
     let is_silent = |seed: &u64| matches!(Situation::from_seed(*seed), Situation::Stall | Situation::Crash);
     let scenarios = (0..240).filter(is_silent).map(Scenario::generate);
-    for scenario in scenarios.filter(|scenario| scenario.rules.iter().any(|rule| rule.is_shared)) {
+    for scenario in scenarios.filter(|scenario| scenario.rules.iter().any(|rule| rule.counts_all_clients)) {
         let by_shared_limit = ReplyKind::Denied(scenario.rules.len() - 1);
         for answer in run::simulate(&scenario).replies {
             assert_ne!(answer.kind, by_shared_limit, "seed {}: {scenario}", scenario.seed);
@@ -109,9 +109,9 @@ fn a_silent_peer_causes_no_denial_by_a_shared_limit_with_twice_the_room() {
 fn a_starved_node_is_not_mistaken_for_a_fault_of_the_network_or_a_clock() {
     let seeds = (0..144).filter(|seed| Situation::from_seed(*seed) == Situation::SlowNode);
     for mut scenario in seeds.map(Scenario::generate) {
-        let start = scenario.interval.start;
-        scenario.interval.end = start + 25 * SECOND;
-        scenario.add_crowd(&mut SmallRng::seed_from_u64(scenario.seed), 2_500);
+        let start = scenario.situation_interval.start;
+        scenario.situation_interval.end = start + 25 * SECOND;
+        scenario.add_one_off_clients(&mut SmallRng::seed_from_u64(scenario.seed), 2_500);
         let mut player = Runner::new(&scenario);
         for second in 1..25 {
             player.run_steps(start + second * SECOND);

@@ -33,23 +33,23 @@ pub(super) struct Usage {
     /// The time by which all nodes know of the response.
     pub(super) replicated_at: Duration,
     /// The hits counted until the response arrives. Afterward, `cost` applies.
-    pub(super) hold: u64,
+    pub(super) provisional_hits: u64,
     pub(super) cost: u64,
 }
 
 /// Selects an instant within the interval of a reset or a change.
 pub(super) type PickTime = fn(&Range<Duration>) -> Duration;
-pub(super) const FIRST: PickTime = |during| during.start;
-pub(super) const LAST: PickTime = |during| during.end;
+pub(super) const PICK_START: PickTime = |during| during.start;
+pub(super) const PICK_END: PickTime = |during| during.end;
 
 /// The reference model of one limit for one key.
 #[derive(Clone, Debug)]
 pub(super) struct LimitModel {
     pub(super) limit: Limit,
     /// The interval in which the nodes apply a change of the limit, and the new limit.
-    pub(super) change: Option<(Range<Duration>, Limit)>,
+    pub(super) limit_change: Option<(Range<Duration>, Limit)>,
     /// The interval in which the nodes learn of a reset.
-    pub(super) reset: Option<Range<Duration>>,
+    pub(super) reset_interval: Option<Range<Duration>>,
     /// The time that a count needs to reach all nodes. A bucket can charge a request that late.
     pub(super) replication_delay: Duration,
     /// The tokens that a bucket gains in this time can be in transit, in addition to the burst.
@@ -83,7 +83,7 @@ impl Limit {
 impl LimitModel {
     /// Returns the limits that a node can have applied to `request`.
     fn limits(&self, request: &Usage) -> [Limit; 2] {
-        match &self.change {
+        match &self.limit_change {
             Some((during, after)) if request.sent_at >= during.end => [*after; 2],
             Some((during, after)) if request.decided_at >= during.start => [self.limit, *after],
             _ => [self.limit; 2],
@@ -103,7 +103,7 @@ impl LimitModel {
     /// Returns the tokens gained during `span`, if a rate change applies at the start of its interval and if it applies at the
     /// end.
     fn refills(&self, span: Range<Duration>) -> [f64; 2] {
-        let (during, after) = self.change.clone().unwrap_or((span.clone(), self.limit));
+        let (during, after) = self.limit_change.clone().unwrap_or((span.clone(), self.limit));
         [during.start, during.end].map(|at| {
             let before = self.limit.refill(at.min(span.end).saturating_sub(span.start));
             before + after.refill(span.end.saturating_sub(at.max(span.start)))
@@ -112,7 +112,7 @@ impl LimitModel {
 
     /// Returns the lowest possible usage once `request` is admitted after the `earlier` ones. In a sliding window, the previous
     /// window can weigh `discount` hits less.
-    pub(super) fn least_usage(
+    pub(super) fn min_usage(
         &self,
         earlier: impl Iterator<Item = Usage>,
         request: &Usage,
@@ -122,7 +122,7 @@ impl LimitModel {
         if limit.kind == LimitType::Concurrency {
             // Unlike a single node, a cluster may count only the requests that start after a change.
             let since = self
-                .change
+                .limit_change
                 .as_ref()
                 .filter(|(during, _)| !during.is_empty() && during.start <= now)
                 .map(|(during, _)| during.end);
@@ -130,7 +130,7 @@ impl LimitModel {
                 |other: &Usage| other.ended_at > now && since.is_none_or(|since| other.decided_at >= since);
             return 1.0 + earlier.filter(is_running).count() as f64;
         }
-        let reset = self.reset.as_ref().filter(|reset| now >= reset.start);
+        let reset = self.reset_interval.as_ref().filter(|reset| now >= reset.start);
         // On a single node, the holds on a bucket outlast a reset.
         let is_bucket = matches!(limit.kind, LimitType::Bucket(_));
         let stays = |other: &Usage, reset: &Range<Duration>| {
@@ -140,25 +140,25 @@ impl LimitModel {
             .filter(|other| reset.is_none_or(|reset| other.sent_at >= reset.end || stays(other, reset)));
         let hits = |other: &Usage| match () {
             () if other.replicated_at <= request.sent_at => other.cost as f64,
-            () if other.ended_at > now => other.hold as f64,
-            () => other.cost.min(other.hold) as f64,
+            () if other.ended_at > now => other.provisional_hits as f64,
+            () => other.cost.min(other.provisional_hits) as f64,
         };
         if is_bucket {
             // A cost beyond the hold is taken with the response.
             let taken = earlier.flat_map(|other| {
-                let on_admission = hits(&other).min(other.hold as f64);
+                let on_admission = hits(&other).min(other.provisional_hits as f64);
                 [
                     (other.sent_at, on_admission),
                     (other.ended_at.min(now), hits(&other) - on_admission),
                 ]
             });
-            let taken = Vec::from_iter(taken.chain([(request.sent_at, request.hold as f64)]));
+            let taken = Vec::from_iter(taken.chain([(request.sent_at, request.provisional_hits as f64)]));
             let refill = |from| {
                 let [one, other] = self.refills(from..now + self.refill_slack);
                 one.max(other)
             };
             let missing = max_deficit(taken.iter().copied(), refill);
-            let Some((during, after)) = self.change.as_ref().filter(|(during, _)| now >= during.start) else {
+            let Some((during, after)) = self.limit_change.as_ref().filter(|(during, _)| now >= during.start) else {
                 return missing;
             };
             // A smaller burst empties the bucket, but adds no debt.
@@ -168,7 +168,7 @@ impl LimitModel {
             let later = taken.into_iter().filter(|(at, _)| *at >= during.end);
             return missing.min(max_deficit(later.chain([at_change]), refill));
         }
-        let (mut current, mut previous) = (request.hold as f64, 0.0);
+        let (mut current, mut previous) = (request.provisional_hits as f64, 0.0);
         for other in earlier {
             match limit.window_index(now) - limit.window_index(other.decided_at) {
                 0 => current += hits(&other),
@@ -181,25 +181,25 @@ impl LimitModel {
     }
 
     /// Returns the highest possible usage if `request` and all `others` were admitted.
-    pub(super) fn most_usage(&self, others: impl Iterator<Item = Usage>, request: &Usage) -> f64 {
+    pub(super) fn max_usage(&self, others: impl Iterator<Item = Usage>, request: &Usage) -> f64 {
         let limit = self.limit;
         let others = others.filter(|other| other.sent_at <= request.decided_at);
         if limit.kind == LimitType::Concurrency {
             return 1.0 + others.filter(|other| other.ended_at >= request.sent_at).count() as f64;
         }
-        let reset = self.reset.as_ref().filter(|reset| request.sent_at >= reset.end);
+        let reset = self.reset_interval.as_ref().filter(|reset| request.sent_at >= reset.end);
         let others = others.filter(|other| reset.is_none_or(|reset| other.replicated_at >= reset.start));
         let hits = |other: &Usage| match () {
             () if other.replicated_at <= request.sent_at => other.cost as f64,
-            () => other.cost.max(other.hold) as f64,
+            () => other.cost.max(other.provisional_hits) as f64,
         };
         if let LimitType::Bucket(_) = limit.kind {
             let taken_at = |other: &Usage| match () {
-                () if other.cost == other.hold => other.decided_at,
+                () if other.cost == other.provisional_hits => other.decided_at,
                 () => other.ended_at,
             };
             let taken = others.map(|other| (taken_at(&other), hits(&other)));
-            return max_deficit(taken.chain([(request.sent_at, request.hold as f64)]), |from| {
+            return max_deficit(taken.chain([(request.sent_at, request.provisional_hits as f64)]), |from| {
                 let [one, other] = self.refills(from + self.replication_delay..request.sent_at);
                 one.min(other)
             });
@@ -215,11 +215,11 @@ impl LimitModel {
             }
             () => 1.0,
         };
-        request.hold as f64 + others.map(|other| weight(&other) * hits(&other)).sum::<f64>()
+        request.provisional_hits as f64 + others.map(|other| weight(&other) * hits(&other)).sum::<f64>()
     }
 
     /// Returns this limit for the two sides of a partition together.
-    pub(super) fn doubled(&self) -> Self {
+    pub(super) fn for_partition(&self) -> Self {
         let kind = match self.limit.kind {
             LimitType::Bucket(rate) => LimitType::Bucket(2 * rate),
             kind => kind,
@@ -237,8 +237,8 @@ impl LimitModel {
 
     /// Returns the interval in which the nodes apply a reset or a change.
     pub(super) fn event_interval(&self) -> Option<Range<Duration>> {
-        let change = self.change.as_ref().map(|(during, _)| during);
-        self.reset.as_ref().or(change).cloned()
+        let change = self.limit_change.as_ref().map(|(during, _)| during);
+        self.reset_interval.as_ref().or(change).cloned()
     }
 
     /// Returns this model for a single node, which applies a reset or a change at the instant that `moment` selects.
@@ -246,13 +246,13 @@ impl LimitModel {
         let instant = |during: &Range<Duration>| moment(during)..moment(during);
         Self {
             limit: self.limit,
-            change: self
-                .change
+            limit_change: self
+                .limit_change
                 .as_ref()
                 .map(|(during, after)| (instant(during), *after)),
             // A reset can miss the hits that are in transit.
-            reset: self
-                .reset
+            reset_interval: self
+                .reset_interval
                 .as_ref()
                 .map(|during| instant(&(during.start - self.replication_delay..during.end))),
             replication_delay: Duration::ZERO,
@@ -305,7 +305,7 @@ impl SingleNode {
             self.last_dequeued_at = now;
             let fits = self.limits.iter().enumerate().all(|(index, (model, admitted))| {
                 let request = usage_at(index, now);
-                model.least_usage(admitted.iter().copied(), &request, 0) <= model.largest_size(&request)
+                model.min_usage(admitted.iter().copied(), &request, 0) <= model.largest_size(&request)
             });
             if fits {
                 for (index, (_, admitted)) in self.limits.iter_mut().enumerate() {

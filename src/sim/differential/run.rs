@@ -26,9 +26,9 @@ const SLOW_NANOS_PER_BYTE: [u64; 3] = [300, 3_000, 10_000];
 /// The minimum and maximum time that membership takes to spread a change.
 const DETECTION_DELAY: (Duration, Duration) = (Duration::ZERO, Duration::from_millis(300));
 /// After a stall, the proxy waits at most this long for its node to catch up.
-const CATCH_UP_MAX: Duration = Duration::from_secs(4);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 /// The minimum time from a node's start until it is ready.
-const READY_AFTER: Duration = Duration::from_millis(500);
+const READINESS_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplyKind {
@@ -79,7 +79,7 @@ pub(super) struct Runner<'s> {
     last_step_id: usize,
     requests: Vec<Arrival>,
     /// The nodes that get requests.
-    serving: Vec<usize>,
+    serving_nodes: Vec<usize>,
     operations: VecDeque<Operation>,
     arbiter_changes: Vec<Range<Duration>>,
     /// The key whose decisions and lease messages are printed.
@@ -92,7 +92,7 @@ pub(super) fn simulate(scenario: &Scenario) -> RunResult {
     runner.finish()
 }
 
-fn key_of(client: u64) -> KeyHash {
+fn client_key(client: u64) -> KeyHash {
     KeyHash((u128::from(client) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835))
 }
 
@@ -105,10 +105,10 @@ pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<St
         LimitType::Concurrency => format!("{size} concurrent"),
     };
     let queue = rule
-        .queue
+        .queue_wait
         .map(|wait| format!("queue 1000 for {}ms", wait.as_millis()));
     let ban = rule
-        .ban
+        .ban_duration
         .map(|lasts| format!("ban {}s after {DENIALS_PER_BAN}/hour", lasts.as_secs()));
     [Some(limit), queue, ban].into_iter().flatten().collect()
 }
@@ -120,7 +120,7 @@ fn rules(scenario: &Scenario, first: Limit) -> Vec<weir_core::Rule> {
         // IDs are hashes of names.
         let name = format!("r{}-{index}", scenario.seed);
         let mut rule = weir_core::Rule::new(name, limits.iter().map(|limit| limit.parse().unwrap()));
-        if text.is_shared {
+        if text.counts_all_clients {
             rule.count_by = CountBy::All;
         }
         if text.limit.kind == LimitType::Sliding {
@@ -137,11 +137,11 @@ fn rules(scenario: &Scenario, first: Limit) -> Vec<weir_core::Rule> {
 }
 
 fn cpu(scenario: &Scenario, node: usize) -> Cpu {
-    let (mut cpu, during, variant) = (Cpu::default(), scenario.interval.clone(), scenario.seed / 12);
+    let (mut cpu, during, variant) = (Cpu::default(), scenario.situation_interval.clone(), scenario.seed / 12);
     cpu.time_per_byte = TIME_PER_BYTE;
     cpu.throttled_time_per_byte = Duration::from_nanos(SLOW_NANOS_PER_BYTE[(variant % 3) as usize]);
     match scenario.situation {
-        _ if !scenario.affected.contains(&node) => {}
+        _ if !scenario.affected_nodes.contains(&node) => {}
         Situation::Stall => (cpu.stall, cpu.runs_timers_first) = (during, variant % 2 == 1),
         Situation::SlowNode => (cpu.throttle, cpu.quota) = (during, 5 * MS),
         Situation::SlowCluster => {
@@ -188,12 +188,12 @@ impl<'s> Runner<'s> {
             steps: BTreeMap::new(),
             last_step_id: 0,
             requests: scenario.arrivals.clone(),
-            serving: (0..scenario.nodes).collect(),
+            serving_nodes: (0..scenario.nodes).collect(),
             operations: VecDeque::new(),
             arbiter_changes: Vec::new(),
-            traced_key: traced_key.map(|client| format!("{:x?}", key_of(client.parse().unwrap()))),
+            traced_key: traced_key.map(|client| format!("{:x?}", client_key(client.parse().unwrap()))),
         };
-        runner.schedule(scenario.interval.start, Step::StartSituation);
+        runner.schedule(scenario.situation_interval.start, Step::StartSituation);
         for (id, arrival) in scenario.arrivals.iter().enumerate() {
             runner.schedule(arrival.at, Step::Request(id));
         }
@@ -209,7 +209,7 @@ impl<'s> Runner<'s> {
                 Step::Request(id) => self.send(id),
                 Step::StartSituation => self.start_situation(),
                 Step::ChangeLimit(node) => self.change_limit(node),
-                Step::UpdateMembership => self.world.membership_changed(),
+                Step::UpdateMembership => self.world.schedule_detection(),
                 Step::NextOperation => self.run_operations(),
             }
         }
@@ -265,9 +265,9 @@ impl<'s> Runner<'s> {
 
     fn run_until(&mut self, at: Duration) {
         loop {
-            let (from, before) = (self.world.now(), self.count_handovers());
+            let (from, before) = (self.world.now(), self.count_arbiter_changes());
             self.world.run_until(at.min(from + TICK)).unwrap();
-            if from >= self.scenario.interval.start && self.count_handovers() != before {
+            if from >= self.scenario.situation_interval.start && self.count_arbiter_changes() != before {
                 self.arbiter_changes.push(from..self.world.now());
             }
             if self.world.now() >= at {
@@ -290,7 +290,7 @@ impl<'s> Runner<'s> {
         self.steps.insert((at, self.last_step_id), step);
     }
 
-    fn count_handovers(&self) -> u64 {
+    fn count_arbiter_changes(&self) -> u64 {
         self.world
             .nodes
             .iter()
@@ -300,8 +300,8 @@ impl<'s> Runner<'s> {
 
     fn start_situation(&mut self) {
         use Operation::{Drain, Leave, Serve, Start};
-        let (scenario, during) = (self.scenario, self.scenario.interval.clone());
-        let (nodes, first) = (scenario.nodes, scenario.affected[0]);
+        let (scenario, during) = (self.scenario, self.scenario.situation_interval.clone());
+        let (nodes, first) = (scenario.nodes, scenario.affected_nodes[0]);
         match scenario.situation {
             Situation::Restarts => {
                 let restart = |node| [Drain(node), Leave(node), Start(node), Serve(node)];
@@ -321,8 +321,8 @@ impl<'s> Runner<'s> {
                     self.world.nodes[first].now(during.start).wall,
                 );
                 for (index, _) in scenario.client_rules() {
-                    for client in self.even_clients() {
-                        node.limiter.reset(index, key_of(client), wall).unwrap();
+                    for client in self.even_numbered_clients() {
+                        node.limiter.reset(index, client_key(client), wall).unwrap();
                     }
                 }
                 self.world.wake_gossip(first, &[]).unwrap();
@@ -340,11 +340,11 @@ impl<'s> Runner<'s> {
                 self.schedule(during.end, Step::UpdateMembership);
             }
             Situation::Crash => {
-                self.serving.retain(|node| *node != first);
-                self.inject_silently(&Fault::Crash { node: first });
+                self.serving_nodes.retain(|node| *node != first);
+                self.inject_unannounced(&Fault::Crash { node: first });
             }
-            Situation::Partition => self.inject_silently(&Fault::Partition {
-                side: scenario.affected.clone(),
+            Situation::Partition => self.inject_unannounced(&Fault::Partition {
+                side: scenario.affected_nodes.clone(),
                 one_way: false,
                 lasts: during.end - during.start,
             }),
@@ -354,25 +354,25 @@ impl<'s> Runner<'s> {
     }
 
     /// Injects a `fault` that membership notices only by the silence of a node.
-    fn inject_silently(&mut self, fault: &Fault) {
+    fn inject_unannounced(&mut self, fault: &Fault) {
         self.world.config.detection = (FAILURE_TIMEOUT, FAILURE_TIMEOUT + DETECTION_DELAY.1);
         self.world.inject(fault);
         self.world.config.detection = DETECTION_DELAY;
     }
 
-    fn even_clients(&self) -> impl Iterator<Item = u64> + use<> {
+    fn even_numbered_clients(&self) -> impl Iterator<Item = u64> + use<> {
         let last = self.requests.iter().map(|request| request.client).max();
         (0..=last.unwrap()).step_by(2)
     }
 
     fn change_limit(&mut self, node: usize) {
-        let ((limit, is_for_all), at) = (self.scenario.change, &self.world.nodes[node]);
+        let ((limit, is_for_all), at) = (self.scenario.limit_change, &self.world.nodes[node]);
         let (rules, wall) = (rules(self.scenario, limit), at.now(self.world.now()).wall);
         if is_for_all {
             at.limiter.set_rules(rules, wall);
         } else {
-            for client in self.even_clients() {
-                let client = (ClientId::new(family_id(&rules[0]), key_of(client)), String::new());
+            for client in self.even_numbered_clients() {
+                let client = (ClientId::new(family_id(&rules[0]), client_key(client)), String::new());
                 let (limits, until) = (vec![rules[0].windows[0]], wall.plus(600 * SECOND));
                 let written = at
                     .limiter
@@ -389,7 +389,7 @@ impl<'s> Runner<'s> {
         while let Some(&operation) = self.operations.front() {
             let (world, now) = (&self.world, self.world.now());
             match operation {
-                Operation::Drain(node) => self.serving.retain(|serving| *serving != node),
+                Operation::Drain(node) => self.serving_nodes.retain(|serving| *serving != node),
                 Operation::Leave(node) if !world.waits.has_requests(node) => {
                     self.world.inject(&Fault::Leave { node });
                 }
@@ -403,10 +403,10 @@ impl<'s> Runner<'s> {
                     self.world.nodes[node].cpu = Some(cpu(self.scenario, node));
                 }
                 Operation::Serve(node)
-                    if now >= world.nodes[node].started_at() + READY_AFTER
+                    if now >= world.nodes[node].started_at() + READINESS_DELAY
                         && world.replication(node).is_caught_up() =>
                 {
-                    self.serving.push(node);
+                    self.serving_nodes.push(node);
                 }
                 _ => return self.schedule(now + 20 * MS, Step::NextOperation),
             }
@@ -416,8 +416,8 @@ impl<'s> Runner<'s> {
 
     fn send(&mut self, id: usize) {
         let (request, now) = (&mut self.requests[id], self.world.now());
-        if !self.serving.contains(&request.node) {
-            request.node = self.serving[id % self.serving.len()];
+        if !self.serving_nodes.contains(&request.node) {
+            request.node = self.serving_nodes[id % self.serving_nodes.len()];
         }
         let arrival = *request;
         if let Some(at) = self.world.resumes_at(arrival.node) {
@@ -425,7 +425,7 @@ impl<'s> Runner<'s> {
         }
         let node = &self.world.nodes[arrival.node];
         let is_behind = !node.limiter.is_in_touch(node.now(now).wall);
-        if is_behind && now < arrival.at.max(self.scenario.interval.end) + CATCH_UP_MAX {
+        if is_behind && now < arrival.at.max(self.scenario.situation_interval.end) + CATCH_UP_TIMEOUT {
             self.world.wake_gossip(arrival.node, &[]).unwrap();
             return self.schedule(now + 5 * MS, Step::Request(id));
         }
@@ -436,7 +436,7 @@ impl<'s> Runner<'s> {
             .enumerate()
             .map(|(index, rule)| Charge {
                 rule: index,
-                key: key_of(if rule.is_shared { u64::MAX } else { arrival.client }),
+                key: client_key(if rule.counts_all_clients { u64::MAX } else { arrival.client }),
                 hits: Hits::try_new(arrival.hits).unwrap(),
             });
         let request = Request {

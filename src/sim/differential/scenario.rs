@@ -8,13 +8,13 @@ use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
-use super::model::{LAST, Limit, LimitModel, LimitType, PickTime, SingleNode, Usage};
+use super::model::{PICK_END, Limit, LimitModel, LimitType, PickTime, SingleNode, Usage};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
 /// The time by which the cluster has formed.
-const START: Duration = Duration::from_secs(6);
+const START_TIME: Duration = Duration::from_secs(6);
 /// The default of `sync.tick`, with its jitter. A node sends its counts within this time.
 pub(super) const TICK: Duration = Duration::from_millis(110);
 /// The time for which a node denies requests based on an arbiter's last reply, and so can miss a reset or a change.
@@ -99,9 +99,9 @@ pub(super) struct Rule {
     pub(super) limit: Limit,
     pub(super) hit_source: HitSource,
     /// Whether the rule counts all clients together.
-    pub(super) is_shared: bool,
-    pub(super) queue: Option<Duration>,
-    pub(super) ban: Option<Duration>,
+    pub(super) counts_all_clients: bool,
+    pub(super) queue_wait: Option<Duration>,
+    pub(super) ban_duration: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -120,17 +120,17 @@ pub(super) struct Arrival {
 pub(super) struct Scenario {
     pub(super) seed: u64,
     pub(super) situation: Situation,
-    pub(super) interval: Range<Duration>,
+    pub(super) situation_interval: Range<Duration>,
     /// The initial number of nodes. [`Situation::Scaling`] changes it to `final_nodes`.
     pub(super) nodes: usize,
     pub(super) final_nodes: usize,
     pub(super) round_trip: Duration,
     /// The faulty nodes, or one side of the partition.
-    pub(super) affected: Vec<usize>,
+    pub(super) affected_nodes: Vec<usize>,
     /// The rules. A shared rule, if any, comes last.
     pub(super) rules: Vec<Rule>,
     /// The limit after [`Situation::LimitChange`], and whether it is for all clients.
-    pub(super) change: (Limit, bool),
+    pub(super) limit_change: (Limit, bool),
     /// The requests, in order of arrival.
     pub(super) arrivals: Vec<Arrival>,
 }
@@ -149,7 +149,7 @@ impl Arrival {
             },
             ended_at: at + self.duration,
             replicated_at: at + self.duration,
-            hold,
+            provisional_hits: hold,
             cost: if rule.hit_source == HitSource::Requests {
                 hold
             } else {
@@ -176,12 +176,12 @@ impl Scenario {
             Situation::LimitChange => pick(rng, &[0, 20, 400]),
             _ => 0,
         };
-        let from = START + rng.random_range(1_000..2_000) * MS;
+        let from = START_TIME + rng.random_range(1_000..2_000) * MS;
         let rules = client_rules(rng, situation);
         let mut scenario = Self {
             seed,
             situation,
-            interval: from..from + lasts * MS,
+            situation_interval: from..from + lasts * MS,
             nodes,
             final_nodes: match nodes {
                 _ if situation != Situation::Scaling => nodes,
@@ -190,14 +190,14 @@ impl Scenario {
                 _ => pick(rng, &[1, nodes - 1, nodes + 1, nodes + 2]),
             },
             round_trip: pick(rng, &[1, 1, 1, 4, 10, 40]) * MS,
-            affected: affected(rng, situation, nodes),
-            change: changed_limit(rng, &rules[0]),
+            affected_nodes: affected(rng, situation, nodes),
+            limit_change: changed_limit(rng, &rules[0]),
             rules,
             arrivals: Vec::new(),
         };
         scenario.add_clients(rng);
         if situation == Situation::FullTable {
-            scenario.add_crowd(rng, 400);
+            scenario.add_one_off_clients(rng, 400);
         } else if rng.random_bool(0.3) {
             scenario.add_shared_rule(rng);
         }
@@ -214,25 +214,25 @@ impl Scenario {
     /// Returns the model of rule `index` for `client`.
     pub(super) fn model(&self, index: usize, client: u64) -> LimitModel {
         let (rule, is_even) = (&self.rules[index], client.is_multiple_of(2));
-        let during = self.interval.start..self.interval.end + ARBITER_REPLY_TTL + self.round_trip;
-        let is_changed = self.situation == Situation::LimitChange && index == 0 && (self.change.1 || is_even);
-        let is_reset = self.situation == Situation::Reset && is_even && !rule.is_shared;
+        let during = self.situation_interval.start..self.situation_interval.end + ARBITER_REPLY_TTL + self.round_trip;
+        let is_changed = self.situation == Situation::LimitChange && index == 0 && (self.limit_change.1 || is_even);
+        let is_reset = self.situation == Situation::Reset && is_even && !rule.counts_all_clients;
         // Queued requests catch up on 50 ms of the rate.
-        let catch_up = rule.queue.map_or(MS, |_| 50 * MS);
+        let catch_up = rule.queue_wait.map_or(MS, |_| 50 * MS);
         LimitModel {
             limit: rule.limit,
-            change: is_changed.then(|| (during.clone(), self.change.0)),
-            reset: is_reset.then_some(during),
+            limit_change: is_changed.then(|| (during.clone(), self.limit_change.0)),
+            reset_interval: is_reset.then_some(during),
             replication_delay: self.replication_delay(),
             refill_slack: self.round_trip + catch_up,
         }
     }
 
     pub(super) fn client_rules(&self) -> impl Iterator<Item = (usize, &Rule)> {
-        self.rules.iter().enumerate().filter(|(_, rule)| !rule.is_shared)
+        self.rules.iter().enumerate().filter(|(_, rule)| !rule.counts_all_clients)
     }
 
-    pub(super) fn one_node(&self, client: u64, wait: Duration, moment: PickTime) -> SingleNode {
+    pub(super) fn reference_limiter(&self, client: u64, wait: Duration, moment: PickTime) -> SingleNode {
         let models = self.client_rules().map(|(index, _)| self.model(index, client));
         SingleNode::new(models.map(|model| model.on_one_node(moment)), wait)
     }
@@ -254,14 +254,14 @@ impl Scenario {
             nodes: nodes.clone(),
             hits: pick(rng, &[1, hits_max])..hits_max + 1,
             duration: pick(rng, lasts) * MS,
-            cost_halves: match hit_source {
+            response_cost_halves: match hit_source {
                 HitSource::Responses => pick(rng, &[0, 1, 2, 4]),
                 _ => 2,
             },
         };
-        let (Range { start, end }, size) = (self.interval.clone(), usize::try_from(size).unwrap());
+        let (Range { start, end }, size) = (self.situation_interval.clone(), usize::try_from(size).unwrap());
         let every = |period: Duration| {
-            let times = (0..).map(move |step| START + step * period);
+            let times = (0..).map(move |step| START_TIME + step * period);
             times.take_while(move |at| *at < end + 4 * SECOND)
         };
         let long: &[u32] = if hit_source == HitSource::Failures {
@@ -279,7 +279,7 @@ impl Scenario {
         }
         // A steady client sends only what fits its limits.
         let steady = client(rng, long);
-        let mut one_node = self.one_node(steady.id, Duration::ZERO, LAST);
+        let mut one_node = self.reference_limiter(steady.id, Duration::ZERO, PICK_END);
         for at in every(pick(rng, &[110, 290]) * MS) {
             let request = steady.burst(rng, at, 1)[0];
             let admitted = one_node.admit(at, |index, at| request.usage(&self.rules[index], at));
@@ -298,7 +298,7 @@ impl Scenario {
             self.arrivals.extend(burst.burst(rng, at, requests));
         }
         // These use a part of their limit before the event, on one node or on all, and return later.
-        for first_nodes in [vec![self.affected[0]], nodes.clone()] {
+        for first_nodes in [vec![self.affected_nodes[0]], nodes.clone()] {
             let returning = client(rng, long);
             let at = start - rng.random_range(0..600) * MS;
             let requests = pick(rng, &[size / 2, size]) / hits_max as usize;
@@ -315,7 +315,7 @@ impl Scenario {
         if hit_source == HitSource::Failures {
             // A browser's parallel requests succeed.
             let valid = Client {
-                cost_halves: 0,
+                response_cost_halves: 0,
                 ..client(rng, &[50])
             };
             for at in every(1_700 * MS) {
@@ -326,8 +326,8 @@ impl Scenario {
     }
 
     /// Adds this many `clients` with one request each.
-    pub(super) fn add_crowd(&mut self, rng: &mut SmallRng, clients: u32) {
-        let Range { start, end } = self.interval;
+    pub(super) fn add_one_off_clients(&mut self, rng: &mut SmallRng, clients: u32) {
+        let Range { start, end } = self.situation_interval;
         self.arrivals.extend((0..clients).map(|index| Arrival {
             at: start + (end - start) * index / clients,
             node: rng.random_range(0..self.nodes),
@@ -343,7 +343,7 @@ impl Scenario {
     fn add_shared_rule(&mut self, rng: &mut SmallRng) {
         let mut admitted = Vec::new();
         for client in 0..=self.arrivals.iter().map(|arrival| arrival.client).max().unwrap() {
-            let mut one_node = self.one_node(client, self.rules[0].queue.unwrap_or_default(), LAST);
+            let mut one_node = self.reference_limiter(client, self.rules[0].queue_wait.unwrap_or_default(), PICK_END);
             for request in self.arrivals.iter().filter(|arrival| arrival.client == client) {
                 let at = one_node.admit(request.at, |index, at| request.usage(&self.rules[index], at));
                 admitted
@@ -360,7 +360,7 @@ impl Scenario {
             &[LimitType::Fixed, LimitType::Bucket(size), LimitType::Concurrency],
         );
         self.rules.push(Rule {
-            is_shared: true,
+            counts_all_clients: true,
             ..Rule::new(Limit {
                 kind,
                 size,
@@ -377,7 +377,7 @@ struct Client {
     hits: Range<u32>,
     duration: Duration,
     /// The cost of a response, in halves of the request's hits.
-    cost_halves: u64,
+    response_cost_halves: u64,
 }
 
 impl Client {
@@ -392,7 +392,7 @@ impl Client {
                 client: self.id,
                 hits,
                 duration: self.duration,
-                cost: u64::from(hits) * self.cost_halves / 2,
+                cost: u64::from(hits) * self.response_cost_halves / 2,
             }
         };
         (0..requests).map(request).collect()
@@ -404,9 +404,9 @@ impl Rule {
         Self {
             limit,
             hit_source: HitSource::Requests,
-            is_shared: false,
-            queue: None,
-            ban: None,
+            counts_all_clients: false,
+            queue_wait: None,
+            ban_duration: None,
         }
     }
 }
@@ -431,9 +431,9 @@ fn client_rules(rng: &mut SmallRng, situation: Situation) -> Vec<Rule> {
     let mut first = Rule::new(limit(rng));
     let has_costs = first.limit.kind != LimitType::Concurrency;
     match rng.random_range(0..8) {
-        0 => first.queue = Some(pick(rng, &[300, 1_500]) * MS),
+        0 => first.queue_wait = Some(pick(rng, &[300, 1_500]) * MS),
         // A reset also lifts a ban.
-        1 if situation != Situation::Reset => first.ban = Some(pick(rng, &[2 * SECOND, HOUR])),
+        1 if situation != Situation::Reset => first.ban_duration = Some(pick(rng, &[2 * SECOND, HOUR])),
         2 if has_costs => first.hit_source = HitSource::Failures,
         3 if has_costs => first.hit_source = HitSource::Responses,
         4 | 5 => return vec![first, Rule::new(limit(rng))],
@@ -468,7 +468,7 @@ fn affected(rng: &mut SmallRng, situation: Situation, nodes: usize) -> Vec<usize
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nodes, situation, affected, during) =
-            (self.nodes, self.situation, &self.affected, &self.interval);
+            (self.nodes, self.situation, &self.affected_nodes, &self.situation_interval);
         write!(
             f,
             "{nodes} nodes {:?} apart, {situation:?} of {affected:?} at {during:?}",
@@ -476,7 +476,7 @@ impl fmt::Display for Scenario {
         )?;
         match situation {
             Situation::Scaling => write!(f, " to {} nodes", self.final_nodes)?,
-            Situation::LimitChange => write!(f, " to {:?}", self.change)?,
+            Situation::LimitChange => write!(f, " to {:?}", self.limit_change)?,
             _ => {}
         }
         for rule in &self.rules {
@@ -486,7 +486,7 @@ impl fmt::Display for Scenario {
             } else {
                 ""
             })?;
-            f.write_str(if rule.is_shared { ", shared" } else { "" })?;
+            f.write_str(if rule.counts_all_clients { ", shared" } else { "" })?;
             if rule.hit_source != HitSource::Requests {
                 write!(f, ", {:?}", rule.hit_source)?;
             }

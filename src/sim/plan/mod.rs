@@ -38,10 +38,10 @@ const PEER_COUNTS_MAX: u64 = 60_000_000;
 const WARM_UP: Duration = Duration::from_secs(1);
 
 /// The warm-up for buckets and concurrency limits, which also need a stable arbiter.
-const POOL_WARM_UP: Duration = Duration::from_secs(6);
+const WINDOWLESS_WARM_UP: Duration = Duration::from_secs(6);
 
 /// The default duration for limits without windows.
-const POOL_DURATION: Duration = Duration::from_secs(10);
+const WINDOWLESS_DURATION: Duration = Duration::from_secs(10);
 
 /// The longest wait for pending counts and requests after the traffic ends.
 const DRAIN_TIME: Duration = WaitLimits::CAP;
@@ -50,10 +50,10 @@ const DRAIN_TIME: Duration = WaitLimits::CAP;
 const TOKEN_WAIT: Duration = Duration::from_millis(20);
 
 /// The tolerated clock skew. A plan's clocks are exact, and a small value lets new nodes get shares of the first window.
-const SKEW: Duration = Duration::from_millis(200);
+const CLOCK_SKEW_MAX: Duration = Duration::from_millis(200);
 
 /// The virtual time between two checks of [`DATAGRAMS_MAX`].
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+const DATAGRAM_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The distribution of requests over clients and time. Each request goes to a random node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -212,13 +212,13 @@ impl Plan {
             plan: self,
             world: World::new(self.world_config(clients), self.seed),
             traffic: RequestGenerator::new(self, clients),
-            offered: HashMap::new(),
-            reference: ExactLimiter::new(self.limit, upstream_delay),
-            references: HashMap::new(),
+            offered_by_row: HashMap::new(),
+            initial_limiter: ExactLimiter::new(self.limit, upstream_delay),
+            exact_limiters: HashMap::new(),
             duration,
             upstream_delay,
         };
-        run.world.waits.admitted = run.reference.is_some().then(BTreeMap::new);
+        run.world.waits.admitted_by_client = run.initial_limiter.is_some().then(BTreeMap::new);
         run.world.set_confirmation_patience(WaitLimits::CAP);
         run.world.waits.measures_convergence = self.mode == SyncMode::Gossip;
         run.world.run_until(self.warm_up())?;
@@ -228,7 +228,7 @@ impl Plan {
         let sent = (bytes, run.world.datagrams_sent() - datagrams);
         let end = run.world.now() + DRAIN_TIME;
         while (run.world.is_following() || run.world.waiting() > 0) && run.world.now() < end {
-            run.world.run_until(run.world.now() + CHECK_INTERVAL)?;
+            run.world.run_until(run.world.now() + DATAGRAM_CHECK_INTERVAL)?;
         }
         let peak = run.world.waits.exchanges.in_flight_peak;
         Ok(PlanOutcome {
@@ -246,7 +246,7 @@ impl Plan {
         if self.limit.is_window() {
             WARM_UP
         } else {
-            POOL_WARM_UP
+            WINDOWLESS_WARM_UP
         }
     }
 
@@ -255,7 +255,7 @@ impl Plan {
         let is_window = self.limit.is_window();
         let duration = self
             .duration
-            .unwrap_or(if is_window { window } else { POOL_DURATION });
+            .unwrap_or(if is_window { window } else { WINDOWLESS_DURATION });
         let most = Duration::from_secs_f64(REQUESTS_MAX / f64::from(self.rate.max(1)));
         if duration > most {
             return Err(PlanError::Requests {
@@ -317,7 +317,7 @@ impl Plan {
 
     fn bounded_config(&self) -> Option<BoundedWorld> {
         let roster = RosterConfig {
-            skew: SKEW,
+            skew: CLOCK_SKEW_MAX,
             min_roster: usize::from(self.nodes / 2 + 1),
             ..BoundedWorld::default().roster
         };
@@ -335,11 +335,11 @@ struct PlanRun<'a> {
     world: World,
     traffic: RequestGenerator,
     /// The requests offered for each row, if the limit has windows.
-    offered: HashMap<RowKey, u64>,
+    offered_by_row: HashMap<RowKey, u64>,
     /// The initial exact limiter of a client, if the limit has no windows.
-    reference: Option<ExactLimiter>,
+    initial_limiter: Option<ExactLimiter>,
     /// Each client's exact limiter, and the number of requests that it has admitted.
-    references: HashMap<KeyHash, (ExactLimiter, u64)>,
+    exact_limiters: HashMap<KeyHash, (ExactLimiter, u64)>,
     duration: Duration,
     upstream_delay: Duration,
 }
@@ -351,8 +351,8 @@ impl PlanRun<'_> {
         loop {
             let (at, key, node) = self.traffic.next();
             let until = (start + at).min(start + self.duration);
-            while checked + CHECK_INTERVAL < until {
-                checked += CHECK_INTERVAL;
+            while checked + DATAGRAM_CHECK_INTERVAL < until {
+                checked += DATAGRAM_CHECK_INTERVAL;
                 self.world.run_until(checked)?;
                 if self.world.datagrams_sent() > DATAGRAMS_MAX {
                     return Err(PlanError::Datagrams {
@@ -370,17 +370,17 @@ impl PlanRun<'_> {
     }
 
     fn offer(&mut self, node: usize, key: KeyHash) -> Result<(), PlanError> {
-        if let Some(exact) = &self.reference {
-            let (limiter, admitted) = self.references.entry(key).or_insert_with(|| (exact.clone(), 0));
-            *admitted += u64::from(limiter.admits(self.world.now()));
+        if let Some(exact) = &self.initial_limiter {
+            let (limiter, admitted) = self.exact_limiters.entry(key).or_insert_with(|| (exact.clone(), 0));
+            *admitted += u64::from(limiter.try_admit(self.world.now()));
         } else {
             let period = self.plan.limit.period;
             let row = RowKey {
                 rule: self.world.rule(0).id(period),
-                window: period.window_at(self.world.true_wall()),
+                window: period.window_at(self.world.true_wall_time()),
                 key,
             };
-            *self.offered.entry(row).or_default() += 1;
+            *self.offered_by_row.entry(row).or_default() += 1;
         }
         let charge = Charge {
             rule: 0,
@@ -389,7 +389,7 @@ impl PlanRun<'_> {
         };
         let wait = WaitLimits::for_tokens(TOKEN_WAIT, 2 * self.plan.delay);
         self.world
-            .arrive_for(node, Request::single(charge, wait), self.upstream_delay)?;
+            .arrive_with_duration(node, Request::single(charge, wait), self.upstream_delay)?;
         Ok(())
     }
 
@@ -407,17 +407,17 @@ impl PlanRun<'_> {
 
     /// Returns the requests that an exact limiter admits, and [`PlanReport::worst_ratio`].
     fn accuracy(&self) -> (u64, f64) {
-        if let Some(admitted) = &self.world.waits.admitted {
-            let ratios = self.references.iter().map(|(key, (_, exact))| {
+        if let Some(admitted) = &self.world.waits.admitted_by_client {
+            let ratios = self.exact_limiters.iter().map(|(key, (_, exact))| {
                 admitted.get(key).copied().unwrap_or(0) as f64 / (*exact).max(1) as f64
             });
-            let ideal = self.references.values().map(|(_, exact)| exact).sum();
+            let ideal = self.exact_limiters.values().map(|(_, exact)| exact).sum();
             return (ideal, ratios.fold(0.0, f64::max));
         }
         let limit = self.plan.limit.limit.hits();
-        let ideal = self.offered.values().map(|offered| (*offered).min(limit)).sum();
+        let ideal = self.offered_by_row.values().map(|offered| (*offered).min(limit)).sum();
         let oracle = &self.world.oracle;
-        let most = self.offered.keys().map(|row| oracle.admitted(row)).max();
+        let most = self.offered_by_row.keys().map(|row| oracle.admitted(row)).max();
         (ideal, most.unwrap_or(0) as f64 / limit as f64)
     }
 

@@ -19,22 +19,22 @@ pub(crate) struct Waiter {
     pub(crate) exchange: Exchange,
     pub(crate) admission: Admission,
     /// The deadline for which an event is scheduled.
-    pub(crate) timer: Option<Duration>,
+    pub(crate) scheduled_deadline: Option<Duration>,
 }
 
 /// The waiting and in-flight requests of a simulation, and the record of their decisions.
 #[derive(Default)]
 pub(crate) struct RequestTracker {
     pub(crate) waiters: BTreeMap<u64, Waiter>,
-    pub(crate) woken: Arc<Mutex<VecDeque<u64>>>,
+    pub(crate) woken_ids: Arc<Mutex<VecDeque<u64>>>,
     last_id: u64,
     pub(crate) report: WaitReport,
     /// Whether to track admissions near the limit until every node knows of them.
     pub(crate) measures_convergence: bool,
     /// Every final decision with its time and node; `None` disables the log.
-    pub(crate) log: Option<Vec<(Duration, usize, Decision)>>,
+    pub(crate) decision_log: Option<Vec<(Duration, usize, Decision)>>,
     /// The number of admitted requests per client; `None` disables counting.
-    pub(crate) admitted: Option<BTreeMap<KeyHash, u64>>,
+    pub(crate) admitted_by_client: Option<BTreeMap<KeyHash, u64>>,
     /// The decisions of the exchanges that have an ID, with their times.
     pub(crate) decisions: Vec<(usize, Duration, Decision)>,
     pub(crate) exchanges: ActiveExchanges,
@@ -43,12 +43,12 @@ pub(crate) struct RequestTracker {
 /// A waker that adds the ID of its request to the queue of woken requests.
 pub(crate) struct RequestWaker {
     pub(crate) waiter_id: u64,
-    pub(crate) woken: Arc<Mutex<VecDeque<u64>>>,
+    pub(crate) woken_ids: Arc<Mutex<VecDeque<u64>>>,
 }
 
 impl Wake for RequestWaker {
     fn wake(self: Arc<Self>) {
-        lock(&self.woken).push_back(self.waiter_id);
+        lock(&self.woken_ids).push_back(self.waiter_id);
     }
 }
 

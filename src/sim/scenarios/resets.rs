@@ -47,7 +47,7 @@ struct ClientHistory {
 }
 
 const LIMIT: u64 = 12;
-const CLIENTS: u64 = 4;
+const CLIENT_COUNT: u64 = 4;
 /// The time at which the network heals.
 const HEALS_AT: Duration = Duration::from_secs(6);
 /// The time within which all nodes agree after the network has healed.
@@ -78,7 +78,7 @@ pub fn run_resets(seed: u64) -> Result<ResetReport, Violation> {
         duplication: rng.random_range(0.0..0.3),
     };
     let clients =
-        (1..=CLIENTS).map(|n| KeyHash(u128::from(n).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060) | 1));
+        (1..=CLIENT_COUNT).map(|n| KeyHash(u128::from(n).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060) | 1));
     let mut run = ResetRun {
         world: World::new(config, seed),
         rng,
@@ -185,7 +185,7 @@ impl ResetRun {
 
     /// Returns the rule's ID and the one-day window that contains the whole run.
     fn rule_and_window(&self) -> (RuleId, Window) {
-        let window = Period::Day.window_at(self.world.true_wall());
+        let window = Period::Day.window_at(self.world.true_wall_time());
         (self.world.rule(0).id(Period::Day), window)
     }
 
@@ -280,7 +280,7 @@ impl ResetRun {
         if to > 0 {
             let frame = codec::encode(&Frame {
                 sender: old,
-                sent_at: self.world.true_wall(),
+                sent_at: self.world.true_wall_time(),
                 body: Body::Deltas(vec![delta]),
             });
             self.world.replay(&frame);

@@ -37,7 +37,7 @@ const PHASES: [(&str, usize, f64); 6] = [
     ("partition", 60, 60.0),
     ("healed", 80, 60.0),
 ];
-const SECONDS: usize = PHASES[PHASES.len() - 1].1;
+const TOTAL_SECONDS: usize = PHASES[PHASES.len() - 1].1;
 
 /// The algorithms to compare. Each allows 20 requests per second in the long run.
 const ALGORITHMS: [(&str, Algorithm, &[&str]); 5] = [
@@ -82,13 +82,13 @@ fn cluster(algorithm: Algorithm, limits: &[&str]) -> World {
     };
     let mut world = World::new(config, 0);
     world.set_confirmation_patience(WaitLimits::CAP);
-    world.waits.log = Some(Vec::new());
+    world.waits.decision_log = Some(Vec::new());
     world.run_until(WARM_UP).unwrap();
     world
 }
 
 fn per_second(times: impl IntoIterator<Item = Duration>) -> Vec<u32> {
-    let mut counts = vec![0; SECONDS];
+    let mut counts = vec![0; TOTAL_SECONDS];
     for at in times {
         if let Some(count) = counts.get_mut(usize::try_from((at - WARM_UP).as_secs()).unwrap()) {
             *count += 1;
@@ -122,12 +122,12 @@ fn measure(
             arrivals.push(world.now());
             let request = Request::single(CHARGE, Duration::ZERO);
             world
-                .arrive_for(rng.random_range(0..NODES), request, UPSTREAM_DELAY)
+                .arrive_with_duration(rng.random_range(0..NODES), request, UPSTREAM_DELAY)
                 .unwrap();
         }
         peaks.push(std::mem::take(&mut world.waits.exchanges.in_flight_peak));
     }
-    let log = world.waits.log.iter().flatten();
+    let log = world.waits.decision_log.iter().flatten();
     let admitted = log.filter(|(.., decision)| decision.outcome == Outcome::Admitted);
     Measurement {
         name,

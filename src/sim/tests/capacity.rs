@@ -95,7 +95,7 @@ impl Cluster {
         self.world.oracle.admitted(&self.row(rule, number))
     }
 
-    fn losses(&self, node: usize, loss: CapacityLoss) -> u64 {
+    fn capacity_loss_count(&self, node: usize, loss: CapacityLoss) -> u64 {
         self.world.node(node).limiter.counters().losses().total(loss)
     }
 
@@ -112,7 +112,7 @@ impl Cluster {
     }
 
     /// Gives every node the logs of `pods` former pods, each with one hit for each of the first `clients`.
-    fn add_history(&mut self, pods: u64, clients: u64) {
+    fn add_former_pods(&mut self, pods: u64, clients: u64) {
         let rows: Vec<_> = (0..clients).map(|number| self.row(0, number)).collect();
         for pod in 0..pods {
             let sender = ReplicaId {
@@ -169,7 +169,7 @@ fn a_table_three_times_over_admits_new_clients_and_limits_heavy_ones() {
             cluster.run(MS);
         }
         cluster.run(300 * MS);
-        assert!((0..nodes).all(|node| cluster.losses(node, CapacityLoss::CounterEvicted) >= 2_048));
+        assert!((0..nodes).all(|node| cluster.capacity_loss_count(node, CapacityLoss::CounterEvicted) >= 2_048));
         assert!(
             (0..3_072).all(|visitor| cluster.admitted(0, visitor) == 1 + visitor % 3),
             "{nodes} nodes"
@@ -209,7 +209,7 @@ fn a_crowd_under_one_rule_changes_nothing_under_another() {
     let twice = |clients: std::ops::Range<u64>| clients.flat_map(|number| [number; 2]);
     assert_eq!(cluster.send_each(None, 0, twice(0..100), MS), 200);
     cluster.send_each(None, 1, twice(0..20_000), MS / 10);
-    assert!(cluster.losses(0, CapacityLoss::CountMerged) > 0);
+    assert!(cluster.capacity_loss_count(0, CapacityLoss::CountMerged) > 0);
     let users = (0..200).flat_map(|number| [number; 6]);
     assert_eq!(cluster.send_each(None, 0, users, MS), 100 * 3 + 100 * 5);
 }
@@ -226,7 +226,7 @@ fn the_whole_table_serves_the_clients_of_one_node_and_of_its_successors() {
         assert!(
             CapacityLoss::ALL
                 .iter()
-                .all(|loss| cluster.losses(node, *loss) == 0)
+                .all(|loss| cluster.capacity_loss_count(node, *loss) == 0)
         );
     }
 }
@@ -249,7 +249,7 @@ fn a_full_table_keeps_its_heavy_clients_through_a_rolling_restart() {
 fn a_join_costs_in_proportion_to_the_history_and_an_idle_node_does_not() {
     let [(short, short_idle), (long, long_idle)] = [1_250, 5_000].map(|pods| {
         let mut cluster = Cluster::new(3, 1_024, &["6000/month"]);
-        cluster.add_history(pods, 20);
+        cluster.add_former_pods(pods, 20);
         let join = cluster.count_datagrams(|cluster| _ = cluster.join(|cluster, _| cluster.run(20 * MS)));
         assert!((0..20).all(|number| cluster.world.known(3, &cluster.row(0, number)) == pods));
         cluster.run(3 * SECOND);
@@ -270,7 +270,7 @@ fn a_join_costs_in_proportion_to_the_history_and_an_idle_node_does_not() {
 #[test]
 fn a_join_after_a_long_history_completes_on_a_lossy_network() {
     let mut cluster = Cluster::new(2, 1_024, &["6000/month"]);
-    cluster.add_history(2_000, 20);
+    cluster.add_former_pods(2_000, 20);
     let link = crate::cluster::network::Link {
         loss: 0.1,
         ..cluster.world.config.link

@@ -7,11 +7,11 @@ use weir_core::decide::Outcome;
 use super::pools::{Cluster, KEY, MS, SECOND, charge, rule};
 use crate::cluster::fault::Fault;
 
-const INSTANT: Duration = Duration::ZERO;
+const ZERO_DURATION: Duration = Duration::ZERO;
 
 impl Cluster {
     fn send_all(&mut self, node: usize, requests: usize) {
-        (0..requests).for_each(|_| self.send(node, 1, INSTANT));
+        (0..requests).for_each(|_| self.send(node, 1, ZERO_DURATION));
     }
 
     fn pause(&mut self, node: usize, lasts: Duration) {
@@ -35,7 +35,7 @@ fn no_change_of_the_arbiter_undoes_a_reset() {
     ] {
         for (operator, burst) in [(0, 20), (2, 20), (1, 2)] {
             let mut cluster = Cluster::new((3, 1), &[&format!("10/hour burst {burst}")]);
-            assert_eq!(cluster.burst(30, 1, INSTANT), burst);
+            assert_eq!(cluster.burst(30, 1, ZERO_DURATION), burst);
             cluster.run(3 * SECOND);
             cluster.world.nodes[operator]
                 .limiter
@@ -47,7 +47,7 @@ fn no_change_of_the_arbiter_undoes_a_reset() {
             cluster.send_all(1, 1);
             cluster.run(15 * SECOND);
             assert_eq!(
-                cluster.burst(30, 1, INSTANT),
+                cluster.burst(30, 1, ZERO_DURATION),
                 burst - 1,
                 "{fault:?}, reset on {operator}"
             );
@@ -123,14 +123,14 @@ fn a_new_arbiter_charges_unreported_tokens_once() {
         let is_crash = matches!(fault, Fault::Crash { .. });
         if is_crash {
             cluster.inject(&fault);
-            cluster.send(1, 11, INSTANT);
+            cluster.send(1, 11, ZERO_DURATION);
             cluster.run(150 * MS);
         }
         cluster.send_all(2, 4);
         cluster.inject(&fault);
         cluster.run(6 * SECOND);
         assert_eq!(
-            cluster.burst(60, 1, INSTANT),
+            cluster.burst(60, 1, ZERO_DURATION),
             if is_crash { 45 } else { 56 },
             "{fault:?}"
         );
@@ -145,7 +145,7 @@ fn a_crash_returns_no_large_grant_that_was_just_spent() {
     cluster.run(5 * MS);
     cluster.inject(&Fault::Crash { node: 2 });
     cluster.run(6 * SECOND);
-    assert_eq!(cluster.burst(40, 1, INSTANT), 20);
+    assert_eq!(cluster.burst(40, 1, ZERO_DURATION), 20);
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn a_grant_that_a_stalled_node_has_not_read_is_spent_once() {
     for stall in [1, 6] {
         let mut cluster = Cluster::new((3, 10), &["10/hour burst 20"]);
         // All nodes return their leases.
-        assert_eq!(cluster.burst(1, 11, INSTANT), 1);
+        assert_eq!(cluster.burst(1, 11, ZERO_DURATION), 1);
         cluster.run(200 * MS);
         cluster.send_all(1, 9);
         cluster.run(7 * MS);
@@ -175,7 +175,7 @@ fn a_grant_that_a_stalled_node_has_not_read_is_spent_once() {
         cluster.run(5 * SECOND);
         cluster.send_all(2, 20);
         cluster.run(8 * SECOND);
-        cluster.burst(20, 1, INSTANT);
+        cluster.burst(20, 1, ZERO_DURATION);
         assert_eq!(11 + cluster.admitted() - 1, 20, "{stall} s");
     }
 }
@@ -196,7 +196,7 @@ fn tokens_that_are_reported_late_count_as_refilled() {
 fn a_request_that_the_queues_of_all_nodes_leave_no_token_for_is_denied_early() {
     for size in [(1, 0), (3, 1), (3, 40), (9, 4)] {
         let mut cluster = Cluster::new(size, &["1/second burst 1", "queue 100 for 6500ms"]);
-        (0..18).for_each(|request| cluster.send(request % size.0, 1, INSTANT));
+        (0..18).for_each(|request| cluster.send(request % size.0, 1, ZERO_DURATION));
         cluster.run(SECOND / 2);
         let waiting = cluster.world.waiting();
         cluster.drain();

@@ -56,7 +56,7 @@ impl Cluster {
         };
         let mut world = World::new(config, seed);
         world.set_confirmation_patience(WaitLimits::CAP);
-        world.waits.log = Some(Vec::new());
+        world.waits.decision_log = Some(Vec::new());
         let rng = SmallRng::seed_from_u64(seed);
         let mut cluster = Self { world, rng };
         cluster.run(6 * SECOND);
@@ -69,7 +69,7 @@ impl Cluster {
 
     pub(super) fn send(&mut self, node: usize, cost: u32, lasts: Duration) {
         let request = Request::single(charge(cost), Duration::ZERO);
-        self.world.arrive_for(node, request, lasts).unwrap();
+        self.world.arrive_with_duration(node, request, lasts).unwrap();
     }
 
     pub(super) fn drain(&mut self) {
@@ -127,7 +127,7 @@ impl Cluster {
     }
 
     fn log(&self) -> &[(Duration, usize, Decision)] {
-        self.world.waits.log.as_deref().unwrap()
+        self.world.waits.decision_log.as_deref().unwrap()
     }
 
     pub(super) fn admissions(&self) -> impl Iterator<Item = (Duration, usize)> {
@@ -441,7 +441,7 @@ fn no_slot_leaks_under_random_disconnects_crashes_and_partitions() {
                 ..Request::single(charge(1), Duration::ZERO)
             };
             let lasts = cluster.rng.random_range(0..200) * MS;
-            cluster.world.arrive_for(node, request, lasts).unwrap();
+            cluster.world.arrive_with_duration(node, request, lasts).unwrap();
             cluster.run(3 * MS);
             match (step % 2_000, crashed) {
                 (100, _) => cluster.inject(&Fault::Crash {

@@ -122,7 +122,7 @@ impl SteadyLoad {
 
     /// Returns the over-admission that docs/internals/protocol.md allows: rate × (coalescing + delay) + ε·L, plus one hit for a
     /// request at the boundary. Jitter is exponential: one datagram in 5·10⁸ takes longer than twenty times the mean.
-    fn excess_max(&self) -> f64 {
+    fn over_admission_max(&self) -> f64 {
         let Link { delay, jitter, .. } = self.world.link;
         let propagation = self.world.replication.coalesce + delay + jitter * 20;
         let epsilon = f64::from(self.world.significance.epsilon_permille) / 1_000.0;
@@ -130,7 +130,7 @@ impl SteadyLoad {
     }
 
     /// Offers twice the limit, and returns the hits admitted above it.
-    fn excess(&self, rng: &mut SmallRng, seed: u64) -> u64 {
+    fn over_admission(&self, rng: &mut SmallRng, seed: u64) -> u64 {
         let mut world = World::new(self.world.clone(), seed);
         world
             .run_until(Duration::from_secs(1))
@@ -153,7 +153,7 @@ fn gossip_admits_no_more_than_the_documented_bound_above_the_limit() {
     for seed in first..first + count {
         let mut rng = SmallRng::seed_from_u64(seed);
         let bounded = SteadyLoad::random(&mut rng);
-        let (excess, most) = (bounded.excess(&mut rng, seed), bounded.excess_max());
+        let (excess, most) = (bounded.over_admission(&mut rng, seed), bounded.over_admission_max());
         assert!(
             excess as f64 <= most,
             "seed {seed}: {excess} above {} at {:.0}/s, the bound is {most:.1}: {:?} {:?}",

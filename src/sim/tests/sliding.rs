@@ -30,7 +30,7 @@ struct SlidingRun {
     starts_at: UnixMillis,
     rule: Rule,
     limit: u64,
-    admitted: Vec<Duration>,
+    admission_times: Vec<Duration>,
 }
 
 impl SlidingRun {
@@ -40,7 +40,7 @@ impl SlidingRun {
             rule: config.rules[0].clone(),
             limit: config.rules[0].windows[0].limit.hits(),
             world: World::new(config, seed),
-            admitted: Vec::new(),
+            admission_times: Vec::new(),
         }
     }
 
@@ -56,7 +56,7 @@ impl SlidingRun {
             .expect("every step holds");
         let is_admitted = decision.outcome == Outcome::Admitted;
         if is_admitted {
-            self.admitted.push(self.world.now());
+            self.admission_times.push(self.world.now());
         }
         let now = self.starts_at.plus(self.world.now());
         let period = self.rule.windows[0].period;
@@ -78,10 +78,10 @@ impl SlidingRun {
     fn max_per_period(&self) -> usize {
         let period = self.rule.windows[0].period.nominal();
         let within = |start: &Duration| {
-            let from_then = self.admitted.iter().filter(|at| **at >= *start);
+            let from_then = self.admission_times.iter().filter(|at| **at >= *start);
             from_then.take_while(|at| **at - *start < period).count()
         };
-        self.admitted.iter().map(within).max().unwrap_or(0)
+        self.admission_times.iter().map(within).max().unwrap_or(0)
     }
 }
 
@@ -125,7 +125,7 @@ impl Traffic {
 
     /// Returns the over-admission that docs/limits.md allows: the requests that arrive while a count propagates, plus ε·L per
     /// window.
-    fn excess_max(&self, limit: u64) -> f64 {
+    fn over_admission_max(&self, limit: u64) -> f64 {
         let Link { delay, jitter, .. } = self.world.link;
         let propagation = self.world.replication.coalesce + delay + jitter * 20;
         let epsilon = f64::from(self.world.significance.epsilon_permille) / 1_000.0;
@@ -141,7 +141,7 @@ fn over_admission_stays_within_the_documented_bound() {
         let mut rng = SmallRng::seed_from_u64(seed);
         let traffic = Traffic::random(&mut rng);
         let mut run = SlidingRun::new(traffic.world.clone(), seed);
-        let most = traffic.excess_max(run.limit);
+        let most = traffic.over_admission_max(run.limit);
         run.run_until(Duration::from_secs(1));
         let begun = run.world.now();
         let requests = (traffic.rate * 7.0) as u64;
@@ -238,7 +238,7 @@ fn a_partition_lets_each_side_slide_alone_and_the_counts_meet_again() {
         admitted += 1;
     }
     // Half of the minute before counts on both sides, and neither knows what the other admits now.
-    assert_eq!(run.admitted.len(), 60 + 60, "{admitted}");
+    assert_eq!(run.admission_times.len(), 60 + 60, "{admitted}");
     run.run_until(Duration::from_secs(110));
     assert!(
         (0..3).all(|node| !run.send(node).0),

@@ -21,7 +21,7 @@ fn rule(windows: &[&str]) -> Rule {
 }
 
 /// Returns a bounded mode cluster in which each node founds a group alone if it finds no peer for half a second.
-fn founder_config(nodes: usize) -> WorldConfig {
+fn self_bootstrap_config(nodes: usize) -> WorldConfig {
     let roster = RosterConfig {
         skew: Duration::from_millis(200),
         min_roster: 1,
@@ -68,7 +68,7 @@ fn spent_tokens_stay_spent_when_all_nodes_start_from_their_snapshots() {
     const SECOND: Duration = Duration::from_secs(1);
     for nodes in 1..=4 {
         for seed in 0..10 {
-            let mut world = World::new(founder_config(nodes), seed);
+            let mut world = World::new(self_bootstrap_config(nodes), seed);
             // The first window that begins after all have met.
             run(&mut world, SECOND * 31);
             let first: u64 = (0..nodes).map(|node| send_requests(&mut world, node, 3)).sum();
@@ -100,7 +100,7 @@ fn hits_missing_from_a_founders_snapshot_are_deducted_when_others_restore() {
     // What a node does not know yet, it would still admit.
     let config = WorldConfig {
         judge: false,
-        ..founder_config(2)
+        ..self_bootstrap_config(2)
     };
     let mut world = World::new(config, 1);
     world

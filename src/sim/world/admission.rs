@@ -22,11 +22,11 @@ impl World {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn arrive(&mut self, node: usize, request: Request) -> Result<(), Violation> {
-        self.arrive_for(node, request, Duration::ZERO)
+        self.arrive_with_duration(node, request, Duration::ZERO)
     }
 
     /// Like [`World::arrive`], for a request whose upstream exchange takes the time `lasts`.
-    pub(crate) fn arrive_for(
+    pub(crate) fn arrive_with_duration(
         &mut self,
         node: usize,
         request: Request,
@@ -73,7 +73,7 @@ impl World {
             arrived_at: self.now,
             exchange,
             admission,
-            timer: None,
+            scheduled_deadline: None,
         });
         if let Some(at) = gives_up_at {
             self.schedule(
@@ -112,7 +112,7 @@ impl World {
     /// Advances the requests that were woken.
     pub(crate) fn poll_woken(&mut self) -> Result<(), Violation> {
         loop {
-            let Some(id) = lock(&self.waits.woken).pop_front() else {
+            let Some(id) = lock(&self.waits.woken_ids).pop_front() else {
                 return Ok(());
             };
             self.poll_waiter(id)?;
@@ -137,7 +137,7 @@ impl World {
         }
         let waker = Waker::from(Arc::new(RequestWaker {
             waiter_id: id,
-            woken: Arc::clone(&self.waits.woken),
+            woken_ids: Arc::clone(&self.waits.woken_ids),
         }));
         let (node, at) = (waiter.node, &self.nodes[waiter.node]);
         let context = &mut Context::from_waker(&waker);
@@ -149,7 +149,7 @@ impl World {
             self.finish_waiter(waiter, end)?;
         } else {
             let deadline = waiter.admission.deadline().map(|due| at.virtual_time(due));
-            if let Some(at) = deadline.filter(|_| deadline != waiter.timer) {
+            if let Some(at) = deadline.filter(|_| deadline != waiter.scheduled_deadline) {
                 self.schedule(
                     at,
                     Event::EndWait {
@@ -158,7 +158,7 @@ impl World {
                     },
                 );
             }
-            waiter.timer = deadline;
+            waiter.scheduled_deadline = deadline;
             self.waits.waiters.insert(id, waiter);
         }
         if wakes {
@@ -248,17 +248,17 @@ impl World {
             }
         }
         self.oracle.total += u64::from(is_admitted);
-        if let (Some(admitted), Some(charge)) = (&mut self.waits.admitted, charges.first()) {
+        if let (Some(admitted), Some(charge)) = (&mut self.waits.admitted_by_client, charges.first()) {
             *admitted.entry(charge.key).or_default() += u64::from(is_admitted);
         }
-        if let Some(log) = &mut self.waits.log {
+        if let Some(log) = &mut self.waits.decision_log {
             log.push((self.now, node, decision.clone()));
         }
         for (row, limit) in rows
             .iter()
             .filter(|_| self.config.judge && self.config.bounded.is_some())
         {
-            self.check_consumed(node, row)?;
+            self.check_consumed_tokens(node, row)?;
             if is_admitted {
                 self.check_tokens(row, *limit)?;
             }
@@ -267,7 +267,7 @@ impl World {
             .iter()
             .map(|(row, _)| TouchedRow {
                 row: *row,
-                claimed: None,
+                count_in_frame: None,
             })
             .collect();
         if decision.due.is_due() {
@@ -289,7 +289,7 @@ impl World {
             limit,
             hits,
             is_bounded: view.is_some_and(|view| view.bounded),
-            is_by_new_node: at.started_at() >= self.switched_at,
+            started_after_switch: at.started_at() >= self.bounded_switch_at,
         };
         let result = self.limit_checker.check(&admission);
         result.map_err(|what| self.violation(format!("n{node}: {what}")))

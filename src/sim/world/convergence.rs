@@ -14,7 +14,7 @@ use crate::checks::oracle::Violation;
 use crate::cluster::flood;
 
 /// The time for which a stopped replica is remembered even if it has no rows left: 60 s, plus the time to detect its failure.
-const DEAD_RETENTION: Duration = Duration::from_secs(65);
+const DEAD_REPLICA_TTL: Duration = Duration::from_secs(65);
 
 impl World {
     /// Checks that all live nodes have the same count for every replica, and the true count for every live one. Call it after
@@ -35,7 +35,7 @@ impl World {
                     .collect();
                 let most = held.iter().copied().max().unwrap_or(0);
                 let holders = alive.iter().zip(&held);
-                let relayed = holders.filter(|(node, _)| self.relays_all(**node, replica));
+                let relayed = holders.filter(|(node, _)| self.relays_whole_log(**node, replica));
                 let relayed = relayed.map(|(_, count)| *count).max().unwrap_or(0);
                 let expected = released.map_or(relayed..=most, |released| released..=released);
                 let differs =
@@ -53,7 +53,7 @@ impl World {
 
     /// Returns whether `node` relays the whole log of `replica`. Relaying stops at the first hole, and a hole that a flood
     /// caused lasts as long as the flood's rows.
-    fn relays_all(&self, node: usize, replica: &ReplicaId) -> bool {
+    fn relays_whole_log(&self, node: usize, replica: &ReplicaId) -> bool {
         let has_hole = |claim: &LogClaim| claim.log == *replica && claim.hole.is_some();
         self.faults().floods == 0 || !self.nodes[node].replication.claims().iter().any(has_hole)
     }
@@ -169,11 +169,11 @@ impl World {
             .iter()
             .flat_map(|(at, rows)| rows.iter().map(move |row| (*at, row)));
         for (version, row) in entries.filter(|(at, _)| !is_lossless || *at <= claim.confirmed) {
-            promised.insert((&row.row, &row.subject), (version, row));
+            promised.insert((&row.row, &row.owner), (version, row));
         }
         promised.retain(|_, (version, _)| *version <= claim.confirmed);
         for (version, released) in promised.into_values() {
-            let PublishedRow { subject, row, count } = released;
+            let PublishedRow { owner: subject, row, count } = released;
             let behind_hole = claim.hole.is_some_and(|hole| hole <= version);
             let over = wall.is_some_and(|wall| row.window.end <= wall);
             if behind_hole || over || *subject == at.replica || self.table_checker.was_evicted(row) {
@@ -194,7 +194,7 @@ impl World {
     /// # Errors
     /// The first data structure that is too large.
     pub fn check_kept(&self) -> Result<(), Violation> {
-        let recent = self.recently_alive(DEAD_RETENTION);
+        let recent = self.count_recent_nodes(DEAD_REPLICA_TTL);
         let forged = usize::try_from(self.faults().flooded / flood::ROWS_PER_FRAME).unwrap_or(0);
         for node in self.alive() {
             let kept = self.nodes[node].replication.kept();

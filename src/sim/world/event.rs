@@ -36,7 +36,7 @@ pub(crate) enum Event {
         side: Vec<usize>,
         one_way: bool,
     },
-    Left {
+    NodeLeft {
         node: usize,
     },
     /// A round of membership gossip.
@@ -56,7 +56,7 @@ pub(crate) enum Event {
         node: usize,
         generation: u64,
     },
-    Departed {
+    NodeDeparted {
         node: usize,
         generation: u64,
     },
@@ -97,5 +97,5 @@ impl Event {
 pub(crate) struct Mailbox {
     pub(super) messages: BTreeMap<u64, Arc<MemberUpdates>>,
     pub(super) last_id: u64,
-    pub(crate) granted: BTreeMap<(ReplicaId, RowKey, usize), u64>,
+    pub(crate) refunded_grants: BTreeMap<(ReplicaId, RowKey, usize), u64>,
 }

@@ -12,7 +12,7 @@ use crate::cluster::node::index_of;
 use crate::world::state::World;
 
 /// The number of datagrams that the socket of a paused node buffers. Further ones are dropped.
-const UNREAD_MAX: usize = 64;
+const UNREAD_DATAGRAMS_MAX: usize = 64;
 
 impl World {
     /// Runs until virtual time `until`.
@@ -45,7 +45,7 @@ impl World {
         };
         let until = self.nodes[node].paused_until;
         if matches!(event, Event::Deliver { .. }) {
-            if self.nodes[node].unread_datagrams >= UNREAD_MAX {
+            if self.nodes[node].unread_datagrams >= UNREAD_DATAGRAMS_MAX {
                 self.faults.lost += 1;
                 return None;
             }
@@ -75,7 +75,7 @@ impl World {
                     self.add_trace(|| format!("n{to} <- n{from} {} {outcome:?}", describe(&frame)));
                     self.propagation.observe(to, &self.nodes[to], self.now);
                     if self.config.judge && self.config.bounded.is_some() {
-                        self.check_transferred(to, &frame)?;
+                        self.check_token_transfers(to, &frame)?;
                     }
                     let touched = if self.config.judge && self.config.bounded.is_none() {
                         TableChecker::touched_rows(&frame)
@@ -100,12 +100,12 @@ impl World {
             },
             Event::EndPartition { side, one_way } => {
                 self.set_partition(&side, one_way, false);
-                self.membership_changed();
+                self.schedule_detection();
             }
-            Event::Left { node } => {
+            Event::NodeLeft { node } => {
                 self.nodes[node].alive = false;
                 self.stop_times.push(self.now);
-                self.membership_changed();
+                self.schedule_detection();
             }
             Event::Flood {
                 node,
@@ -113,19 +113,19 @@ impl World {
                 serial,
                 frames_left: left,
             } => self.send_flood_frame(node, flood, serial, left),
-            Event::MembershipRound { node, generation } => self.run_round(node, generation),
+            Event::MembershipRound { node, generation } => self.run_membership_round(node, generation),
             Event::MemberUpdate { to, message_id } => self.receive_updates(to, message_id),
             Event::UpdateView { node } => {
                 self.update_view(node);
                 self.flush(node);
             }
             Event::LeaveTimeout { node, generation } => self.time_out_leave(node, generation),
-            Event::Departed { node, generation } => {
+            Event::NodeDeparted { node, generation } => {
                 let at = &self.nodes[node];
                 if at.alive && at.replica.generation.0 == generation {
                     self.nodes[node].alive = false;
                     self.stop_times.push(self.now);
-                    self.membership_changed();
+                    self.schedule_detection();
                 }
             }
             Event::EndExchange { exchange_id } => self.end_exchange(exchange_id)?,

@@ -22,27 +22,27 @@ impl World {
                 self.waits.abandon(*node);
                 self.stop_times.push(self.now);
                 self.faults.crashes += 1;
-                self.membership_changed();
+                self.schedule_detection();
             }
             Fault::Restart { node }
-                if *node < self.nodes.len() && !self.nodes[*node].alive && self.may_start() =>
+                if *node < self.nodes.len() && !self.nodes[*node].alive && self.may_start_node() =>
             {
                 self.restart(*node, &[]);
                 self.faults.restarts += 1;
-                self.membership_changed();
+                self.schedule_detection();
             }
             Fault::Restore { node }
-                if *node < self.nodes.len() && !self.nodes[*node].alive && self.may_start() =>
+                if *node < self.nodes.len() && !self.nodes[*node].alive && self.may_start_node() =>
             {
                 let snapshot = self.nodes[*node].snapshot(self.now);
                 self.restart(*node, &snapshot);
                 self.faults.restarts += 1;
-                self.membership_changed();
+                self.schedule_detection();
             }
-            Fault::Join if self.may_start() => {
-                self.start_new();
+            Fault::Join if self.may_start_node() => {
+                self.start_new_node();
                 self.faults.joins += 1;
-                self.membership_changed();
+                self.schedule_detection();
             }
             Fault::Leave { node } if self.is_alive(*node) && self.config.bounded.is_some() => {
                 if self.serving().contains(node) {
@@ -54,7 +54,7 @@ impl World {
                 let now = self.nodes[*node].now(self.now);
                 self.nodes[*node].replication.handle_leave(now);
                 self.faults.leaves += 1;
-                self.schedule_in(Duration::from_millis(500), Event::Left { node: *node });
+                self.schedule_in(Duration::from_millis(500), Event::NodeLeft { node: *node });
                 self.flush(*node);
             }
             Fault::Pause { node, lasts } if self.is_alive(*node) => {
@@ -62,17 +62,17 @@ impl World {
                 self.faults.pauses += 1;
             }
             Fault::SetClock { node, by_ms } if self.is_alive(*node) => {
-                self.nodes[*node].clock.skew_ms += *by_ms;
+                self.nodes[*node].clock_error.skew_ms += *by_ms;
                 self.faults.clocks_set += 1;
                 self.flush(*node);
             }
             Fault::Flood { flood, frames } => {
-                self.start_new();
+                self.start_new_node();
                 let node = self.nodes.len() - 1;
                 self.nodes[node].is_hostile = true;
                 self.table_checker.mark_hostile(&self.nodes[node].replica);
                 self.faults.floods += 1;
-                self.membership_changed();
+                self.schedule_detection();
                 let first = Event::Flood {
                     node,
                     flood: *flood,
@@ -93,9 +93,9 @@ impl World {
                         one_way: *one_way,
                     },
                 );
-                self.membership_changed();
+                self.schedule_detection();
             }
-            other => self.inject_bounded(other),
+            other => self.inject_bounded_fault(other),
         }
     }
 
@@ -107,7 +107,7 @@ impl World {
     /// Ends all partitions, loss and duplication.
     pub fn heal(&mut self) {
         self.network.heal();
-        self.membership_changed();
+        self.schedule_detection();
     }
 
     /// Sends one frame of a flood to all nodes, and schedules the next.
@@ -131,16 +131,16 @@ impl World {
     }
 
     fn restart(&mut self, index: usize, snapshot: &[DeltaRow]) {
-        let (evicted, rejected) = self.nodes[index].evicted_and_rejected();
+        let (evicted, rejected) = self.nodes[index].dropped_row_counts();
         self.faults.evicted += evicted;
         self.faults.refused += rejected;
-        let clock = self.nodes[index].clock;
+        let clock = self.nodes[index].clock_error;
         let mut node = Node::start(index, &self.node_config(), clock, self.rng.random(), self.now);
         let now = node.now(self.now);
         self.faults.restored += node.replication.restore(snapshot, now) as u64;
         self.nodes[index] = node;
         self.nodes[index].set_lease_wait(self.lease_wait);
-        self.start_rounds(index);
+        self.start_membership(index);
         self.flush(index);
     }
 

@@ -14,9 +14,9 @@ use super::state::World;
 use crate::cluster::bounded_node::{LeaveStage, MemberUpdates};
 
 /// The number of nodes that one round sends to.
-const ROUND_FANOUT: usize = 2;
+const GOSSIP_FANOUT: usize = 2;
 /// The time from a node's announcement that it has left until it stops.
-const LINGER: Duration = Duration::from_millis(100);
+const LEAVE_LINGER: Duration = Duration::from_millis(100);
 
 /// Membership gossip.
 impl World {
@@ -30,12 +30,12 @@ impl World {
 
     fn is_serving(&self, node: usize) -> bool {
         let at = &self.nodes[node];
-        let stays = at.bounded.as_ref().is_none_or(|s| s.stage == LeaveStage::Staying);
+        let stays = at.bounded.as_ref().is_none_or(|s| s.leave_stage == LeaveStage::Staying);
         at.alive && !at.is_hostile && stays
     }
 
     /// Schedules the first membership round of a node that has just started.
-    pub(crate) fn start_rounds(&mut self, node: usize) {
+    pub(crate) fn start_membership(&mut self, node: usize) {
         if let Some(round) = self.config.bounded.as_ref().map(|bounded| bounded.round) {
             let generation = self.nodes[node].replica.generation.0;
             let first = round.mul_f64(self.rng.random());
@@ -44,7 +44,7 @@ impl World {
     }
 
     /// Sends all known member states to a few random nodes, alive or not, and schedules the next round.
-    pub(crate) fn run_round(&mut self, node: usize, generation: u64) {
+    pub(crate) fn run_membership_round(&mut self, node: usize, generation: u64) {
         let at = &self.nodes[node];
         let (Some(state), Some(bounded)) = (&at.bounded, &self.config.bounded) else {
             return;
@@ -54,7 +54,7 @@ impl World {
         }
         let round = bounded.round;
         let updates = Arc::new(state.known_members());
-        for _ in 0..ROUND_FANOUT {
+        for _ in 0..GOSSIP_FANOUT {
             let to = self.rng.random_range(0..self.nodes.len());
             if to != node {
                 self.send_updates(node, to, &updates);
@@ -168,7 +168,7 @@ impl World {
         self.faults.inherited += result.handoffs as u64;
         if departs {
             self.faults.departed += 1;
-            self.schedule_in(LINGER, Event::Departed { node, generation });
+            self.schedule_in(LEAVE_LINGER, Event::NodeDeparted { node, generation });
         }
         if result.has_update || departs {
             self.broadcast_state(node);
@@ -182,10 +182,10 @@ impl World {
         let Some(state) = at.bounded.as_mut().filter(|_| is_same) else {
             return;
         };
-        if state.stage == LeaveStage::Leaving {
+        if state.leave_stage == LeaveStage::Leaving {
             state.depart();
             self.broadcast_state(node);
-            self.schedule_in(LINGER, Event::Departed { node, generation });
+            self.schedule_in(LEAVE_LINGER, Event::NodeDeparted { node, generation });
         }
     }
 }

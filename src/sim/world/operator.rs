@@ -17,7 +17,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 impl World {
     /// Removes `node` from the roster through another serving node. Returns whether that succeeded, which requires `node` to
     /// have stopped.
-    pub(crate) fn forget(&mut self, node: usize) -> bool {
+    pub(crate) fn remove_from_roster(&mut self, node: usize) -> bool {
         let Some(other) = self.serving().into_iter().find(|other| *other != node) else {
             return false;
         };
@@ -63,10 +63,10 @@ impl World {
         at.replication.handle_local_change(now);
         if mode == SyncMode::Bounded {
             // Nodes that start after this command count as new.
-            self.switched_at = self.now;
-            self.limit_checker.switched_to_bounded(state.mode().from);
+            self.bounded_switch_at = self.now;
+            self.limit_checker.record_bounded_switch(state.mode().from);
         } else {
-            self.limit_checker.switched_away(now.wall);
+            self.limit_checker.record_unbounded_switch(now.wall);
         }
         if self.rng.random_bool(0.5) {
             self.configured_mode = mode;
@@ -92,7 +92,7 @@ impl World {
 
     /// Returns whether another node may start. Too many nodes that know of no active group could found a second one
     /// (docs/internals/bounded.md, §3.1).
-    pub(crate) fn may_start(&self) -> bool {
+    pub(crate) fn may_start_node(&self) -> bool {
         // If one node can found a group alone, it first listens for others.
         let Some(bounded) = self.config.bounded.as_ref().filter(|b| b.roster.min_roster > 1) else {
             return true;
@@ -106,10 +106,10 @@ impl World {
         unaware + 1 < bounded.roster.min_roster || unaware == alive.len()
     }
 
-    pub(crate) fn inject_bounded(&mut self, fault: &Fault) {
+    pub(crate) fn inject_bounded_fault(&mut self, fault: &Fault) {
         match fault {
             Fault::Forget { node } if *node < self.nodes.len() => {
-                self.faults.forgets += u64::from(self.forget(*node));
+                self.faults.forgets += u64::from(self.remove_from_roster(*node));
             }
             Fault::Switch { mode } => {
                 if let Some(node) = self.serving().first().copied() {

@@ -22,7 +22,7 @@ use crate::cluster::node::{ClockError, Node, NodeConfig, address};
 use crate::requests::waiting::RequestTracker;
 
 /// The number of trace lines retained for a failure report.
-const TRACE_MAX: usize = 4_000;
+const TRACE_LINES_MAX: usize = 4_000;
 
 /// A simulated cluster that runs in virtual time.
 pub struct World {
@@ -45,7 +45,7 @@ pub struct World {
     pub(crate) waits: RequestTracker,
     pub(crate) mailbox: Mailbox,
     /// When the operator last switched to bounded mode.
-    pub(crate) switched_at: Duration,
+    pub(crate) bounded_switch_at: Duration,
     /// The mode in the configuration of nodes that start from now on.
     pub(crate) configured_mode: SyncMode,
     /// The longest that requests wait for a lease.
@@ -72,13 +72,13 @@ impl World {
             limit_checker: LimitChecker::default(),
             waits: RequestTracker::default(),
             mailbox: Mailbox::default(),
-            switched_at: Duration::MAX,
+            bounded_switch_at: Duration::MAX,
             configured_mode: config.mode,
             lease_wait: Duration::ZERO,
             config,
         };
         for _ in 0..world.config.nodes {
-            world.start_new();
+            world.start_new_node();
         }
         for node in 0..world.nodes.len() {
             world.update_membership(node);
@@ -109,7 +109,7 @@ impl World {
     }
 
     /// Returns the number of nodes that are running, or stopped within the last `since`.
-    pub(crate) fn recently_alive(&self, since: Duration) -> usize {
+    pub(crate) fn count_recent_nodes(&self, since: Duration) -> usize {
         let up = self.nodes.iter().filter(|node| node.alive).count();
         let just_gone = self.stop_times.iter().filter(|at| **at + since > self.now);
         up + just_gone.count()
@@ -131,7 +131,7 @@ impl World {
     #[must_use]
     pub fn faults(&self) -> FaultReport {
         let traffic = self.network.traffic;
-        let (evicted, refused) = self.nodes.iter().map(Node::evicted_and_rejected).fold(
+        let (evicted, refused) = self.nodes.iter().map(Node::dropped_row_counts).fold(
             (self.faults.evicted, self.faults.refused),
             |(evicted, refused), of| (evicted + of.0, refused + of.1),
         );
@@ -215,7 +215,7 @@ impl World {
                 window: state.window,
                 key: at.limiter.counters().present_key(id, state.window, key),
             };
-            touched.push(TouchedRow { row, claimed: None });
+            touched.push(TouchedRow { row, count_in_frame: None });
         }
         if decision.outcome == Outcome::Admitted {
             for touched in &touched {
@@ -267,7 +267,7 @@ impl World {
                 .id(state.period)
                 .resets_of(key, state.window);
             self.oracle.count(row, &at.replica, 1);
-            touched.push(TouchedRow { row, claimed: None });
+            touched.push(TouchedRow { row, count_in_frame: None });
         }
         self.add_trace(|| format!("n{node} resets key {:x}", key.0 & 0xffff));
         self.nodes[node].replication.handle_local_change(now);
@@ -304,14 +304,14 @@ impl World {
             rules: self.config.rules.clone(),
             mode: self.configured_mode,
             roster: self.config.bounded.as_ref().map(|bounded| bounded.roster.clone()),
-            significance: self.config.significance,
+            send_thresholds: self.config.significance,
             max_keys: self.config.max_keys,
             replication: self.config.replication.clone(),
             wall_start: self.config.starts_at,
         }
     }
 
-    pub(super) fn start_new(&mut self) {
+    pub(super) fn start_new_node(&mut self) {
         let (skew, drift) = (i64::from(self.config.skew_ms), i64::from(self.config.drift_ppm));
         let clock = ClockError {
             skew_ms: self.rng.random_range(-skew..=skew),
@@ -321,12 +321,12 @@ impl World {
         let node = Node::start(index, &self.node_config(), clock, self.rng.random(), self.now);
         self.nodes.push(node);
         self.nodes[index].set_lease_wait(self.lease_wait);
-        self.start_rounds(index);
+        self.start_membership(index);
         self.flush(index);
     }
 
     /// Schedules a membership update on every live node, each after its own detection delay.
-    pub(crate) fn membership_changed(&mut self) {
+    pub(crate) fn schedule_detection(&mut self) {
         let (least, most) = self.config.detection;
         for node in self.alive() {
             let delay = self.rng.random_range(least..=most);
@@ -339,7 +339,7 @@ impl World {
         if !self.is_alive(node) {
             return;
         }
-        let seems_dead = |peer: &Node| peer.cpu.as_ref().is_some_and(|cpu| cpu.seems_dead(self.now));
+        let seems_dead = |peer: &Node| peer.cpu.as_ref().is_some_and(|cpu| cpu.is_declared_dead(self.now));
         let live: Vec<_> = (0..self.nodes.len())
             .filter(|peer| self.nodes[*peer].alive && !seems_dead(&self.nodes[*peer]))
             .filter(|peer| *peer != node && !self.network.is_cut(*peer, node))
@@ -377,7 +377,7 @@ impl World {
 
     pub(crate) fn add_trace(&mut self, line: impl FnOnce() -> String) {
         if self.config.trace {
-            if self.trace.len() == TRACE_MAX {
+            if self.trace.len() == TRACE_LINES_MAX {
                 self.trace.pop_front();
             }
             self.trace

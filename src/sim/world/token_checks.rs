@@ -10,7 +10,7 @@ impl World {
     /// Checks that a bounded row has consumed exactly the tokens that it admitted and granted, so that reservations and refunds
     /// leak none. A row of an ended window may have been evicted. If it is created again, it has no tokens, and starts at the
     /// highest consumption evicted from its window.
-    pub(crate) fn check_consumed(&self, node: usize, row: &RowKey) -> Result<(), Violation> {
+    pub(crate) fn check_consumed_tokens(&self, node: usize, row: &RowKey) -> Result<(), Violation> {
         let at = &self.nodes[node];
         let counters = at.limiter.counters();
         let found = counters
@@ -36,7 +36,7 @@ impl World {
 
     /// Checks that the hits admitted for `row`, plus the tokens left on all nodes, are within the limit.
     pub(crate) fn check_tokens(&self, row: &RowKey, limit: u64) -> Result<(), Violation> {
-        let Some(spent) = self.limit_checker.spent(row) else {
+        let Some(spent) = self.limit_checker.bounded_hits(row) else {
             return Ok(());
         };
         let spenders = self
@@ -54,7 +54,7 @@ impl World {
     }
 
     /// Checks the rows of the token transfers in a frame that `node` received.
-    pub(crate) fn check_transferred(&self, node: usize, frame: &[u8]) -> Result<(), Violation> {
+    pub(crate) fn check_token_transfers(&self, node: usize, frame: &[u8]) -> Result<(), Violation> {
         let Ok(Body::Transfers(transfers)) = decode(frame).map(|frame| frame.body) else {
             return Ok(());
         };
@@ -64,7 +64,7 @@ impl World {
                 .find(&transfer.key)
                 .and_then(|found| counters.view(found));
             if let Some(limit) = view.and_then(|view| view.limit) {
-                self.check_consumed(node, &transfer.key)?;
+                self.check_consumed_tokens(node, &transfer.key)?;
                 self.check_tokens(&transfer.key, limit)?;
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::event::Event;
 use super::state::World;
 use crate::checks::trace::describe;
-use crate::cluster::cpu::DATAGRAM_OVERHEAD;
+use crate::cluster::cpu::OVERHEAD_BYTES;
 
 const DATAGRAMS_PER_POLL_MAX: usize = 64;
 /// The CPU time of a full iteration on a real node.
@@ -43,7 +43,7 @@ impl World {
             let Some((frame, arrived_at)) = cpu.socket.pop_front_if(|_| may_read) else {
                 break;
             };
-            cpu.socket_bytes -= frame.len() + DATAGRAM_OVERHEAD;
+            cpu.socket_bytes -= frame.len() + OVERHEAD_BYTES;
             cost += cpu.cost(1, frame.len(), arrived_at);
             let handled = self.nodes[node].replication.handle_datagram(&frame, now);
             debug_assert!(handled.is_ok());

@@ -20,12 +20,12 @@ use std::time::{Duration, Instant};
 use writer::Writer;
 
 /// The longest wait for the last lines at shutdown.
-pub const FINAL_FLUSH: Duration = Duration::from_secs(2);
+pub const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest wait for a flush on a thread that must stay responsive, as for the "listening" line or a panic message.
-pub const BRIEF_FLUSH: Duration = Duration::from_millis(250);
+pub const BRIEF_FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The output of the log. It is global, like the subscriber that writes to it.
-static LOG: OnceLock<Output> = OnceLock::new();
+static LOG_OUTPUT: OnceLock<Output> = OnceLock::new();
 
 /// A bounded queue of lines, with the thread that writes them. Dropping it does not block, and queued lines are still written.
 pub struct Output {
@@ -48,8 +48,8 @@ pub struct Options {
 #[derive(Default)]
 struct SharedState {
     /// The number of queued lines, including those being written.
-    queued: AtomicUsize,
-    dropped: Arc<AtomicU64>,
+    queued_lines: AtomicUsize,
+    dropped_lines: Arc<AtomicU64>,
     must_reopen: AtomicBool,
     /// Whether a flush has timed out, and no write has finished since.
     is_stalled: AtomicBool,
@@ -100,7 +100,7 @@ impl Output {
     /// Queues `line`, which ends with a newline, or drops it if the queue is full.
     pub fn send(&self, line: Vec<u8>) {
         if !self.enqueue(line) {
-            self.state.dropped.fetch_add(1, Relaxed);
+            self.state.dropped_lines.fetch_add(1, Relaxed);
         }
     }
 
@@ -118,7 +118,7 @@ impl Output {
     )]
     pub fn flush(&self, timeout: Duration) {
         let start = Instant::now();
-        while self.state.queued.load(SeqCst) > 0 && !self.state.is_stalled.load(SeqCst) {
+        while self.state.queued_lines.load(SeqCst) > 0 && !self.state.is_stalled.load(SeqCst) {
             if start.elapsed() >= timeout {
                 self.state.is_stalled.store(true, SeqCst);
                 return;
@@ -129,15 +129,15 @@ impl Output {
 
     /// Returns the counter of dropped lines.
     #[must_use]
-    pub fn dropped(&self) -> &Arc<AtomicU64> {
-        &self.state.dropped
+    pub fn dropped_lines(&self) -> &Arc<AtomicU64> {
+        &self.state.dropped_lines
     }
 
     fn enqueue(&self, line: Vec<u8>) -> bool {
-        let has_room = self.state.queued.fetch_add(1, SeqCst) < self.lines_max;
+        let has_room = self.state.queued_lines.fetch_add(1, SeqCst) < self.lines_max;
         let is_queued = has_room && self.sender.send(line).is_ok();
         if !is_queued {
-            self.state.queued.fetch_sub(1, SeqCst);
+            self.state.queued_lines.fetch_sub(1, SeqCst);
         }
         is_queued
     }
@@ -164,13 +164,13 @@ pub fn start_log() -> io::Result<&'static Output> {
         return Ok(log);
     }
     let output = Output::start(Options::new("the log"), io::stderr())?;
-    Ok(LOG.get_or_init(|| output))
+    Ok(LOG_OUTPUT.get_or_init(|| output))
 }
 
 /// Returns the output of the log, if it has been started.
 #[must_use]
 pub fn log() -> Option<&'static Output> {
-    LOG.get()
+    LOG_OUTPUT.get()
 }
 
 /// Returns standard output without the buffer of [`io::stdout`], which the runtime flushes at exit.
@@ -187,10 +187,10 @@ pub fn stdout() -> io::Result<File> {
 /// The process has no free file descriptor or thread.
 pub fn print(lines: String) -> io::Result<()> {
     if let Some(log) = log() {
-        log.flush(BRIEF_FLUSH);
+        log.flush(BRIEF_FLUSH_TIMEOUT);
     }
     let output = Output::start(Options::new("standard output"), stdout()?)?;
     output.send(lines.into_bytes());
-    output.flush(BRIEF_FLUSH);
+    output.flush(BRIEF_FLUSH_TIMEOUT);
     Ok(())
 }

@@ -66,7 +66,7 @@ fn with_a_stalled_reader_each_line_is_either_written_later_or_counted() {
         let output = Output::start(options, writer).unwrap();
         (0..LINES).for_each(|number| output.send(format!("{number:0999}\n").into()));
         output.flush(Duration::from_millis(20));
-        let dropped = output.dropped().load(Relaxed);
+        let dropped = output.dropped_lines().load(Relaxed);
         drop(output);
         let lines = BufReader::new(reader).lines();
         let numbers: Vec<u64> = lines.map(|line| line.unwrap().parse().unwrap()).collect();
@@ -81,7 +81,7 @@ fn lines_for_a_closed_reader_are_counted() {
     let output = Output::start(OPTIONS, writer).unwrap();
     write(&output, "one\n");
     write(&output, "two\nthree\n");
-    assert_eq!(output.dropped().load(Relaxed), 3);
+    assert_eq!(output.dropped_lines().load(Relaxed), 3);
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_line_that_a_full_disk_cuts_short_does_not_corrupt_the_next() {
     disk.0.lock().unwrap().1 = 100;
     write(&output, "four\n");
     assert_eq!(disk.text(), "one\ntw\nfour\n");
-    assert_eq!(output.dropped().load(Relaxed), 2);
+    assert_eq!(output.dropped_lines().load(Relaxed), 2);
 }
 
 #[test]

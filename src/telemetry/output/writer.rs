@@ -12,9 +12,9 @@ use crate::log::{error, warn};
 
 /// Whole lines are written together up to this size, for which a write to a pipe is atomic (`PIPE_BUF`, pipe(7)).
 pub(super) const BATCH_BYTES: usize = 4096;
-/// The first wait for room in a nonblocking pipe. It doubles up to [`RETRY_MAX`].
-const RETRY_MIN: Duration = Duration::from_micros(200);
-const RETRY_MAX: Duration = Duration::from_millis(50);
+/// The first wait for room in a nonblocking pipe. It doubles up to [`RETRY_DELAY_MAX`].
+const RETRY_DELAY_MIN: Duration = Duration::from_micros(200);
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(50);
 
 type Reopen<W> = Box<dyn Fn() -> Option<io::Result<W>> + Send>;
 
@@ -63,7 +63,7 @@ impl<W: Write> Writer<W> {
                 self.report_dropped();
             }
             self.state.is_stalled.store(false, SeqCst);
-            self.state.queued.fetch_sub(count, SeqCst);
+            self.state.queued_lines.fetch_sub(count, SeqCst);
             if next.is_none() {
                 sleep(self.options.idle_pause);
                 next = lines.recv().ok();
@@ -83,7 +83,7 @@ impl<W: Write> Writer<W> {
             .and_then(|()| self.write_all(&mut rest));
         if let Err(error) = &outcome {
             let lines = rest.iter().filter(|byte| **byte == b'\n').count();
-            self.state.dropped.fetch_add(lines as u64, Relaxed);
+            self.state.dropped_lines.fetch_add(lines as u64, Relaxed);
             if !self.is_failing {
                 warn!(%error, "failed to write {}; dropping lines", self.options.name);
             }
@@ -93,7 +93,7 @@ impl<W: Write> Writer<W> {
 
     /// Writes `bytes`, and leaves the unwritten part in it.
     fn write_all(&mut self, bytes: &mut &[u8]) -> io::Result<()> {
-        let mut delay = RETRY_MIN;
+        let mut delay = RETRY_DELAY_MIN;
         while !bytes.is_empty() {
             match self.destination.write(bytes) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
@@ -105,7 +105,7 @@ impl<W: Write> Writer<W> {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     sleep(delay);
-                    delay = RETRY_MAX.min(2 * delay);
+                    delay = RETRY_DELAY_MAX.min(2 * delay);
                     // A new pipe may have replaced the stalled one.
                     self.reopen_if_requested();
                 }
@@ -129,7 +129,7 @@ impl<W: Write> Writer<W> {
     }
 
     fn report_dropped(&mut self) {
-        let dropped = self.state.dropped.load(Relaxed);
+        let dropped = self.state.dropped_lines.load(Relaxed);
         if dropped > self.reported_drops && !self.is_failing {
             warn!(
                 lines = dropped - self.reported_drops,

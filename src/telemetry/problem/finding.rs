@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of node or rule names in one message.
-const NAMES_MAX: usize = 5;
+const LISTED_NAMES_MAX: usize = 5;
 
 /// How soon an operator should act.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -50,7 +50,7 @@ impl Finding {
 /// Joins the first few of `names`, and counts the rest.
 #[must_use]
 pub fn join_names(mut names: impl ExactSizeIterator<Item = String>) -> String {
-    let shown = names.by_ref().take(NAMES_MAX).collect::<Vec<_>>().join(", ");
+    let shown = names.by_ref().take(LISTED_NAMES_MAX).collect::<Vec<_>>().join(", ");
     match names.len() {
         0 => shown,
         more => format!("{shown} and {more} more"),

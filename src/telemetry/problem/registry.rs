@@ -24,14 +24,14 @@ pub struct Problems(Mutex<Registry>);
 struct Registry {
     by_code: BTreeMap<&'static str, CodeEntry>,
     /// The last value of each tracked total.
-    totals: BTreeMap<&'static str, u64>,
+    last_totals: BTreeMap<&'static str, u64>,
 }
 
 #[derive(Debug, Default)]
 struct CodeEntry {
     problems: Vec<Problem>,
     expires_at: Option<UnixMillis>,
-    logged: Vec<Problem>,
+    logged_problems: Vec<Problem>,
     logged_at: UnixMillis,
 }
 
@@ -82,7 +82,7 @@ impl Registry {
     }
 
     fn track(&mut self, problem: Problem, total: u64, now: UnixMillis) {
-        let previous = self.totals.entry(problem.code()).or_default();
+        let previous = self.last_totals.entry(problem.code()).or_default();
         if total > *previous {
             *previous = total;
             self.raise_event(problem, now);
@@ -114,13 +114,13 @@ impl Registry {
             return;
         }
         let entry = self.by_code.entry(code).or_default();
-        if entry.logged != problems && (entry.logged.is_empty() || now.since(entry.logged_at) >= LOG_INTERVAL)
+        if entry.logged_problems != problems && (entry.logged_problems.is_empty() || now.since(entry.logged_at) >= LOG_INTERVAL)
         {
             problems
                 .iter()
-                .filter(|problem| !entry.logged.contains(problem))
+                .filter(|problem| !entry.logged_problems.contains(problem))
                 .for_each(log);
-            (entry.logged, entry.logged_at) = (problems.clone(), now);
+            (entry.logged_problems, entry.logged_at) = (problems.clone(), now);
         }
         (entry.problems, entry.expires_at) = (problems, expires_at);
     }
@@ -200,7 +200,7 @@ mod tests {
                 UnixMillis(second * 1000),
             );
             assert_eq!(
-                state.by_code["code"].logged,
+                state.by_code["code"].logged_problems,
                 [upstream_problem(logged)],
                 "at {second} s"
             );

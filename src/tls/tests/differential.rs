@@ -22,7 +22,7 @@ use x509_cert::der::{Decode as _, Encode as _, Length};
 
 use crate::*;
 
-const CHAINS: u64 = 1500;
+const CHAIN_COUNT: u64 = 1500;
 /// The time of verification: 2030-01-01.
 const NOW: Duration = Duration::from_secs(1_893_456_000);
 const HOST: &str = "app.a.test";
@@ -43,7 +43,7 @@ struct Chain {
     presented: Vec<CertificateDer<'static>>,
     trusted: Vec<CertificateDer<'static>>,
     /// Whether docs/tls.md promises to accept this client certificate even if rustls does not.
-    is_direct: bool,
+    is_directly_trusted: bool,
 }
 
 fn der_value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
@@ -282,7 +282,7 @@ fn chain(seed: u64, keys: &[KeyPair]) -> Chain {
             .map(|ca| ca.der.clone())
             .collect(),
         trusted: vec![anchor.der.clone()],
-        is_direct: length == 1 || length == listed + 2 && has_direct_form && !anchor.has_name_constraints,
+        is_directly_trusted: length == 1 || length == listed + 2 && has_direct_form && !anchor.has_name_constraints,
     }
 }
 
@@ -363,8 +363,8 @@ fn verify(
         });
     }
     let own = match source {
-        crate::trust_anchors::AnchorSource::CaFile => ServerVerifier::private(&chain.trusted),
-        crate::trust_anchors::AnchorSource::System => ServerVerifier::public(&chain.trusted),
+        crate::trust_anchors::AnchorSource::CaFile => ServerVerifier::from_ca_file(&chain.trusted),
+        crate::trust_anchors::AnchorSource::System => ServerVerifier::from_system_cas(&chain.trusted),
     };
     let verifiers: [Arc<dyn ServerCertVerifier>; 2] = [
         Arc::new(own.unwrap()),
@@ -387,7 +387,7 @@ fn keys() -> [KeyPair; 4] {
 #[test]
 fn a_chain_is_accepted_only_if_openssl_accepts_it_and_always_if_rustls_does_too() {
     let keys = keys();
-    let chains: Vec<_> = (0..CHAINS).map(|seed| chain(seed, &keys)).collect();
+    let chains: Vec<_> = (0..CHAIN_COUNT).map(|seed| chain(seed, &keys)).collect();
     for purpose in [Purpose::Client, Purpose::Server] {
         let (mut accepted, mut stricter) = (0, 0);
         for (seed, (chain, is_valid)) in chains.iter().zip(openssl_accepts(&chains, purpose)).enumerate() {
@@ -398,13 +398,13 @@ fn a_chain_is_accepted_only_if_openssl_accepts_it_and_always_if_rustls_does_too(
             let [own, standard] = verify(chain, purpose, source);
             let context =
                 format!("seed {seed}, {purpose:?}: OpenSSL {is_valid}, Weir {own:?}, rustls {standard:?}");
-            let is_supported = standard.is_ok() || chain.is_direct && purpose == Purpose::Client;
+            let is_supported = standard.is_ok() || chain.is_directly_trusted && purpose == Purpose::Client;
             assert!(own.is_ok() == is_valid || is_valid && !is_supported, "{context}");
             accepted += u64::from(own.is_ok());
             stricter += u64::from(own.is_err() && standard.is_ok());
         }
         println!("{purpose:?}: {accepted} accepted, {stricter} accepted only by rustls");
-        assert!(accepted > CHAINS / 10 && stricter > CHAINS / 20);
+        assert!(accepted > CHAIN_COUNT / 10 && stricter > CHAIN_COUNT / 20);
     }
 }
 
@@ -417,7 +417,7 @@ fn a_ca_with_unusual_values_is_usable_next_to_its_expired_predecessor() {
             .unwrap()
             .is_self_issued();
         is_root
-            && !chain.is_direct
+            && !chain.is_directly_trusted
             && verify(chain, Purpose::Client, crate::trust_anchors::AnchorSource::CaFile)[0].is_ok()
     });
     let mut chain = plain.next().unwrap();

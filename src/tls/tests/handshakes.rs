@@ -17,8 +17,8 @@ use crate::x509_fields::CertFields;
 use crate::*;
 
 const P256: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
-const WITH_SAN: &str = "-addext subjectAltName=DNS:app.test";
-const LEAF: &str = "-addext basicConstraints=CA:FALSE";
+const SAN_OPTION: &str = "-addext subjectAltName=DNS:app.test";
+const LEAF_OPTION: &str = "-addext basicConstraints=CA:FALSE";
 
 struct CertAndKey {
     cert: CertificateDer<'static>,
@@ -62,7 +62,7 @@ fn openssl_req(name: &str, options: &str, issuer: Option<&CertAndKey>) -> CertAn
 
 /// Removes the version and extensions from a certificate, and signs it again. OpenSSL 3.2 and later do not reliably create
 /// version 1.
-fn version_1(name: &str, issuer: Option<&CertAndKey>) -> CertAndKey {
+fn version_1_cert(name: &str, issuer: Option<&CertAndKey>) -> CertAndKey {
     let mut issued = openssl_req(name, "", issuer);
     let parts = Vec::<AnyRef<'_>>::from_der(&issued.cert).unwrap();
     let (content, algorithm) = (parts[0], parts[1]);
@@ -158,7 +158,7 @@ fn the_post_quantum_key_exchange_is_used_when_the_peer_prefers_it() {
                 .all(|group| group.name() != X25519MLKEM768)
         );
     }
-    let issued = openssl_req("app.test", WITH_SAN, None);
+    let issued = openssl_req("app.test", SAN_OPTION, None);
     let key = certified_key(vec![issued.cert.clone()], issued.key.clone_key()).unwrap();
     let with = |kx_groups| {
         Arc::new(CryptoProvider {
@@ -192,7 +192,7 @@ fn the_post_quantum_key_exchange_is_used_when_the_peer_prefers_it() {
 }
 
 fn verifier_for(ca: &CertAndKey) -> ServerVerifier {
-    ServerVerifier::private(std::slice::from_ref(&ca.cert)).unwrap()
+    ServerVerifier::from_ca_file(std::slice::from_ref(&ca.cert)).unwrap()
 }
 
 #[test]
@@ -213,15 +213,15 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
     // The certificate; the CA file, if that is not the certificate itself; the results as a server and as a client.
     let cases = [
         (own(""), None, "ok", "ok"),
-        (own(WITH_SAN), None, "ok", "ok"),
-        (own(LEAF), None, "ok", "ok"),
+        (own(SAN_OPTION), None, "ok", "ok"),
+        (own(LEAF_OPTION), None, "ok", "ok"),
         (own("-newkey rsa:2048"), None, "ok", "ok"),
         (openssl_req("*.test", "", None), None, "ok", "ok"),
-        (version_1("app.test", None), None, "ok", "ok"),
-        (signed(WITH_SAN), Some(&ca), "ok", "ok"),
-        (signed(&format!("{WITH_SAN} {LEAF}")), Some(&ca), "ok", "ok"),
+        (version_1_cert("app.test", None), None, "ok", "ok"),
+        (signed(SAN_OPTION), Some(&ca), "ok", "ok"),
+        (signed(&format!("{SAN_OPTION} {LEAF_OPTION}")), Some(&ca), "ok", "ok"),
         (signed(""), Some(&ca), no_name, "ok"),
-        (version_1("app.test", Some(&ca)), Some(&ca), no_name, "ok"),
+        (version_1_cert("app.test", Some(&ca)), Some(&ca), no_name, "ok"),
         (
             openssl_req("other.test", "", None),
             None,
@@ -243,23 +243,23 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
             "Critical",
             "Critical",
         ),
-        (own(WITH_SAN), Some(&ca), untrusted, untrusted),
-        (signed(WITH_SAN), None, untrusted, untrusted),
-        (signed(WITH_SAN), Some(&impostor), untrusted, untrusted),
+        (own(SAN_OPTION), Some(&ca), untrusted, untrusted),
+        (signed(SAN_OPTION), None, untrusted, untrusted),
+        (signed(SAN_OPTION), Some(&impostor), untrusted, untrusted),
         (
-            signed(&format!("{WITH_SAN} -sha1")),
+            signed(&format!("{SAN_OPTION} -sha1")),
             Some(&ca),
             untrusted,
             untrusted,
         ),
         (
-            version_1("app.test", Some(&ca)),
+            version_1_cert("app.test", Some(&ca)),
             Some(&impostor),
             untrusted,
             untrusted,
         ),
         (
-            openssl_req("app.test", WITH_SAN, Some(&constrained)),
+            openssl_req("app.test", SAN_OPTION, Some(&constrained)),
             Some(&constrained),
             untrusted,
             untrusted,
@@ -281,7 +281,7 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
 #[test]
 fn a_peer_with_a_version_1_certificate_must_have_its_key() {
     let (issued, other) = (
-        version_1("app.test", None),
+        version_1_cert("app.test", None),
         identity(&openssl_req("other", "", None)),
     );
     let stolen = Arc::new(CertifiedKey::new(
@@ -296,7 +296,7 @@ fn a_peer_with_a_version_1_certificate_must_have_its_key() {
 
 #[test]
 fn a_pinned_certificate_is_valid_only_within_its_dates_and_only_from_a_ca_file() {
-    let issued = openssl_req("app.test", WITH_SAN, None);
+    let issued = openssl_req("app.test", SAN_OPTION, None);
     let validity = *crate::public_key::parse(&issued.cert)
         .unwrap()
         .tbs_certificate()
@@ -316,19 +316,19 @@ fn a_pinned_certificate_is_valid_only_within_its_dates_and_only_from_a_ca_file()
         [start - second, start, end, end + second].map(|time| is_valid(&verifier_for(&issued), time));
     assert_eq!(results, [false, true, true, false]);
     assert!(!is_valid(
-        &ServerVerifier::public(std::slice::from_ref(&issued.cert)).unwrap(),
+        &ServerVerifier::from_system_cas(std::slice::from_ref(&issued.cert)).unwrap(),
         start
     ));
 }
 
 #[test]
 fn a_pinned_certificate_issues_no_other() {
-    let pinned = openssl_req("free", LEAF, None);
+    let pinned = openssl_req("free", LEAF_OPTION, None);
     for issued in [
-        openssl_req("paid", LEAF, Some(&pinned)),
-        openssl_req("free", &format!("{WITH_SAN} {LEAF}"), Some(&pinned)),
+        openssl_req("paid", LEAF_OPTION, Some(&pinned)),
+        openssl_req("free", &format!("{SAN_OPTION} {LEAF_OPTION}"), Some(&pinned)),
         openssl_req("paid", "", Some(&pinned)),
-        version_1("paid", Some(&pinned)),
+        version_1_cert("paid", Some(&pinned)),
     ] {
         let key = identity(&issued);
         let client = handshake(
@@ -350,14 +350,14 @@ fn the_review_of_a_ca_file_names_unusable_and_overlapping_issuers() {
     let (ca, other, pinned) = (
         openssl_req("ca", "", None),
         openssl_req("other", "", None),
-        openssl_req("pinned", LEAF, None),
+        openssl_req("pinned", LEAF_OPTION, None),
     );
     let (intermediate, leaf) = (
         openssl_req("sub", "", Some(&ca)),
-        openssl_req("leaf", LEAF, Some(&ca)),
+        openssl_req("leaf", LEAF_OPTION, Some(&ca)),
     );
     let (second, renewed) = (
-        openssl_req("second", LEAF, None),
+        openssl_req("second", LEAF_OPTION, None),
         openssl_req("ca", "-days 90", None),
     );
     let for_servers = openssl_req("servers", "-addext extendedKeyUsage=serverAuth", None);
@@ -426,7 +426,7 @@ fn unsupported_keys_are_named() {
 fn a_serial_number_of_more_than_20_bytes_is_accepted() {
     let issued = openssl_req(
         "app.test",
-        &format!("{WITH_SAN} -set_serial 0x{}", "ab".repeat(24)),
+        &format!("{SAN_OPTION} -set_serial 0x{}", "ab".repeat(24)),
         None,
     );
     let key = certified_key(vec![issued.cert.clone()], issued.key.clone_key()).unwrap();

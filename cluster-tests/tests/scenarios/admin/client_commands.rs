@@ -83,7 +83,7 @@ async fn start(rules: &[(&str, &str)], snapshots: Option<&Path>) -> Cluster {
 
 /// Runs `weir` against `node`. Returns its output, or its error message.
 async fn weir(node: &Node, args: &[&str]) -> Result<String, String> {
-    let output = binary::run_against(node.admin(), args).await;
+    let output = binary::run_with_admin(node.admin(), args).await;
     let text = |bytes| String::from_utf8(bytes).expect("the output is text");
     output
         .status

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{self, WINDOWS_MAX, assert_used, check_tally};
+use cluster_tests::cluster::bounded::{self, RECOVERY_WINDOWS_MAX, assert_limit_used, check_tally};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Node, binary, wait_until};
 use serde_json::Value;
 
@@ -46,7 +46,7 @@ async fn a_limit_set_on_one_node_holds_on_all_through_restarts_joins_and_reloads
     // The node that it was set on is replaced, and another one joins.
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
-    cluster.join();
+    cluster.add_node();
     cluster.await_formed().await;
     cluster.nodes[0].reload();
     wait_until("the reload is counted", DEADLINE, async || {
@@ -129,18 +129,18 @@ async fn what_cannot_be_set_is_refused_with_the_reason() {
 async fn in_bounded_mode_a_changed_limit_holds_for_the_next_window_that_starts_and_is_never_exceeded() {
     const WINDOW: Duration = Duration::from_secs(5);
     let cluster = bounded::cluster(40, WINDOW).start().await;
-    cluster.shared_window(WINDOW, WINDOWS_MAX).await;
+    cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
     for (node, limit) in [(1, 60), (2, 20)] {
         let windows = format!("{limit}/5s");
         let said = limits(&cluster.nodes[node], &["set", "default", &windows])
             .await
             .unwrap();
         assert!(said.contains(", active"), "{said}");
-        let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+        let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
         let client = format!("client of {limit}");
         let tally = Flood::new(&client, cluster.addresses(), window);
         let tally = tally.pause(Duration::from_millis(10)).run().await;
-        assert_used(check_tally(&cluster, &client, &tally, limit, window), limit);
+        assert_limit_used(check_tally(&cluster, &client, &tally, limit, window), limit);
     }
 }
 

@@ -32,7 +32,7 @@ async fn a_joiner_adopts_the_mode_that_the_cluster_was_switched_to() {
     let mut cluster = Cluster::with_limit(4).nodes(2).mode("local").start().await;
     switch(&cluster, "gossip").await;
 
-    cluster.join();
+    cluster.add_node();
     cluster.await_formed().await;
 
     let mut client = Client::new("client");

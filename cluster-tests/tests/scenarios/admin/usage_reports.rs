@@ -45,7 +45,7 @@ impl Billing {
     async fn start_at(&mut self, second: u64) {
         let ahead = (20_000 * DAY + second) as f64 - clock::now() as f64 / 1000.0;
         for node in &mut self.cluster.nodes {
-            node.set_environment(clock::skewed_env(ahead));
+            node.set_environment(clock::skewed_clock_env(ahead));
             let path = self.folder.path().join(node.id());
             node.change_environment("WEIR_SNAPSHOT", Some(path.display().to_string()));
             node.change_environment("WEIR_GOSSIP_KEY", Some(self.key.clone()));
@@ -79,7 +79,7 @@ impl Billing {
 
     async fn weir(&self, command: &str) -> Output {
         let args: Vec<_> = command.split(' ').collect();
-        binary::run_against(self.cluster.nodes[0].admin(), &args).await
+        binary::run_with_admin(self.cluster.nodes[0].admin(), &args).await
     }
 
     async fn complete(&self) {
@@ -96,7 +96,7 @@ impl Billing {
     async fn check(&self, flags: &str, rows: &str, gap: Option<&str>) {
         let command = format!("usage --format json --require-complete {flags}");
         for node in &self.cluster.nodes {
-            let output = binary::run_against(node.admin(), &command.split(' ').collect::<Vec<_>>()).await;
+            let output = binary::run_with_admin(node.admin(), &command.split(' ').collect::<Vec<_>>()).await;
             let exported: Vec<Value> = serde_json::from_slice(&output.stdout).expect("the output is JSON");
             let shown = exported
                 .iter()
@@ -266,7 +266,7 @@ async fn a_start_with_another_identity_secret_destroys_nothing() {
         it.folder.path().join("a"),
     );
     let check = |path: &Path, secret: Option<&str>| {
-        let mut check = Command::new(binary::weir());
+        let mut check = Command::new(binary::weir_path());
         check
             .args(["check", "--upstream", "http://127.0.0.1:9", "--snapshot"])
             .arg(path);
@@ -334,7 +334,7 @@ async fn a_slow_reader_gets_every_row_in_order() {
     for name in &names {
         assert_eq!(connection.get("", name, "").await.unwrap(), 200);
     }
-    let mut export = Command::new(binary::weir());
+    let mut export = Command::new(binary::weir_path());
     export.args([
         "usage",
         "--rule",

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use cluster_tests::clients::raw_connection::RawConnection;
 use cluster_tests::host::clock;
-use cluster_tests::upstream::{Arrivals, NUMBER_HEADER};
+use cluster_tests::upstream::{Arrivals, REQUEST_ID_HEADER};
 use cluster_tests::{Cluster, DEADLINE, Node, Window, binary, wait_until};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -73,7 +73,7 @@ async fn traffic(address: SocketAddr, arrivals: Arrivals, requests: Requests, mu
             });
             requests.len() - 1
         };
-        let headers = format!("{NUMBER_HEADER}: {number}\r\nx-plan: {plan}\r\n");
+        let headers = format!("{REQUEST_ID_HEADER}: {number}\r\nx-plan: {plan}\r\n");
         let _ = connection.get("", CLIENTS[at], &headers).await;
         let request = &mut requests.lock().expect("no holder panics")[index];
         (request.arrived, request.is_pending) = (arrivals.take(number), false);
@@ -183,7 +183,7 @@ impl Run {
     async fn change(&mut self, at: usize, commands: &[String]) {
         let command = commands.choose(&mut self.random).expect("there are commands");
         let args: Vec<_> = ["limits"].into_iter().chain(command.split(' ')).collect();
-        let output = binary::run_against(self.cluster.nodes[at].admin(), &args).await;
+        let output = binary::run_with_admin(self.cluster.nodes[at].admin(), &args).await;
         self.history.push(format!("{command}: {}", output.status));
     }
 

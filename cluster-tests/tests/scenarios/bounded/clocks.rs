@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{SKEW, WINDOWS_MAX, check_tally, cluster};
-use cluster_tests::host::clock::{now, skewed_env, wait_until_ms};
+use cluster_tests::cluster::bounded::{CLOCK_SKEW_MAX, RECOVERY_WINDOWS_MAX, check_tally, cluster};
+use cluster_tests::host::clock::{now, skewed_clock_env, wait_until_ms};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Tally, Window, wait_until};
 use hyper::StatusCode;
 
@@ -14,11 +14,11 @@ const LIMIT: u64 = 100;
 async fn clocks_that_differ_by_less_than_the_tolerated_skew_change_nothing() {
     cluster_tests::require!(FakeTime);
     let cluster = cluster(LIMIT, WINDOW)
-        .environment(1, skewed_env(0.2))
-        .environment(2, skewed_env(-0.2))
+        .environment(1, skewed_clock_env(0.2))
+        .environment(2, skewed_clock_env(-0.2))
         .start()
         .await;
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await;
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
     let tally = flood_two_windows(&cluster, window).await;
     let _ = check_tally(&cluster, "client", &tally, LIMIT, window);
     let used = tally
@@ -35,14 +35,14 @@ async fn clocks_that_differ_by_less_than_the_tolerated_skew_change_nothing() {
 async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
     cluster_tests::require!(FakeTime);
     let mut cluster = cluster(LIMIT, WINDOW)
-        .environment(1, skewed_env(2.0))
+        .environment(1, skewed_clock_env(2.0))
         .start()
         .await;
     let window = Window::current(WINDOW).next();
     let tally = flood_two_windows(&cluster, window).await;
     // A node that comes back with another clock is what the rule about starts protects from, up to the skew.
     cluster.nodes[1].kill();
-    cluster.nodes[1].set_environment(skewed_env(-2.0));
+    cluster.nodes[1].set_environment(skewed_clock_env(-2.0));
     cluster.nodes[1].start();
     cluster.nodes[1].await_ready().await;
     let after = flood_two_windows(&cluster, Window::current(WINDOW).next()).await;
@@ -56,7 +56,7 @@ async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
     for node in &mut cluster.nodes {
         assert!(node.is_running(), "node {} ended:\n{}", node.id(), node.log());
     }
-    let skew = i64::try_from(SKEW.as_millis()).expect("a short time");
+    let skew = i64::try_from(CLOCK_SKEW_MAX.as_millis()).expect("a short time");
     offset_is_seen(&cluster, "b", -3_000..=-skew).await;
 }
 
@@ -66,7 +66,7 @@ async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
 async fn a_cold_start_of_three_serves_within_twelve_seconds_on_ten_second_windows() {
     const WINDOW: Duration = Duration::from_secs(10);
     let window = Window::current(WINDOW).next();
-    let skew = u64::try_from(SKEW.as_millis()).expect("a short time");
+    let skew = u64::try_from(CLOCK_SKEW_MAX.as_millis()).expect("a short time");
     wait_until_ms(window.start.saturating_sub(skew - 100)).await;
     let started = now();
     let cluster = cluster(LIMIT, WINDOW).launch().await;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster_tests::cluster::await_peers;
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, check_tally, cluster};
+use cluster_tests::cluster::bounded::{RECOVERY_WINDOWS_MAX, assert_limit_used, check_tally, cluster};
 use cluster_tests::{Cluster, DEADLINE, Flood, Tally, Window, wait_until};
 
 const WINDOW: Duration = Duration::from_secs(6);
@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(48);
 #[tokio::test]
 async fn a_node_that_crashes_and_returns_in_mid_window_spends_nothing_twice() {
     let mut cluster = cluster(LIMIT, WINDOW).start().await;
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
     let load = tokio::spawn(flood(&cluster, "crash", window).run());
     admitted(&cluster, "crash", LIMIT / 3).await;
     cluster.nodes[2].kill();
@@ -30,9 +30,9 @@ async fn a_node_that_crashes_and_returns_in_mid_window_spends_nothing_twice() {
         "two thirds are shares of others: {admitted}"
     );
 
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
     let tally = flood(&cluster, "afterwards", window).run().await;
-    assert_used(check_tally(&cluster, "afterwards", &tally, LIMIT, window), LIMIT);
+    assert_limit_used(check_tally(&cluster, "afterwards", &tally, LIMIT, window), LIMIT);
 }
 
 #[tokio::test]
@@ -51,13 +51,13 @@ async fn a_partition_of_two_and_two_admits_no_more_than_the_limit() {
 /// every node has a share again soon.
 async fn partition(nodes: usize, islands: &[&[usize]]) {
     let cluster = cluster(LIMIT, WINDOW).nodes(nodes).on_hosts(nodes).start().await;
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
     let load = tokio::spawn(flood(&cluster, "cut", window).run());
     admitted(&cluster, "cut", LIMIT / 4).await;
     cluster.network().partition(islands);
     let tally = load.await.expect("the load does not panic");
     // Every side has clients, which spend what it holds.
-    assert_used(check_tally(&cluster, "cut", &tally, LIMIT, window), LIMIT);
+    assert_limit_used(check_tally(&cluster, "cut", &tally, LIMIT, window), LIMIT);
     for island in islands {
         for &index in *island {
             let others = island.iter().filter(|other| **other != index);
@@ -73,9 +73,9 @@ async fn partition(nodes: usize, islands: &[&[usize]]) {
     let tally = load.await.expect("the load does not panic");
     let _ = check_tally(&cluster, "healing", &tally, LIMIT, window);
 
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
     let tally: Tally = flood(&cluster, "healed", window).run().await;
-    assert_used(check_tally(&cluster, "healed", &tally, LIMIT, window), LIMIT);
+    assert_limit_used(check_tally(&cluster, "healed", &tally, LIMIT, window), LIMIT);
 }
 
 /// Several times the limit, at all nodes, until the window is nearly over.

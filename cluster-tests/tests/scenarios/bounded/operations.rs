@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, check_tally, cluster};
+use cluster_tests::cluster::bounded::{RECOVERY_WINDOWS_MAX, assert_limit_used, check_tally, cluster};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Tally, Window, binary, wait_until};
 use hyper::StatusCode;
 
@@ -23,21 +23,21 @@ async fn a_single_node_serves_at_once_and_admits_exactly_the_limit() {
 #[tokio::test]
 async fn of_two_nodes_one_keeps_its_half_when_the_other_is_lost_and_has_all_once_that_is_forgotten() {
     let mut cluster = cluster(LIMIT, WINDOW).nodes(2).start().await;
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
     let tally = flood(&cluster, "both", window).await;
-    assert_used(check_tally(&cluster, "both", &tally, LIMIT, window), LIMIT);
+    assert_limit_used(check_tally(&cluster, "both", &tally, LIMIT, window), LIMIT);
 
     cluster.nodes[1].kill();
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
     let tally = flood(&cluster, "half", window).await;
     assert_eq!(check_tally(&cluster, "half", &tally, LIMIT, window), LIMIT / 2);
 
     roster(&cluster, &["forget", "b"]).await;
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
     // The lost node shares the windows that start within the skew after it was forgotten.
     let window = window.next();
     let tally = flood(&cluster, "all", window).await;
-    assert_used(check_tally(&cluster, "all", &tally, LIMIT, window), LIMIT);
+    assert_limit_used(check_tally(&cluster, "all", &tally, LIMIT, window), LIMIT);
 }
 
 /// Nobody is left to say what was spent, so nothing of the window is: nodes that start take later ones only.
@@ -45,7 +45,7 @@ async fn of_two_nodes_one_keeps_its_half_when_the_other_is_lost_and_has_all_once
 async fn a_cluster_that_is_scaled_to_zero_and_back_spends_no_window_twice() {
     const WINDOW: Duration = Duration::from_secs(10);
     let mut cluster = cluster(LIMIT, WINDOW).start().await;
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
     window.await_start().await;
     let mut client = Client::new("client");
     let mut tally = client.round_robin(&cluster.nodes, 60).await;
@@ -71,18 +71,18 @@ async fn a_cluster_that_is_scaled_to_zero_and_back_spends_no_window_twice() {
     let admitted = check_tally(&cluster, "client", &tally, LIMIT, window);
     assert!(admitted >= 60, "{admitted}");
 
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
     let tally = flood(&cluster, "back", window).await;
-    assert_used(check_tally(&cluster, "back", &tally, LIMIT, window), LIMIT);
+    assert_limit_used(check_tally(&cluster, "back", &tally, LIMIT, window), LIMIT);
 }
 
 /// While a crashed member may still hold rights, who joins has no share, and lives on what others grant.
 #[tokio::test]
 async fn a_joiner_beside_a_crashed_member_lives_on_grants_until_that_is_forgotten() {
     let mut cluster = cluster(LIMIT, WINDOW).start().await;
-    cluster.shared_window(WINDOW, WINDOWS_MAX).await;
+    cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
     cluster.nodes[2].kill();
-    cluster.join().await_ready().await;
+    cluster.add_node().await_ready().await;
     let window = Window::current(WINDOW).next();
     window.await_start().await;
     let mut client = Client::new("joiner's");
@@ -96,7 +96,7 @@ async fn a_joiner_beside_a_crashed_member_lives_on_grants_until_that_is_forgotte
     .await;
     let joiner = &cluster.nodes[3];
     assert!(
-        joiner.has_share(Window::current(WINDOW)).await.is_err(),
+        joiner.check_has_share(Window::current(WINDOW)).await.is_err(),
         "beside a crashed member"
     );
 
@@ -109,7 +109,7 @@ async fn a_joiner_beside_a_crashed_member_lives_on_grants_until_that_is_forgotte
     };
     status_tells("`weir roster forget c`").await;
     roster(&cluster, &["forget", "c"]).await;
-    cluster.shared_window(WINDOW, WINDOWS_MAX).await;
+    cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
     status_tells("c is unreachable and was removed from the roster").await;
 }
 

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, check_tally, cluster};
+use cluster_tests::cluster::bounded::{RECOVERY_WINDOWS_MAX, assert_limit_used, check_tally, cluster};
 use cluster_tests::{Client, Cluster, Flood, Tally};
 use hyper::StatusCode;
 use rand::rngs::StdRng;
@@ -20,14 +20,14 @@ const OFFERED: usize = 3_000;
 async fn a_burst_at_the_start_of_a_window_over_all_nodes_is_admitted_up_to_the_limit() {
     let cluster = cluster(LIMIT, WINDOW).start().await;
     let nodes = cluster.addresses();
-    assert_used(offer(&cluster, LIMIT, "burst", nodes, 120, OFFERED).await, LIMIT);
+    assert_limit_used(offer(&cluster, LIMIT, "burst", nodes, 120, OFFERED).await, LIMIT);
 }
 
 #[tokio::test]
 async fn the_whole_limit_is_there_for_whoever_asks_one_node_only() {
     let cluster = cluster(LIMIT, WINDOW).start().await;
     let one = cluster.addresses()[..1].to_vec();
-    assert_used(offer(&cluster, LIMIT, "loyal", one, 6, OFFERED).await, LIMIT);
+    assert_limit_used(offer(&cluster, LIMIT, "loyal", one, 6, OFFERED).await, LIMIT);
 }
 
 /// The first node gets four of seven requests, the second two, the third one.
@@ -38,7 +38,7 @@ async fn skewed_traffic_is_admitted_up_to_the_limit() {
         panic!("three nodes");
     };
     let skewed = vec![a, b, a, c, a, b, a];
-    assert_used(offer(&cluster, LIMIT, "skewed", skewed, 14, OFFERED).await, LIMIT);
+    assert_limit_used(offer(&cluster, LIMIT, "skewed", skewed, 14, OFFERED).await, LIMIT);
 }
 
 /// What three nodes do, ten do as well: evenly loaded, by rank (Zipf), and one alone.
@@ -59,7 +59,7 @@ async fn ten_nodes_admit_the_whole_limit_however_requests_are_spread() {
     let by_rank = by_rank.collect();
     let one = vec![even[9]];
     for (identity, nodes) in [("even", even), ("by rank", by_rank), ("one", one)] {
-        assert_used(offer(&cluster, LIMIT, identity, nodes, 30, 4_000).await, LIMIT);
+        assert_limit_used(offer(&cluster, LIMIT, identity, nodes, 30, 4_000).await, LIMIT);
     }
 }
 
@@ -78,11 +78,11 @@ async fn a_limit_of_five_over_three_nodes_admits_exactly_five_whichever_nodes_ar
         vec![2, 0, 0, 0, 0, 0, 1, 2, 0],
         at_random,
     ];
-    let mut window = cluster.shared_window(WINDOW, WINDOWS_MAX).await;
+    let mut window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
     for (number, order) in orders.into_iter().enumerate() {
         // No client meets the end of its window.
         if window.remaining_ms() < window.length / 2 {
-            window = cluster.shared_window(WINDOW, WINDOWS_MAX).await;
+            window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
         }
         let identity = format!("client {number}");
         let tally = sequence(&cluster, &identity, &order).await;
@@ -95,7 +95,7 @@ async fn a_limit_of_five_over_three_nodes_admits_exactly_five_whichever_nodes_ar
 #[tokio::test]
 async fn what_was_spent_elsewhere_is_denied_everywhere() {
     let cluster = cluster(5, WINDOW).start().await;
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await;
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await;
     let tally = sequence(&cluster, "client", &[0; 5]).await;
     assert_eq!(check_tally(&cluster, "client", &tally, 5, window), 5);
     let mut client = Client::new("client");
@@ -121,7 +121,7 @@ async fn offer(
     clients: usize,
     requests: usize,
 ) -> u64 {
-    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
+    let window = cluster.await_window_shares(WINDOW, RECOVERY_WINDOWS_MAX).await.next();
     let flood = Flood::new(identity, nodes, window)
         .clients(clients)
         .requests(requests);

@@ -97,7 +97,7 @@ async fn a_key_that_one_node_has_not_revoked_is_reported_until_that_node_reloads
 
     // A node that starts with other credentials is reported too.
     fs::write(file.path(), "consumers: [{name: new}]").expect("the file is writable");
-    cluster.join().await_ready().await;
+    cluster.add_node().await_ready().await;
     reports(&cluster.nodes[0], Some("d")).await;
 }
 

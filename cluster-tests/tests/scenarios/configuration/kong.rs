@@ -152,7 +152,7 @@ fn a_converted_file_refers_to_secrets_and_escapes_literal_text() {
     let kong = "_format_version: '3.0'\nservices: [{name: s, url: 'http://h', routes: [{name: r}]}]\n\
         plugins: [{name: request-transformer, config: {add: {headers: ['x-a:{vault://env/token}', 'x-b:${file:/a}']}}}]";
     std::fs::write(file.path(), kong).expect("the file is writable");
-    let mut command = std::process::Command::new(binary::weir());
+    let mut command = std::process::Command::new(binary::weir_path());
     command
         .args(["convert", "kong"])
         .arg(file.path())

@@ -78,10 +78,10 @@ async fn a_reload_adds_a_port_with_its_routes_and_one_that_is_in_use_refuses_it_
 async fn a_port_that_a_reload_removes_takes_nobody_new_and_answers_what_is_in_flight() {
     let [stays, goes] = [(); 2].map(|()| ports::reserve());
     let cluster = start(&json!({ "listen": [stays, goes] })).await;
-    cluster.upstream.hold();
+    cluster.upstream.hold_responses();
     let in_flight = tokio::spawn(async move { Client::new("in flight").try_get(goes).await });
     wait_until("the request is in flight", DEADLINE, async || {
-        match cluster.upstream.waiting() {
+        match cluster.upstream.held_responses() {
             1 => Ok(()),
             waiting => Err(format!("{waiting} are")),
         }
@@ -91,7 +91,7 @@ async fn a_port_that_a_reload_removes_takes_nobody_new_and_answers_what_is_in_fl
     reload(&cluster, &json!({ "listen": [stays] }), "applied", 1).await;
     refuses(goes).await;
     assert!(!in_flight.is_finished());
-    cluster.upstream.release();
+    cluster.upstream.release_responses();
     let answer = in_flight.await.expect("the client ran").expect("it is answered");
     assert_eq!(answer.status, StatusCode::OK);
     assert_eq!(answer.headers["connection"], "close");

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use cluster_tests::clients::load_balancer::Service;
+use cluster_tests::clients::load_balancer::LoadBalancer;
 use cluster_tests::clients::traffic::{ClientKind, Traffic};
 use cluster_tests::{Client, Cluster, DEADLINE, Node, wait_until};
 
@@ -83,7 +83,7 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
         .args(&["--epsilon", "0"])
         .start()
         .await;
-    let service = Service::new(&cluster.nodes);
+    let service = LoadBalancer::new(&cluster.nodes);
     let mut traffic = Traffic::start(3, service.endpoints());
     let (mut applied, mut refused) = (0, 0);
     while applied < RELOADS {
@@ -98,7 +98,7 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
             ("applied", applied)
         };
         reloaded(&cluster.nodes[0], outcome, count).await;
-        traffic.await_more(20).await;
+        traffic.await_more_responses(20).await;
     }
     let answered = traffic.answered();
     let seen = traffic.stop().await;

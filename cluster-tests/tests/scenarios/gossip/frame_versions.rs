@@ -7,7 +7,7 @@ async fn old_and_new_frame_versions_keep_one_limit_until_the_last_old_node_is_go
     let mut cluster = Cluster::with_limit(30).nodes(2).start().await;
     speaks(&cluster, 3).await;
     // What a node of the previous release is to the others.
-    cluster.join_with(&["--frame-version", "1"]);
+    cluster.add_node_with(&["--frame-version", "1"]);
     cluster.await_formed().await;
     speaks(&cluster, 1).await;
 
@@ -19,7 +19,7 @@ async fn old_and_new_frame_versions_keep_one_limit_until_the_last_old_node_is_go
     cluster.nodes[2].terminate();
     assert!(cluster.nodes[2].await_exit().await.success());
     cluster.nodes.truncate(2);
-    cluster.join();
+    cluster.add_node();
     cluster.await_formed().await;
     speaks(&cluster, 3).await;
 

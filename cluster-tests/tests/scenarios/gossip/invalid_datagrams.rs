@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cluster_tests::gossip::sender::{ExternalSender, flipped, huge_length, noise, truncated};
+use cluster_tests::gossip::sender::{ExternalSender, with_flipped_bit, with_huge_length, random_bytes, truncated};
 use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, binary, wait_until};
 use rand::rngs::StdRng;
@@ -32,11 +32,11 @@ async fn a_sealed_cluster_drops_whatever_a_stranger_makes_of_its_datagrams() {
 
     let genuine = stranger.receive().await;
     let forge = |rng: &mut StdRng| match rng.next_u32() % 5 {
-        0 => noise(rng),
+        0 => random_bytes(rng),
         1 => truncated(rng, &genuine),
-        2 => flipped(rng, &genuine),
+        2 => with_flipped_bit(rng, &genuine),
         3 => [&genuine[..], &[0]].concat(),
-        _ => huge_length(rng, &genuine, 29.min(genuine.len())),
+        _ => with_huge_length(rng, &genuine, 29.min(genuine.len())),
     };
     bombard(&mut cluster, &stranger, forge, ROUNDS as f64 * 0.9).await;
 }
@@ -55,15 +55,15 @@ async fn garbage_in_a_valid_open_envelope_changes_nothing() {
         let channel = [*[0, 1, 2, 3, 255].choose(rng).expect("not empty")];
         let head = [&envelope[..], &channel].concat();
         match rng.next_u32() % 4 {
-            0 => [&head[..], &noise(rng)]
+            0 => [&head[..], &random_bytes(rng)]
                 .concat()
                 .into_iter()
                 .take(65_507)
                 .collect(),
-            1 => huge_length(rng, &head, head.len()),
+            1 => with_huge_length(rng, &head, head.len()),
             2 => {
                 let version = [rng.next_u32().to_le_bytes()[0] % 4];
-                huge_length(rng, &[&head[..], &version].concat(), head.len() + 1)
+                with_huge_length(rng, &[&head[..], &version].concat(), head.len() + 1)
             }
             _ => truncated(rng, &genuine),
         }

@@ -57,7 +57,7 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
     let mut cluster = Cluster::with_limit(40).nodes(0).start().await;
     for secret in &secrets {
         let file = secret.file();
-        cluster.join_with(&["--gossip-key-file", file.to_str().expect("a plain path")]);
+        cluster.add_node_with(&["--gossip-key-file", file.to_str().expect("a plain path")]);
     }
     cluster.await_formed().await;
     let load = Load::start(&cluster);
@@ -106,7 +106,7 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
     let late = Secret::new(&directory.path().join("late"), &[&old]).file();
     let late = late.to_str().expect("a plain path");
     cluster
-        .join_with(&["--gossip-key-file", late, "--join-grace", "500ms"])
+        .add_node_with(&["--gossip-key-file", late, "--join-grace", "500ms"])
         .await_ready()
         .await;
     let member = &cluster.nodes[0];

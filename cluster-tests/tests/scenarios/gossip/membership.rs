@@ -28,7 +28,7 @@ async fn a_late_joiner_knows_every_count_before_it_is_ready() {
         6
     );
 
-    cluster.join().await_ready().await;
+    cluster.add_node().await_ready().await;
 
     let joiner = &cluster.nodes[3];
     assert_eq!(exhausted.get(joiner).await.status, StatusCode::TOO_MANY_REQUESTS);
@@ -97,7 +97,7 @@ async fn survivors_keep_counting_what_a_killed_node_admitted() {
 async fn a_node_of_another_cluster_is_refused_and_named() {
     let mut cluster = Cluster::with_limit(5).nodes(2).start().await;
     cluster
-        .join_with(&["--cluster-id", "elsewhere", "--join-grace", "500ms"])
+        .add_node_with(&["--cluster-id", "elsewhere", "--join-grace", "500ms"])
         .await_ready()
         .await;
     stays_outside(cluster, "wrong_cluster").await;
@@ -117,7 +117,7 @@ async fn a_node_with_another_key_is_refused_and_named() {
         .start()
         .await;
     cluster
-        .join_with(&["--gossip-key-file", &theirs, "--join-grace", "500ms"])
+        .add_node_with(&["--gossip-key-file", &theirs, "--join-grace", "500ms"])
         .await_ready()
         .await;
     stays_outside(cluster, "unknown_key").await;
@@ -133,7 +133,7 @@ async fn an_open_node_is_refused_by_a_sealed_cluster() {
         .args(&["--gossip-key-file", key_file])
         .start()
         .await;
-    cluster.join_with(&["--join-grace", "500ms"]).await_ready().await;
+    cluster.add_node_with(&["--join-grace", "500ms"]).await_ready().await;
     stays_outside(cluster, "protection_mismatch").await;
 }
 

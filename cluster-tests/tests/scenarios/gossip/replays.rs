@@ -23,7 +23,7 @@ async fn recorded_datagrams_revive_no_setting_and_no_node_after_restarts_and_a_c
     // What is in force for a while is told in full to a node that restarts.
     weir(&cluster.nodes[0], &["mode", "local"]).await;
     weir(&cluster.nodes[0], &["limits", "set", "default", "1000/year"]).await;
-    cluster.proxy().record();
+    cluster.proxy().start_recording();
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
     cluster.await_formed().await;
@@ -73,6 +73,6 @@ async fn recorded_datagrams_revive_no_setting_and_no_node_after_restarts_and_a_c
 
 /// Runs `weir` with `args` against `node`.
 async fn weir(node: &Node, args: &[&str]) {
-    let output = binary::run_against(node.admin(), args).await;
+    let output = binary::run_with_admin(node.admin(), args).await;
     assert!(output.status.success(), "{output:?}");
 }

@@ -10,16 +10,16 @@ const DATAGRAM_BYTES: usize = 1_200;
 #[tokio::test]
 async fn no_datagram_of_membership_or_counts_is_longer_than_1200_bytes() {
     let traffic = traffic_of_a_joiner(&[]).await;
-    assert!(traffic.largest_bytes <= DATAGRAM_BYTES, "{traffic:?}");
+    assert!(traffic.datagram_bytes_peak <= DATAGRAM_BYTES, "{traffic:?}");
     // Rows filled their datagrams. Without a key these are 36 bytes shorter than with one.
-    assert!(traffic.largest_bytes > DATAGRAM_BYTES * 3 / 4, "{traffic:?}");
+    assert!(traffic.datagram_bytes_peak > DATAGRAM_BYTES * 3 / 4, "{traffic:?}");
 }
 
 #[tokio::test]
 async fn membership_goes_in_fragments_where_datagrams_are_set_smaller_than_what_it_says() {
     let traffic = traffic_of_a_joiner(&["--datagram-bytes", "512"]).await;
-    assert!(traffic.largest_bytes <= 512, "{traffic:?}");
-    let [frames, messages, fragments] = traffic.channels;
+    assert!(traffic.datagram_bytes_peak <= 512, "{traffic:?}");
+    let [frames, messages, fragments] = traffic.datagrams_by_channel;
     assert!(frames > 100 && messages > 10 && fragments > 1, "{traffic:?}");
 }
 
@@ -36,7 +36,7 @@ async fn traffic_of_a_joiner(args: &[&str]) -> ProxyStats {
         let mut client = Client::new(format!("client {n}"));
         assert_eq!(client.round_robin(&cluster.nodes[..1], 1).await.admitted(), 1);
     }
-    cluster.join();
+    cluster.add_node();
     cluster.await_formed().await;
     cluster.await_count("client 299").await;
     let traffic = cluster.proxy().stats();

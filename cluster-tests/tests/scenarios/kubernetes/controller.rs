@@ -16,7 +16,7 @@ const PORT: u16 = 10_000;
 
 /// Where the API server is.
 fn api_server() -> SocketAddr {
-    (Network::TEST, 6443).into()
+    (Network::BRIDGE_IPV4, 6443).into()
 }
 
 /// Two nodes that go by its objects, each with a copy of its own.
@@ -148,7 +148,7 @@ async fn pods_are_replaced_behind_a_route_without_a_request_that_fails() {
     let server = Server::start_at(api_server(), None).await;
     let mut pods = Vec::new();
     for _ in 0..3 {
-        pods.push(Upstream::start_at(Network::TEST.into()).await);
+        pods.push(Upstream::start_at(Network::BRIDGE_IPV4.into()).await);
     }
     let addresses = |pods: &[Upstream]| pods.iter().map(Upstream::address).collect::<Vec<_>>();
     furnish(&server, pods[0].address());
@@ -156,15 +156,15 @@ async fn pods_are_replaced_behind_a_route_without_a_request_that_fails() {
     server.delete("LimitPolicy", &Name::new("shop", "five"));
     cluster.await_formed().await;
     let gateways = [0, 1].map(|node| (cluster.network().host(node).address(), PORT).into());
-    let mut traffic = Traffic::start(2, &Endpoints::fixed(&gateways));
-    traffic.await_more(100).await;
+    let mut traffic = Traffic::start(2, &Endpoints::always_ready(&gateways));
+    traffic.await_more_responses(100).await;
     for _ in 0..3 {
         // The nodes hear of it when it is gone, as they do where the API server is busy.
         drop(pods.remove(0));
-        traffic.await_more(20).await;
-        pods.push(Upstream::start_at(Network::TEST.into()).await);
+        traffic.await_more_responses(20).await;
+        pods.push(Upstream::start_at(Network::BRIDGE_IPV4.into()).await);
         stand_behind(&server, &addresses(&pods));
-        traffic.await_more(100).await;
+        traffic.await_more_responses(100).await;
     }
     traffic.stop().await;
     let last = pods.iter().map(|pod| pod.count(Traffic::IDENTITY));
@@ -178,8 +178,8 @@ async fn a_route_switches_between_services_without_a_failed_request() {
     let mut cluster = launch(folder.path()).await;
     let server = Server::start_at(api_server(), None).await;
     let (blue, green) = (
-        Upstream::start_at(Network::TEST.into()).await,
-        Upstream::start_at(Network::TEST.into()).await,
+        Upstream::start_at(Network::BRIDGE_IPV4.into()).await,
+        Upstream::start_at(Network::BRIDGE_IPV4.into()).await,
     );
     furnish(&server, blue.address());
     server.delete("LimitPolicy", &Name::new("shop", "five"));
@@ -197,7 +197,7 @@ async fn a_route_switches_between_services_without_a_failed_request() {
     server.put("EndpointSlice", "shop", "green", slice);
     cluster.await_formed().await;
     let gateway = (cluster.network().host(0).address(), PORT).into();
-    let mut traffic = Traffic::start(2, &Endpoints::fixed(&[gateway]));
+    let mut traffic = Traffic::start(2, &Endpoints::always_ready(&[gateway]));
     for (service, pod) in [("green", &green), ("app", &blue)].repeat(3) {
         let mut switched = route("/");
         switched["spec"]["rules"][0]["backendRefs"][0]["name"] = json!(service);
@@ -213,7 +213,7 @@ async fn a_route_switches_between_services_without_a_failed_request() {
         })
         .await;
     }
-    traffic.await_more(20).await;
+    traffic.await_more_responses(20).await;
     traffic.stop().await;
 }
 
@@ -299,7 +299,7 @@ async fn the_previous_report_of_a_policy_outlives_a_stop_of_all_nodes() {
                 "WEIR_SNAPSHOT".to_owned(),
                 folder.path().join(node.id()).display().to_string(),
             );
-            for (name, value) in clock::skewed_env(day * 86_400.0 + until_noon)
+            for (name, value) in clock::skewed_clock_env(day * 86_400.0 + until_noon)
                 .into_iter()
                 .chain([snapshot])
             {

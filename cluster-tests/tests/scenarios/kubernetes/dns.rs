@@ -29,7 +29,7 @@ async fn the_name_of_an_upstream_is_found_once_resolv_conf_says_whom_to_ask() {
         ..PodSettings::default()
     };
     let mut pods = Pods::prepare(1, settings).await;
-    pods.dns.publish("app", &[Network::TEST.into()]);
+    pods.dns.publish("app", &[Network::BRIDGE_IPV4.into()]);
     let nobody = "nameserver 10.77.0.99\noptions timeout:1 attempts:1\n";
     for former in [None, Some(nobody)] {
         pods.dns.replace_resolv_conf(former);
@@ -336,7 +336,7 @@ async fn long_answers_come_over_tcp() {
 /// So many pods of which DNS lists an IPv4 address and an IPv6 address, and the latter.
 async fn of_both_families(count: usize) -> (Pods, Vec<IpAddr>) {
     let settings = PodSettings {
-        gossip: "[::]:7946",
+        gossip_listen: "[::]:7946",
         ..PodSettings::default()
     };
     let pods = Pods::prepare(count, settings).await;
@@ -367,12 +367,12 @@ async fn a_lone_pod_of_both_address_families_waits_for_nobody() {
 async fn srv_records_bring_their_ports() {
     cluster_tests::require!(Namespaces, DnsServer);
     let settings = PodSettings {
-        port: 1,
+        gossip_port: 1,
         ..PodSettings::default()
     };
     let mut pods = Pods::prepare(3, settings).await;
     let targets: Vec<SocketAddr> = pods.all.iter().map(Node::gossip).collect();
-    pods.dns.publish_targets(SERVICE, &targets);
+    pods.dns.publish_srv(SERVICE, &targets);
     pods.start(0..3);
     pods.await_peers(&[0, 1, 2], Instant::now()).await;
 }
@@ -418,8 +418,8 @@ async fn pods_that_have_ipv6_addresses_alone_are_one_cluster_with_one_limit() {
     cluster_tests::require!(Namespaces, DnsServer);
     let settings = PodSettings {
         limit: 5,
-        gossip: "[::]:7946",
-        family: IpFamily::Ipv6,
+        gossip_listen: "[::]:7946",
+        ip_family: IpFamily::Ipv6,
         ..PodSettings::default()
     };
     let mut pods = Pods::prepare(3, settings).await;

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use cluster_tests::clients::failover::FailoverClient;
-use cluster_tests::clients::load_balancer::Service;
+use cluster_tests::clients::load_balancer::LoadBalancer;
 use cluster_tests::clients::traffic::Traffic;
 use cluster_tests::discovery::pods::{PodSettings, SERVICE};
 use cluster_tests::{Client, DEADLINE, Pods, Tally, Window, wait_until};
@@ -60,7 +60,7 @@ async fn scale(replicas: &[usize]) {
     let last = *replicas.last().expect("some steps");
     let script = async {
         let mut former = 0;
-        let mut running: Option<(Service, Traffic)> = None;
+        let mut running: Option<(LoadBalancer, Traffic)> = None;
         for &count in replicas {
             let before = *known.borrow();
             pods.publish(0..count);
@@ -77,11 +77,11 @@ async fn scale(replicas: &[usize]) {
             }
             println!("{former} to {count} pods: see each other after {took:.2?}");
             let (_, traffic) = running.get_or_insert_with(|| {
-                let service = Service::new(&pods.all);
+                let service = LoadBalancer::new(&pods.all);
                 let traffic = Traffic::start(1, service.endpoints());
                 (service, traffic)
             });
-            traffic.await_more(20).await;
+            traffic.await_more_responses(20).await;
             // From now on it calls through every change.
             allowance.send_modify(|allowed| *allowed += STEP);
             let mut progress = known.subscribe();
@@ -95,9 +95,9 @@ async fn scale(replicas: &[usize]) {
         assert_eq!(pods.upstream.count(Traffic::IDENTITY), answered);
         allowance.send_replace(u64::MAX);
     };
-    let call = caller.call_until_denied(last, &upstream, allowance.subscribe(), &known);
+    let call = caller.send_until_denied(last, &upstream, allowance.subscribe(), &known);
     tokio::join!(script, call);
-    println!("answers {:?}", caller.responses());
+    println!("answers {:?}", caller.response_counts());
     assert_eq!(caller.admitted(), limit);
     assert_eq!(upstream.count(IDENTITY), limit);
     pods.publish([]);
@@ -144,9 +144,9 @@ async fn no_count_is_lost_while_dns_flaps() {
         pods.await_peers(&last, Instant::now()).await;
         allowance.send_replace(u64::MAX);
     };
-    let call = caller.call_until_denied(last.len(), &upstream, allowance.subscribe(), &known);
+    let call = caller.send_until_denied(last.len(), &upstream, allowance.subscribe(), &known);
     tokio::join!(script, call);
-    println!("answers {:?}", caller.responses());
+    println!("answers {:?}", caller.response_counts());
     assert_eq!(caller.admitted(), limit);
 }
 
@@ -176,14 +176,14 @@ async fn flap(pods: &mut Pods, is_growing: bool) {
 }
 
 /// One more pod than before, never one less: what `maxSurge: 1, maxUnavailable: 0` says.
-async fn replace_all(pods: &mut Pods, service: &Service, traffic: &mut Traffic) {
+async fn replace_all(pods: &mut Pods, service: &LoadBalancer, traffic: &mut Traffic) {
     for old in 0..3 {
         let new = old + 3;
         pods.publish(old..=new);
         pods.start(new..new + 1);
         pods.all[new].await_ready().await;
         service.await_readiness(new, true).await;
-        traffic.await_more(50).await;
+        traffic.await_more_responses(50).await;
         pods.publish(old + 1..=new);
         pods.stop(old..old + 1).await;
         traffic.assert_no_failure();
@@ -212,9 +212,9 @@ async fn a_rolling_update_in_gossip_mode_loses_no_request_and_no_count() {
         replace_all(&mut pods, &service, &mut traffic).await;
         allowance.send_replace(u64::MAX);
     };
-    let call = caller.call_until_denied(3, &upstream, allowance.subscribe(), &known);
+    let call = caller.send_until_denied(3, &upstream, allowance.subscribe(), &known);
     tokio::join!(script, call);
-    println!("answers {:?}", caller.responses());
+    println!("answers {:?}", caller.response_counts());
     assert_eq!(caller.admitted(), limit);
     assert_eq!(upstream.count(IDENTITY), limit);
     ends_well(&pods, traffic).await;
@@ -236,14 +236,14 @@ async fn three_pods_become_ten_in_bounded_mode_and_lose_no_request_and_exceed_no
             pods.all[new].await_ready().await;
             service.await_readiness(new, true).await;
         }
-        traffic.await_more(50).await;
+        traffic.await_more_responses(50).await;
     })
     .await;
 }
 
 /// Has `change` happen to three pods of `hosts` in bounded mode, while one client asks for more than its limit in each
 /// window, and others send without a break.
-async fn change_bounded(hosts: usize, change: impl AsyncFnOnce(&mut Pods, &Service, &mut Traffic)) {
+async fn change_bounded(hosts: usize, change: impl AsyncFnOnce(&mut Pods, &LoadBalancer, &mut Traffic)) {
     let limit = 30;
     let settings = PodSettings {
         limit,
@@ -285,7 +285,7 @@ async fn change_bounded(hosts: usize, change: impl AsyncFnOnce(&mut Pods, &Servi
     tokio::join!(script, call(), call(), call(), call());
     let tally = tally.into_inner();
     println!("by window: {:?}", tally.windows());
-    assert!(tally.unexpected().is_empty(), "{:?}", tally.unexpected());
+    assert!(tally.unexpected_statuses().is_empty(), "{:?}", tally.unexpected_statuses());
     let most = tally.windows().values().map(|count| count.admitted).max();
     assert!(
         most <= Some(limit),
@@ -317,7 +317,7 @@ async fn no_bounded_pod_founds_a_cluster_alone_before_dns_shows_it_alone() {
     pods.all[0].await_ready().await;
     // The first window that it was there for from the start: of the one before it has no share in any case.
     wait_until("it waits for another node", DEADLINE, async || {
-        let share = pods.all[0].has_share(Window::current(PERIOD)).await;
+        let share = pods.all[0].check_has_share(Window::current(PERIOD)).await;
         match share {
             Err(why) if why.contains("1 of the 2 nodes") => Ok(()),
             other => Err(format!("{other:?}")),
@@ -336,30 +336,30 @@ async fn no_bounded_pod_founds_a_cluster_alone_before_dns_shows_it_alone() {
         }
     })
     .await;
-    assert!(pods.all[0].has_share(Window::current(PERIOD)).await.is_err());
+    assert!(pods.all[0].check_has_share(Window::current(PERIOD)).await.is_err());
 
     pods.publish(0..1);
     wait_until("it is alone, and founds", DEADLINE, async || {
-        pods.all[0].has_share(Window::current(PERIOD)).await
+        pods.all[0].check_has_share(Window::current(PERIOD)).await
     })
     .await;
     assert_eq!(client.get(&pods.all[0]).await.status, StatusCode::OK);
 }
 
 /// The first three pods, as a Service shows them to clients.
-async fn begin(pods: &mut Pods) -> Service {
+async fn begin(pods: &mut Pods) -> LoadBalancer {
     pods.publish(0..3);
     pods.start(0..3);
     pods.await_peers(&[0, 1, 2], Instant::now()).await;
     for pod in &mut pods.all[..3] {
         pod.await_ready().await;
     }
-    Service::new(&pods.all)
+    LoadBalancer::new(&pods.all)
 }
 
 /// Stops the clients once they were a load, and holds what they saw against what came upstream.
 async fn ends_well(pods: &Pods, mut traffic: Traffic) {
-    traffic.await_total(170).await;
+    traffic.await_total_responses(170).await;
     let answered: u64 = traffic.stop().await.iter().map(|(_, seen)| seen.answered()).sum();
     println!("FIGURE pods changed under load: {answered} requests, 0 failed");
     assert_eq!(pods.upstream.count(Traffic::IDENTITY), answered);

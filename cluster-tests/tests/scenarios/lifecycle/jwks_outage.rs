@@ -63,7 +63,7 @@ async fn a_node_without_signing_keys_is_not_ready_while_a_peer_has_them() {
         .await;
     }
     is_up.store(false, SeqCst);
-    let new = cluster.join();
+    let new = cluster.add_node();
     shows(new, "waiting for JWT signing keys").await;
     assert!(new.json("/servingz").await.is_err());
     shows(&cluster.nodes[0], "signing-keys-missing").await;
@@ -71,5 +71,5 @@ async fn a_node_without_signing_keys_is_not_ready_while_a_peer_has_them() {
     // With no node left that has the keys, serving the other routes is better than serving nothing.
     cluster.nodes[..2].iter().for_each(Node::terminate);
     cluster.nodes[2].await_ready().await;
-    cluster.join().await_ready().await;
+    cluster.add_node().await_ready().await;
 }

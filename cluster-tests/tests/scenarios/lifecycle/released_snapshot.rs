@@ -34,7 +34,7 @@ async fn restore(released: &Path, folder: &Path, written_at: u64) -> Cluster {
     for file in ["snapshot", "snapshot.clients"] {
         fs::copy(released.join(file), folder.join(file)).expect("the file can be copied");
     }
-    let mut environment = clock::skewed_env((written_at as f64 - clock::now() as f64) / 1000.0 + 60.0);
+    let mut environment = clock::skewed_clock_env((written_at as f64 - clock::now() as f64) / 1000.0 + 60.0);
     environment.push((
         "WEIR_SNAPSHOT".to_owned(),
         folder.join("snapshot").display().to_string(),
@@ -67,7 +67,7 @@ async fn the_current_and_the_previous_report_of_0_4_0_open_whole() {
                 window,
                 "--require-complete",
             ];
-            let output = binary::run_against(node.admin(), &args).await;
+            let output = binary::run_with_admin(node.admin(), &args).await;
             let expected = fs::read_to_string(released.join(format!("{window}.csv"))).unwrap();
             let exported = String::from_utf8(output.stdout).unwrap();
             assert_eq!(
@@ -91,7 +91,7 @@ async fn a_snapshot_of_0_4_0_restores_counts_buckets_bans_runtime_limits_and_usa
     let cluster = restore(&released("v0.4.0"), folder.path(), WRITTEN_AT).await;
     let node = &cluster.nodes[0];
 
-    let usage = binary::run_against(node.admin(), &["usage", "--rule", "plan", "--format", "csv"]).await;
+    let usage = binary::run_with_admin(node.admin(), &["usage", "--rule", "plan", "--format", "csv"]).await;
     let usage = String::from_utf8(usage.stdout).unwrap();
     for (client, used, limit) in [
         ("plain", 6, 10),

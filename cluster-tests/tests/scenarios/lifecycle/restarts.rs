@@ -1,7 +1,7 @@
 //! Nodes are replaced one after the other while clients notice nothing.
 
 use cluster_tests::Cluster;
-use cluster_tests::clients::load_balancer::Service;
+use cluster_tests::clients::load_balancer::LoadBalancer;
 use cluster_tests::clients::traffic::{ClientKind, Traffic};
 
 const RESTARTS: usize = 20;
@@ -12,10 +12,10 @@ async fn no_request_fails_over_twenty_rolling_restarts_under_load() {
     // Sixteen probes long: the other half is for those that are connected.
     let builder = Cluster::with_limit(100_000_000).drain_delay("1600ms");
     let mut cluster = builder.start().await;
-    let service = Service::new(&cluster.nodes);
+    let service = LoadBalancer::new(&cluster.nodes);
     let mut traffic = Traffic::start(4, service.endpoints());
     for restart in 0..RESTARTS {
-        traffic.await_more(50).await;
+        traffic.await_more_responses(50).await;
         let index = restart % cluster.nodes.len();
         let node = &mut cluster.nodes[index];
         node.terminate();
@@ -26,8 +26,8 @@ async fn no_request_fails_over_twenty_rolling_restarts_under_load() {
         service.await_readiness(index, true).await;
         traffic.assert_no_failure();
     }
-    traffic.await_more(50).await;
-    traffic.await_total(1_700).await;
+    traffic.await_more_responses(50).await;
+    traffic.await_total_responses(1_700).await;
     let answered = traffic.answered();
     let seen = traffic.stop().await;
     println!("{RESTARTS} rolling restarts under load: {answered} requests answered, 0 failed");
@@ -36,7 +36,7 @@ async fn no_request_fails_over_twenty_rolling_restarts_under_load() {
             "  {kind:?}: {} requests, {} connections, {} requests moved unsent to another",
             seen.answered(),
             seen.connections(),
-            seen.unsent()
+            seen.unsent_requests()
         );
     }
     let all = seen.iter().map(|(_, seen)| seen.answered()).sum::<u64>();

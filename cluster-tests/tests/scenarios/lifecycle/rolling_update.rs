@@ -34,12 +34,12 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
         // Whoever calls on after the last replacement is denied in the end.
         allowance.send_replace(u64::MAX);
     };
-    let call = caller.call_until_denied(3, &cluster.upstream, allowance.subscribe(), &known);
+    let call = caller.send_until_denied(3, &cluster.upstream, allowance.subscribe(), &known);
     tokio::join!(replace_all, call);
 
     println!(
         "answers {:?}, turned away {} times",
-        caller.responses(),
+        caller.response_counts(),
         caller.failovers()
     );
     assert_eq!(caller.admitted(), LIMIT);
@@ -51,7 +51,7 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
     );
     cluster.await_formed().await;
     cluster.await_count(IDENTITY).await;
-    let node_ids: Vec<&str> = caller.responses().keys().map(|(node, _)| node.as_str()).collect();
+    let node_ids: Vec<&str> = caller.response_counts().keys().map(|(node, _)| node.as_str()).collect();
     assert_eq!(
         node_ids,
         ["a", "a", "b", "b", "c", "c"],

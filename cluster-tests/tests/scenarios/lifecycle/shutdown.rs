@@ -17,14 +17,14 @@ use tokio::task::JoinSet;
 async fn sigterm_loses_no_request_in_flight() {
     const IN_FLIGHT: usize = 20;
     let mut cluster = Cluster::with_limit(1_000).nodes(2).start().await;
-    cluster.upstream.hold();
+    cluster.upstream.hold_responses();
     let address = cluster.nodes[1].listen();
     let mut requests = JoinSet::new();
     for n in 0..IN_FLIGHT {
         requests.spawn(async move { Client::new(format!("client {n}")).try_get(address).await });
     }
     wait_until("all requests are in flight", DEADLINE, async || {
-        match cluster.upstream.waiting() {
+        match cluster.upstream.held_responses() {
             IN_FLIGHT => Ok(()),
             waiting => Err(format!("{waiting} are")),
         }
@@ -34,7 +34,7 @@ async fn sigterm_loses_no_request_in_flight() {
     cluster.nodes[1].terminate();
     refuses(address).await;
     assert!(cluster.nodes[1].is_running(), "it waits for what is in flight");
-    cluster.upstream.release();
+    cluster.upstream.release_responses();
 
     while let Some(request) = requests.join_next().await {
         let answer = request.expect("the client ran").expect("an answer comes");
@@ -136,12 +136,12 @@ async fn restarting_every_node_under_load_loses_no_request_and_no_count() {
     let mut cluster = Cluster::with_limit(LIMIT).args(&["--epsilon", "0"]).start().await;
     let load = Load::start(&cluster);
     for index in 0..cluster.nodes.len() {
-        cluster.upstream.hold();
+        cluster.upstream.hold_responses();
         load.all_in_flight(&cluster).await;
         load.take_out(index);
         cluster.nodes[index].terminate();
         refuses(cluster.nodes[index].listen()).await;
-        cluster.upstream.release();
+        cluster.upstream.release_responses();
         assert!(cluster.nodes[index].await_exit().await.success());
 
         cluster.nodes[index].start();
@@ -225,7 +225,7 @@ impl Load {
     /// Waits until every worker's request is at the upstream, which holds it.
     async fn all_in_flight(&self, cluster: &Cluster) {
         wait_until("every worker has a request in flight", DEADLINE, async || {
-            let waiting = cluster.upstream.waiting();
+            let waiting = cluster.upstream.held_responses();
             if waiting == self.workers.len() {
                 Ok(())
             } else {

@@ -107,8 +107,8 @@ async fn in_bounded_mode_a_billing_period_admits_exactly_its_limit() {
         .config("bounded: {allow_long_windows: true, wait: 2s}\n")
         .start()
         .await;
-    cluster.join();
-    cluster.join();
+    cluster.add_node();
+    cluster.add_node();
     cluster.await_formed().await;
     let tally = Client::new("client")
         .synced_round_robin(&cluster, &cluster.nodes, 15)

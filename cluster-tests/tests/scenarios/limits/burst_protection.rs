@@ -39,10 +39,10 @@ async fn one_blocked_link_is_reported_by_every_node_until_it_is_open_again() {
     let cluster = Cluster::with_limit(10).with_proxy(1).start().await;
     cluster
         .proxy()
-        .block(Some([0, 1].map(|node| cluster.nodes[node].gossip())));
+        .block_link(Some([0, 1].map(|node| cluster.nodes[node].gossip())));
     finds(&cluster.nodes[2], "unreachable", "a cannot reach b").await;
     degraded_links(&cluster.nodes[1], r#"peer="a",reason="unreachable""#, 1.0).await;
-    cluster.proxy().block(None);
+    cluster.proxy().block_link(None);
     degraded_links(&cluster.nodes[1], "", 0.0).await;
 }
 
@@ -76,7 +76,7 @@ async fn a_wait_below_the_round_trip_time_is_reported() {
 #[tokio::test]
 async fn a_peer_without_leases_is_reported_and_gets_no_lease_frames() {
     let mut cluster = Cluster::with_limit(10).nodes(2).start().await;
-    cluster.join_with(&["--frame-version", "4"]);
+    cluster.add_node_with(&["--frame-version", "4"]);
     cluster.await_formed().await;
     finds(
         &cluster.nodes[2],

@@ -271,7 +271,7 @@ async fn usage_is_reported_without_a_hold_and_from_each_entry_point() {
         assert_eq!(ask(entry, &nodes[node], rule, "10.0.0.1").await, 200);
     }
     wait_until("the report has all three", DEADLINE, async || {
-        let output = binary::run_against(
+        let output = binary::run_with_admin(
             cluster.nodes[0].admin(),
             &["usage", "--rule", "billed", "--format", "csv"],
         )

@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use cluster_tests::clients::probes::{self, BAN_RULE, take_exactly};
+use cluster_tests::clients::probes::{self, BAN_RULE, take_exact_slots};
 use cluster_tests::clients::raw_connection::RawConnection;
 use cluster_tests::upstream::DELAY_HEADER;
 use cluster_tests::{Cluster, DEADLINE, binary, wait_until};
@@ -93,7 +93,7 @@ async fn a_websocket_holds_its_slot_until_it_closes_or_its_node_crashes() {
     let nodes = cluster.addresses();
     let take = async |what, nodes: &[SocketAddr], free| {
         wait_until(what, DEADLINE, async || {
-            take_exactly(nodes, ROUTE, "client", free).await
+            take_exact_slots(nodes, ROUTE, "client", free).await
         })
         .await
     };
@@ -111,7 +111,7 @@ async fn a_ban_applies_on_all_nodes_and_survives_a_rolling_restart() {
     let nodes = cluster.addresses();
     assert_eq!(probes::is_banned(nodes[1], ROUTE, "client").await, Ok(false));
     probes::ban(nodes[1], ROUTE, "client").await.unwrap();
-    let is_everywhere = async || probes::banned_on_all(&nodes, ROUTE, "client").await;
+    let is_everywhere = async || probes::check_banned_on_all(&nodes, ROUTE, "client").await;
     wait_until("all nodes enforce the ban", DEADLINE, is_everywhere).await;
     for (index, &address) in nodes.iter().enumerate() {
         let node = &mut cluster.nodes[index];

@@ -65,12 +65,12 @@ async fn a_clock_that_is_set_wrong_and_right_again_forgets_no_count_and_is_told_
     let mut client = Client::new("client");
     let tally = client.synced_round_robin(&cluster, &cluster.nodes, 7).await;
     assert_eq!(tally.admitted(), 5);
-    clock.set_ahead(400 * 86_400_000);
+    clock.set_offset_ms(400 * 86_400_000);
     for node in &cluster.nodes {
         node.await_log("system clock jumped forward").await;
     }
     assert_eq!(client.get(&cluster.nodes[0]).await.status, 200, "another year");
-    clock.set_ahead(0);
+    clock.set_offset_ms(0);
     for node in &cluster.nodes {
         node.await_log("system clock jumped backward").await;
     }

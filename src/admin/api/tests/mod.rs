@@ -17,9 +17,9 @@ use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode, UnixMillis};
 use weir_telemetry::metrics::{Metric, gauge};
 
 use super::handlers::Api;
-use super::request::{BODY_BYTES_MAX, LIMITS_DEFAULT, LIMITS_MAX, read_ranking_query};
+use super::request::{BODY_BYTES_MAX, ROWS_DEFAULT, ROWS_MAX, read_ranking_query};
 use super::response::AdminResponse;
-use super::router::{ENDPOINTS, RESET, parse_rule_path};
+use super::router::{ENDPOINTS, RESET_PATH, parse_rule_path};
 use crate::limits::ranking::SortOrder;
 use crate::metrics::{Metrics, Scrape};
 use crate::views::{
@@ -30,10 +30,10 @@ use crate::{AdminError, LimitsChange, Node};
 
 mod usage_rows;
 
-const NOON: UnixMillis = UnixMillis(1_700_000_000_000);
+const FAKE_NOW: UnixMillis = UnixMillis(1_700_000_000_000);
 
 struct FakeNode {
-    missing: Vec<String>,
+    unready_reasons: Vec<String>,
     limiter: Limiter,
     modes: Mutex<Vec<SyncMode>>,
     /// The number of calls of `now`.
@@ -47,7 +47,7 @@ const FAKE_METRICS: &[Metric<FakeNode>] = &[gauge(
     &[],
     "What keeps it from being ready",
     |it, to| {
-        to.one(it.missing.len() as u64);
+        to.one(it.unready_reasons.len() as u64);
     },
 )];
 
@@ -61,7 +61,7 @@ impl FakeNode {
             )
         };
         Self {
-            missing: Vec::new(),
+            unready_reasons: Vec::new(),
             limiter: Limiter::new(vec![rule], SyncMode::Gossip, SendThresholds::default(), 1024),
             modes: Mutex::default(),
             clock_reads: AtomicUsize::new(0),
@@ -75,7 +75,7 @@ impl FakeNode {
             key: KeyHash(client),
             hits: Hits::ONE,
         };
-        let _ = self.limiter.check(&[charge], NOON);
+        let _ = self.limiter.check(&[charge], FAKE_NOW);
     }
 }
 
@@ -84,7 +84,7 @@ impl Node for FakeNode {
     fn now(&self) -> UnixMillis {
         self.clock_reads.fetch_add(1, SeqCst);
         drop(self.clock_lock.lock().unwrap());
-        NOON
+        FAKE_NOW
     }
 
     fn limiter(&self) -> &Limiter {
@@ -92,11 +92,11 @@ impl Node for FakeNode {
     }
 
     fn missing(&self) -> Vec<String> {
-        self.missing.clone()
+        self.unready_reasons.clone()
     }
 
     fn serves(&self) -> bool {
-        self.missing.iter().all(|missing| missing == "stopping")
+        self.unready_reasons.iter().all(|missing| missing == "stopping")
     }
 
     fn peers(&self) -> PeersView {
@@ -198,7 +198,7 @@ impl Node for FakeNode {
 
     async fn reset(&self, rule: &str, client: ResetRequest) -> Result<ResetView, AdminError> {
         let key = KeyHash(client.client.unwrap_or_default().len() as u128);
-        self.limiter.reset(0, key, NOON).unwrap();
+        self.limiter.reset(0, key, FAKE_NOW).unwrap();
         Ok(ResetView {
             rule: rule.to_owned(),
             key: key.to_string(),
@@ -402,7 +402,7 @@ fn without_a_token_a_web_page_cannot_read_the_api() {
 #[test]
 fn readiness_is_503_with_every_reason_until_nothing_is_missing() {
     let mut node = FakeNode::new();
-    node.missing = vec!["joining the cluster".into(), "draining".into()];
+    node.unready_reasons = vec!["joining the cluster".into(), "draining".into()];
     let (status, _, body) = send(&Arc::new(node), None, get("/readyz"));
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     let expected = serde_json::json!({"ready": false, "missing": ["joining the cluster", "draining"]});
@@ -416,7 +416,7 @@ fn readiness_is_503_with_every_reason_until_nothing_is_missing() {
     );
     // While it drains, it still serves.
     let mut node = FakeNode::new();
-    node.missing = vec!["stopping".into()];
+    node.unready_reasons = vec!["stopping".into()];
     let node = Arc::new(node);
     let of = |path| send(&node, None, get(path)).0;
     assert_eq!(
@@ -524,11 +524,11 @@ fn limits_are_looked_up_one_request_at_a_time_while_probes_are_answered() {
 
 #[test]
 fn the_number_of_limits_shown_is_bounded_on_both_sides() {
-    assert_eq!(read_ranking_query(""), Ok((LIMITS_DEFAULT, SortOrder::Total)));
-    assert_eq!(read_ranking_query("limit=1"), Ok((1, SortOrder::Total)));
+    assert_eq!(read_ranking_query(""), Ok((ROWS_DEFAULT, SortOrder::Hits)));
+    assert_eq!(read_ranking_query("limit=1"), Ok((1, SortOrder::Hits)));
     assert_eq!(
         read_ranking_query("sort=share&limit=1000"),
-        Ok((LIMITS_MAX, SortOrder::Share))
+        Ok((ROWS_MAX, SortOrder::UsedFraction))
     );
     for wrong in [
         "sort=name",
@@ -641,7 +641,7 @@ fn a_rule_is_found_by_its_encoded_name_and_changed_by_three_methods() {
     }
     assert_eq!(
         parse_rule_path("/v1/limits/a%20b%2Fc%25+/reset"),
-        Some((RESET, "a b/c%+".to_owned()))
+        Some((RESET_PATH, "a b/c%+".to_owned()))
     );
 }
 
@@ -670,7 +670,7 @@ fn refunded_hits_are_not_shown_as_usage() {
         (1, Adjustment::Refund(93)),
         (2, Adjustment::Count(20)),
     ] {
-        let _ = node.limiter.adjust(0, KeyHash(key), change, NOON);
+        let _ = node.limiter.adjust(0, KeyHash(key), change, FAKE_NOW);
     }
     for path in ["/v1/limits", "/v1/limits?sort=share"] {
         let view: LimitsView = serde_json::from_str(&send(&node, None, get(path)).2).unwrap();

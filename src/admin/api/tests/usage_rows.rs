@@ -14,7 +14,7 @@ use super::*;
 use crate::limits::counter_rows::TableScanner;
 use crate::limits::usage_rows as metered;
 
-const PLANS: [&str; 5] = [
+const PLAN_LIMITS: [&str; 5] = [
     "4/minute",
     "30/minute",
     "9/hour",
@@ -27,22 +27,22 @@ fn limits(text: &str) -> Windows {
 }
 
 /// Replaces all plans. Only some of them have a window of the reported minute.
-fn edit(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: UnixMillis) {
+fn replace_plans(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: UnixMillis) {
     let report_period = rng.random_bool(0.5).then_some(Period::Minute);
-    let own = PLANS[rng.random_range(0..if report_period.is_some() { 5 } else { 2 })];
+    let own = PLAN_LIMITS[rng.random_range(0..if report_period.is_some() { 5 } else { 2 })];
     let (mut rules, mut traits) = (Vec::new(), Vec::new());
     for name in ["plan/a", "plan/b", "plan/c", "plan"] {
         let is_tier = name != "plan";
         let mut rule = Rule::new(
             name,
-            limits(if is_tier { PLANS.choose(rng).unwrap() } else { own }),
+            limits(if is_tier { PLAN_LIMITS.choose(rng).unwrap() } else { own }),
         );
         rule.overrides = is_tier.then(|| "plan".to_owned());
         rule.options.hits.response_header = is_settled.then_some(HOST);
         let of_rule = RuleProperties {
             reports_usage: true,
             report_period,
-            shares_counters: is_tier && rng.random_bool(0.4),
+            uses_parent_counters: is_tier && rng.random_bool(0.4),
             ..RuleProperties::default()
         };
         if !is_tier || rng.random_bool(0.7) {
@@ -56,7 +56,7 @@ fn edit(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: UnixMillis) 
 }
 
 /// Returns the client, tier, usage and limit of each row of the minute that contains `time`.
-async fn export(node: &Arc<dyn Node>, time: UnixMillis, now: UnixMillis) -> Vec<(u128, Arc<str>, u64, u64)> {
+async fn usage_rows(node: &Arc<dyn Node>, time: UnixMillis, now: UnixMillis) -> Vec<(u128, Arc<str>, u64, u64)> {
     let window = move |period: Period| (period == Period::Minute).then(|| period.window_at(time));
     let rule = (node.limiter().rules(), "plan".to_owned());
     let entries = metered::read(node, &TableScanner::new(), rule, now, window, |_, _| true).await;
@@ -73,17 +73,17 @@ async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
         let node: Arc<dyn Node> = Arc::new(FakeNode::new());
         let (limiter, rng) = (node.limiter(), &mut StdRng::seed_from_u64(seed));
         let (is_settled, is_shadow) = (seed & 1 != 0, seed & 2 != 0);
-        let (mut now, mut served, mut frozen) = (NOON, BTreeMap::new(), BTreeMap::new());
-        edit(limiter, rng, is_settled, now);
+        let (mut now, mut served, mut frozen) = (FAKE_NOW, BTreeMap::new(), BTreeMap::new());
+        replace_plans(limiter, rng, is_settled, now);
         for _ in 0..300 {
             now = now.plus(Duration::from_millis(rng.random_range(0..1_500)));
             limiter.counters().note_time(now);
             let rules = limiter.rules();
             let (place, rule) = *rules.iter().collect::<Vec<_>>().choose(rng).unwrap();
             let (key, minute) = (KeyHash(rng.random_range(1..4)), Period::Minute.window_at(now));
-            let plan = limits(PLANS.choose(rng).unwrap());
+            let plan = limits(PLAN_LIMITS.choose(rng).unwrap());
             match rng.random_range(0..24) {
-                0 => edit(limiter, rng, is_settled, now),
+                0 => replace_plans(limiter, rng, is_settled, now),
                 1 => {
                     let (windows, from) = (rng.random_bool(0.7).then_some(plan), now);
                     let change = Amendment {
@@ -116,7 +116,7 @@ async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
                         is_settled.then(|| limiter.reserve_counted(&[charge], &decision, now));
                     if step == 4 {
                         // The request is in flight meanwhile.
-                        edit(limiter, rng, is_settled, now);
+                        replace_plans(limiter, rng, is_settled, now);
                     }
                     if is_admitted || is_shadow {
                         limiter
@@ -135,7 +135,7 @@ async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
             }
             for time in [now, minute.start.minus(Duration::from_millis(1))] {
                 let (rows, start) = (
-                    export(&node, time, now).await,
+                    usage_rows(&node, time, now).await,
                     Period::Minute.window_at(time).start,
                 );
                 for client in 1..4 {

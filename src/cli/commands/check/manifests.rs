@@ -16,7 +16,7 @@ use crate::output::{print, print_err, print_json};
 const FILES_MAX: usize = 100_000;
 
 /// The maximum number of unchecked objects that the text output names.
-const UNCHECKED_MAX: usize = 5;
+const UNCHECKED_NAMES_MAX: usize = 5;
 
 /// The possible results with their labels, in output order.
 const RESULT_LABELS: [(CheckResult, &str); 4] = [
@@ -43,9 +43,9 @@ pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode>
     } else {
         print(format_args!("{}", text(&report)?))?;
         for warning in &report.warnings {
-            print_err(format_args!("warning: {}", printable(warning)));
+            print_err(format_args!("warning: {}", blank_control_chars(warning)));
         }
-        errors.iter().for_each(|error| print_err(printable(error)));
+        errors.iter().for_each(|error| print_err(blank_control_chars(error)));
     }
     Ok(if is_ok {
         ExitCode::SUCCESS
@@ -109,14 +109,14 @@ fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
     for (result, word) in RESULT_LABELS {
         for object in report.objects.iter().filter(|object| object.result == result) {
             let title = format!("{} {} ({})", object.kind, object.name, object.source);
-            writeln!(text, "{word:<10} {}", printable(&title))?;
+            writeln!(text, "{word:<10} {}", blank_control_chars(&title))?;
             for (label, lines) in [
                 ("", &object.reasons),
                 ("minor difference: ", &object.differences),
                 ("note: ", &object.notes),
             ] {
                 for line in lines {
-                    writeln!(text, "{:<10}   {label}{}", "", printable(line))?;
+                    writeln!(text, "{:<10}   {label}{}", "", blank_control_chars(line))?;
                 }
             }
         }
@@ -128,12 +128,12 @@ fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
         writeln!(text, "  - {difference}")?;
     }
     for assumption in &report.assumptions {
-        writeln!(text, "Assumed: {}", printable(assumption))?;
+        writeln!(text, "Assumed: {}", blank_control_chars(assumption))?;
     }
     if !report.unchecked.is_empty() {
         let unchecked = &report.unchecked;
-        let (shown, others) = unchecked.split_at(unchecked.len().min(UNCHECKED_MAX));
-        let shown = printable(&shown.join(", "));
+        let (shown, others) = unchecked.split_at(unchecked.len().min(UNCHECKED_NAMES_MAX));
+        let shown = blank_control_chars(&shown.join(", "));
         write!(text, "Not in the input, so not checked: {shown}")?;
         match others.len() {
             0 => writeln!(text)?,
@@ -146,6 +146,6 @@ fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
 }
 
 /// Replaces control characters with spaces. Messages quote manifests, whose control characters must not reach the terminal.
-fn printable(text: &str) -> String {
+fn blank_control_chars(text: &str) -> String {
     text.replace(char::is_control, " ")
 }

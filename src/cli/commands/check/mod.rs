@@ -30,7 +30,7 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     let CheckResult {
         config,
         errors,
-        omitted,
+        omitted_errors: omitted,
         warnings,
         summary,
     } = check(args);
@@ -82,7 +82,7 @@ struct CheckResult {
     config: Option<Config>,
     errors: Vec<ConfigError>,
     /// The number of further errors that are not in `errors`.
-    omitted: usize,
+    omitted_errors: usize,
     warnings: Vec<ConfigError>,
     /// The conversion summary of the Kong routes.
     summary: Option<Summary>,
@@ -116,7 +116,7 @@ fn check(args: &CheckArgs) -> CheckResult {
         Err(errors) => CheckResult {
             config: None,
             errors: errors.as_slice().to_vec(),
-            omitted: errors.omitted(),
+            omitted_errors: errors.omitted(),
             warnings,
             summary: None,
         },
@@ -133,7 +133,7 @@ fn check(args: &CheckArgs) -> CheckResult {
             CheckResult {
                 config: Some(loaded.config),
                 errors,
-                omitted: 0,
+                omitted_errors: 0,
                 warnings,
                 summary: loaded.summary,
             }

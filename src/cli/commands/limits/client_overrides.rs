@@ -6,17 +6,17 @@ use weir_client::admin::{AdminClient, is_unknown_path, unsupported};
 use weir_core::text::sanitize;
 
 use super::format::{rule_path, show, truncated_table};
-use super::units::Units;
+use super::units::RuleUnits;
 use crate::args::{ClientArgs, LimitsArgs};
 use crate::output::print_err;
 use crate::terminal::table;
 
-const FEATURE: &str = "changes for single clients";
+const FEATURE_NAME: &str = "changes for single clients";
 
 /// Sets the limits of a client with `PUT` or `PATCH`, or bans it with `POST`.
 pub(super) async fn change(
     args: &LimitsArgs,
-    units: &Units,
+    units: &RuleUnits,
     node: &mut AdminClient,
     (method, rule): (Method, &str),
     request: OverrideRequest,
@@ -26,12 +26,12 @@ pub(super) async fn change(
     let change = send(node, method, &path, Some(request)).await?;
     let (current, name) = (&change.current, display_name(&change.current));
     show(args, &change, || match current.windows.is_empty() {
-        true => format!("{}: {name} is banned{}\n", current.rule, until_suffix(current)),
+        true => format!("{}: {name} is banned{}\n", current.rule, expiry_suffix(current)),
         false => format!(
             "{}: {name} has {}{}\n",
             current.rule,
             units.format_limits(&current.rule, &current.windows),
-            until_suffix(current)
+            expiry_suffix(current)
         ),
     })?;
     if !change.is_counted {
@@ -71,14 +71,14 @@ pub(super) async fn unset(
 /// Prints up to `count` clients with runtime limits.
 pub(super) async fn list(
     args: &LimitsArgs,
-    units: &Units,
+    units: &RuleUnits,
     node: &mut AdminClient,
     count: u16,
 ) -> anyhow::Result<()> {
     let view: Option<OverridesView> = node
         .get_if_supported(&format!("/v1/overrides?limit={count}"))
         .await?;
-    let view = view.ok_or_else(|| unsupported(FEATURE))?;
+    let view = view.ok_or_else(|| unsupported(FEATURE_NAME))?;
     show(args, &view, || {
         if view.overrides.is_empty() {
             return "no client has runtime limits\n".to_owned();
@@ -105,7 +105,7 @@ async fn send(
     body: Option<OverrideRequest>,
 ) -> anyhow::Result<OverrideChange> {
     let response = node.send(method, path, body).await?;
-    anyhow::ensure!(!is_unknown_path(&response), unsupported(FEATURE));
+    anyhow::ensure!(!is_unknown_path(&response), unsupported(FEATURE_NAME));
     weir_client::http::require_ok(&response)?.json()
 }
 
@@ -123,7 +123,7 @@ fn display_name(view: &OverrideView) -> String {
 }
 
 /// Returns the end of an override as part of a sentence.
-pub(super) fn until_suffix(view: &OverrideView) -> String {
+pub(super) fn expiry_suffix(view: &OverrideView) -> String {
     view.until
         .as_ref()
         .map_or_else(String::new, |until| format!(" until {until}"))

@@ -10,7 +10,7 @@ use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
 use crate::commands::limits::format::{rule_path, show, show_change};
 use crate::commands::limits::lookup::format_client;
 use crate::commands::limits::rules::{change, format_preview, format_reset, format_rules};
-use crate::commands::limits::units::Units;
+use crate::commands::limits::units::RuleUnits;
 use crate::commands::limits::{bans, client_overrides, top};
 use crate::output::print_err;
 use crate::terminal;
@@ -22,7 +22,7 @@ use crate::terminal;
 /// propagating.
 pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
     let mut node = args.node.client()?;
-    let units = &Units::fetch(&mut node).await?;
+    let units = &RuleUnits::fetch(&mut node).await?;
     match args.command.clone().unwrap_or(LimitsCommand::List) {
         LimitsCommand::List => {
             let limits: LimitsView = node.call(Method::GET, "/v1/limits?limit=1", None::<()>).await?;

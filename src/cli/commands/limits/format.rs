@@ -5,7 +5,7 @@ use serde::Serialize;
 use weir_admin::views::LimitView;
 
 use crate::args::LimitsArgs;
-use crate::commands::limits::units::Units;
+use crate::commands::limits::units::RuleUnits;
 use crate::output::{print, print_json};
 use crate::terminal::table_text;
 
@@ -41,7 +41,7 @@ pub(super) fn rule_path(rule: &str) -> String {
 }
 
 /// Formats the usage of a limit, such as `4 of 5/minute`.
-pub(super) fn format_usage(limit: &LimitView, units: &Units) -> String {
+pub(super) fn format_usage(limit: &LimitView, units: &RuleUnits) -> String {
     let period = limit.period.as_deref().unwrap_or("?");
     let rule = limit.rule.as_deref().unwrap_or_default();
     match limit.limit {
@@ -51,7 +51,7 @@ pub(super) fn format_usage(limit: &LimitView, units: &Units) -> String {
 }
 
 /// Formats `count` of a `limit` in its unit. `period` is that of [`LimitView`].
-pub(super) fn format_amount(units: &Units, rule: &str, (count, limit): (u64, u64), period: &str) -> String {
+pub(super) fn format_amount(units: &RuleUnits, rule: &str, (count, limit): (u64, u64), period: &str) -> String {
     let [count, limit] = [count, limit].map(|number| units.format_number(rule, period, number));
     match period {
         "rate" if units.counts_money(rule) => format!("{count} of {limit} burst"),
@@ -71,7 +71,7 @@ pub(super) fn is_window(limit: &LimitView) -> bool {
 }
 
 /// Returns `reset`, or a dash for limits that free up when requests end.
-pub(super) fn reset_cell(limit: &LimitView, reset: String) -> String {
+pub(super) fn reset_time_cell(limit: &LimitView, reset: String) -> String {
     match limit.period.as_deref() {
         Some("concurrent" | "queue") => "-".to_owned(),
         _ => reset,

@@ -7,8 +7,8 @@ use weir_admin::views::{ClientReport, ClientWindowView, LimitView};
 use weir_core::text::sanitize;
 
 use crate::commands::limits::client_overrides;
-use crate::commands::limits::format::{format_usage, reset_cell};
-use crate::commands::limits::units::Units;
+use crate::commands::limits::format::{format_usage, reset_time_cell};
+use crate::commands::limits::units::RuleUnits;
 use crate::terminal::{table, table_text};
 
 /// Describes whether the client's next request would be admitted, and if not, why.
@@ -26,7 +26,7 @@ fn next_outcome(view: &ClientReport) -> String {
         return format!("The next request from {name} will be admitted.");
     };
     let rule = sanitize(blocker.counted.rule.as_deref().unwrap_or("?"));
-    let key = distinct_key(view, &blocker.counted).map_or_else(String::new, |key| format!(" (key: {key})"));
+    let key = key_label(view, &blocker.counted).map_or_else(String::new, |key| format!(" (key: {key})"));
     let time = format_duration(Duration::from_secs(blocker.reset_seconds));
     if is(blocker, "ban") {
         return format!("{name} is banned by rule \"{rule}\"{key} for another {time}.");
@@ -46,7 +46,7 @@ fn next_outcome(view: &ClientReport) -> String {
 }
 
 /// Returns the name of the key of `limit`, if it has several parts or is shared with other clients.
-fn distinct_key(view: &ClientReport, limit: &LimitView) -> Option<String> {
+fn key_label(view: &ClientReport, limit: &LimitView) -> Option<String> {
     let by = limit.by.as_deref()?;
     let is_other = by.contains('+')
         || [
@@ -63,7 +63,7 @@ fn distinct_key(view: &ClientReport, limit: &LimitView) -> Option<String> {
     (is_other && *name != view.client).then(|| sanitize(name).into_owned())
 }
 
-pub(super) fn format_client(view: &ClientReport, units: &Units) -> String {
+pub(super) fn format_client(view: &ClientReport, units: &RuleUnits) -> String {
     let name = sanitize(&view.client);
     if view.windows.is_empty() && view.rejected_by.is_some() {
         return format!("{}\n", next_outcome(view));
@@ -79,7 +79,7 @@ pub(super) fn format_client(view: &ClientReport, units: &Units) -> String {
             "Rule \"{}\" has a runtime limit for it: {}{}.",
             it.rule,
             units.format_limits(&it.rule, &it.windows),
-            client_overrides::until_suffix(it)
+            client_overrides::expiry_suffix(it)
         )
     });
     let lines = [next_outcome(view)].into_iter().chain(overrides);
@@ -102,13 +102,13 @@ pub(super) fn format_client(view: &ClientReport, units: &Units) -> String {
             true => format!("{}, shadow", window.mode),
             false => window.mode.to_string(),
         };
-        let key = distinct_key(view, counted).map_or_else(String::new, |key| format!(" ({key})"));
+        let key = key_label(view, counted).map_or_else(String::new, |key| format!(" ({key})"));
         let reset = format_duration(Duration::from_secs(window.reset_seconds));
         let cells = [
             counted.rule.clone().unwrap_or_default() + &key,
             format_usage(counted, units),
             counted.remaining.map_or(String::new(), number),
-            reset_cell(counted, reset),
+            reset_time_cell(counted, reset),
             mode,
             nodes.join(", "),
         ];

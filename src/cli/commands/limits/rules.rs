@@ -10,7 +10,7 @@ use weir_core::{LimitKind, SyncMode, WindowLimit};
 
 use crate::args::LimitsArgs;
 use crate::commands::limits::format::{format_amount, rule_path, show};
-use crate::commands::limits::units::Units;
+use crate::commands::limits::units::RuleUnits;
 use crate::terminal::{table, table_text};
 
 /// The time that a change may take to reach every live node: fifty gossip rounds at the default interval.
@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) async fn change(
     node: &mut AdminClient,
     args: &LimitsArgs,
-    units: &Units,
+    units: &RuleUnits,
     method: Method,
     rule: &str,
     body: Option<WindowsRequest>,
@@ -49,7 +49,7 @@ pub(super) async fn change(
     )
 }
 
-pub(super) fn format_change(view: &RuleView, units: &Units) -> String {
+pub(super) fn format_change(view: &RuleView, units: &RuleUnits) -> String {
     if view.windows.is_empty() {
         return format!(
             "{}: override removed; this node's configuration has no such rule\n",
@@ -82,13 +82,13 @@ pub(super) fn format_change(view: &RuleView, units: &Units) -> String {
     }
 }
 
-pub(super) fn format_reset(view: &ResetView, units: &Units) -> String {
+pub(super) fn format_reset(view: &ResetView, units: &RuleUnits) -> String {
     let left = |it: &ResetWindowView| format_amount(units, &view.rule, (it.remaining, it.limit), &it.period);
     let left: Vec<_> = view.windows.iter().map(left).collect();
     format!("{}: reset; {} remaining\n", view.rule, left.join(", "))
 }
 
-pub(super) fn format_rules(rules: &[RuleView], units: &Units) -> String {
+pub(super) fn format_rules(rules: &[RuleView], units: &RuleUnits) -> String {
     if rules.is_empty() {
         return "no rate limit rules are configured\n".to_owned();
     }
@@ -111,7 +111,7 @@ pub(super) fn format_rules(rules: &[RuleView], units: &Units) -> String {
     table_text(&table)
 }
 
-fn format_source(rule: &RuleView, units: &Units) -> String {
+fn format_source(rule: &RuleView, units: &RuleUnits) -> String {
     let mut parts = Vec::from_iter(rule.shadow.then(|| "shadow".to_owned()));
     parts.push(match &rule.change {
         None => "configuration".to_owned(),
@@ -132,7 +132,7 @@ fn format_source(rule: &RuleView, units: &Units) -> String {
     parts.join("; ")
 }
 
-pub(super) fn format_preview(preview: &PreviewView, units: &Units) -> String {
+pub(super) fn format_preview(preview: &PreviewView, units: &RuleUnits) -> String {
     let in_unit = |limit: String| units.format_limits(&preview.rule, &[limit]);
     let mut out = format!(
         "{}: dry run, the limit is still {}. Effect of the change:\n",
@@ -211,7 +211,7 @@ mod tests {
         changed.from = Some("T".to_owned());
         changed.unaware = vec!["b".to_owned()];
         assert_eq!(
-            words(&format_rules(&[rule(), changed], &Units::default())),
+            words(&format_rules(&[rule(), changed], &RuleUnits::default())),
             [
                 "RULE BY LIMITS MODE SOURCE",
                 "per-client ip, route api 10/minute, 50/hour gossip configuration",
@@ -225,18 +225,18 @@ mod tests {
     fn a_change_says_when_it_holds_and_a_reset_what_is_left() {
         let mut view = rule();
         assert_eq!(
-            format_change(&view, &Units::default()),
+            format_change(&view, &RuleUnits::default()),
             "per-client: 10/minute, 50/hour as configured, active\n"
         );
         view.source = RuleSource::Live;
         view.from = Some("2026-01-05T12:00:05Z".to_owned());
         assert_eq!(
-            format_change(&view, &Units::default()),
+            format_change(&view, &RuleUnits::default()),
             "per-client: 10/minute, 50/hour, active for windows that start after 2026-01-05T12:00:05Z\n"
         );
         (view.from, view.mode, view.unaware) = (None, SyncMode::Bounded, vec!["b".to_owned()]);
         assert_eq!(
-            format_change(&view, &Units::default()),
+            format_change(&view, &RuleUnits::default()),
             "per-client: 10/minute, 50/hour, active once all live nodes acknowledge it; until then, new windows \
              use the lower limit\n"
         );
@@ -253,7 +253,7 @@ mod tests {
             windows: vec![window],
         };
         assert_eq!(
-            format_reset(&reset, &Units::default()),
+            format_reset(&reset, &RuleUnits::default()),
             "r: reset; 10 of 10/minute remaining\n"
         );
     }

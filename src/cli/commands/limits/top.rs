@@ -12,9 +12,9 @@ use weir_client::admin::AdminClient;
 use weir_client::http::require_ok;
 use weir_core::text::sanitize;
 
-use super::format::{format_usage, is_window, reset_cell};
+use super::format::{format_usage, is_window, reset_time_cell};
 use super::peers;
-use super::units::Units;
+use super::units::RuleUnits;
 use crate::args::AdminNode;
 use crate::terminal::{Rendered, table, table_text};
 
@@ -22,8 +22,8 @@ use crate::terminal::{Rendered, table, table_text};
 struct Ranking {
     rows: Vec<Row>,
     /// The nodes whose denials are included.
-    reporters: BTreeSet<String>,
-    units: Units,
+    reporting_nodes: BTreeSet<String>,
+    units: RuleUnits,
 }
 
 /// Fetches and formats the `count` most used limits that `node` knows.
@@ -35,7 +35,7 @@ pub(super) async fn fetch(
     let mut ranking = Ranking::new(fetch_ranking(node, count).await?);
     let query = move |mut peer: AdminClient| async move { fetch_ranking(&mut peer, count).await };
     let has_names = ranking.rows.iter().all(|row| row.ranked.counted.name.is_some());
-    let is_needed = |peer: &str| !has_names || !ranking.reporters.contains(peer);
+    let is_needed = |peer: &str| !has_names || !ranking.reporting_nodes.contains(peer);
     let peers = peers::query(target, node, is_needed, query).await?;
     // Peers that do not respond are omitted, and the output notes that.
     for remote in peers.responses {
@@ -61,7 +61,7 @@ async fn fetch_ranking(node: &mut AdminClient, count: u16) -> anyhow::Result<Clu
 }
 
 /// Raises the row's denials to at least the local count, because older versions report only that.
-fn with_denials(row: Row) -> Row {
+fn with_local_denials(row: Row) -> Row {
     Row {
         denied: row.denied.max(row.ranked.denied_here),
         ..row
@@ -71,15 +71,15 @@ fn with_denials(row: Row) -> Row {
 impl Ranking {
     fn new(view: ClusterRanking) -> Self {
         Self {
-            rows: view.limits.into_iter().map(with_denials).collect(),
-            reporters: view.node_id.into_iter().chain(view.answered).collect(),
-            units: Units(view.money_rules),
+            rows: view.limits.into_iter().map(with_local_denials).collect(),
+            reporting_nodes: view.node_id.into_iter().chain(view.answered).collect(),
+            units: RuleUnits(view.money_rules),
         }
     }
 
     fn merge(&mut self, remote: ClusterRanking) {
         // If the admin APIs listen on loopback, every peer's address leads to the node on this machine.
-        let is_new = remote.node_id.is_none_or(|node| self.reporters.insert(node));
+        let is_new = remote.node_id.is_none_or(|node| self.reporting_nodes.insert(node));
         let counter = |limit: &LimitView| {
             (
                 limit.key.clone(),
@@ -94,16 +94,16 @@ impl Ranking {
             .map(|row| (counter(&row.ranked.counted), row.ranked));
         let mut remote: BTreeMap<_, _> = remote.collect();
         for Row { ranked, denied } in &mut self.rows {
-            if let Some(peer_row) = remote.remove(&counter(&ranked.counted)) {
-                *denied = denied.saturating_add(if is_new { peer_row.denied_here } else { 0 });
+            if let Some(peer_ranking) = remote.remove(&counter(&ranked.counted)) {
+                *denied = denied.saturating_add(if is_new { peer_ranking.denied_here } else { 0 });
                 let name = ranked
                     .counted
                     .name
                     .take()
-                    .or_else(|| peer_row.counted.name.clone());
+                    .or_else(|| peer_ranking.counted.name.clone());
                 // A queue is local, and a node without requests can lag behind on slots and tokens.
-                if is_new && !is_window(&peer_row.counted) && peer_row.counted.total > ranked.counted.total {
-                    ranked.counted = peer_row.counted;
+                if is_new && !is_window(&peer_ranking.counted) && peer_ranking.counted.total > ranked.counted.total {
+                    ranked.counted = peer_ranking.counted;
                 }
                 ranked.counted.name = name;
             }
@@ -113,7 +113,7 @@ impl Ranking {
             .into_values()
             .filter(|row| is_new && !is_window(&row.counted));
         self.rows
-            .extend(others.map(|ranked| with_denials(Row { ranked, denied: 0 })));
+            .extend(others.map(|ranked| with_local_denials(Row { ranked, denied: 0 })));
         let is_full = |row: &Row| row.ranked.counted.remaining == Some(0);
         self.rows.sort_by_key(|row| {
             let limit = &row.ranked.counted;
@@ -139,15 +139,15 @@ impl Ranking {
                 format_usage(limit, &self.units),
                 usage_cell(ranked),
                 denied.to_string(),
-                reset_cell(limit, limit.window_end.clone()),
+                reset_time_cell(limit, limit.window_end.clone()),
             ];
             table.add_row(cells.map(|cell| sanitize(&cell).into_owned()));
         }
         let mut out = table_text(&table);
-        if self.reporters.len() < nodes {
+        if self.reporting_nodes.len() < nodes {
             out.push_str(&format!(
                 "\nDenial counts cover {} of {nodes} nodes. Use --admin to query another node.\n",
-                self.reporters.len()
+                self.reporting_nodes.len()
             ));
         }
         if self.rows.iter().any(|row| row.ranked.counted.name.is_none()) {
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     /// Returns a ranking from `node` in which `clients` are at their limit, each with its number of denials.
-    fn peer_row(node: &str, clients: [(&str, u64); 2]) -> ClusterRanking {
+    fn peer_ranking(node: &str, clients: [(&str, u64); 2]) -> ClusterRanking {
         let limits = clients.map(|(name, denied)| {
             json!({
                 "key": name, "name": name, "rule": "r", "period": "day", "window_start": "S", "window_end": "E",
@@ -195,10 +195,10 @@ mod tests {
 
     #[test]
     fn denials_add_up_once_for_each_node_and_missing_nodes_are_told_of() {
-        let here = peer_row("a", [("x", 3), ("y", 1)]);
+        let here = peer_ranking("a", [("x", 3), ("y", 1)]);
         let mut ranking = Ranking::new(here.clone());
         ranking.merge(here);
-        ranking.merge(peer_row("b", [("y", 9), ("z", 1)]));
+        ranking.merge(peer_ranking("b", [("y", 9), ("z", 1)]));
         let rows = "CLIENT  RULE  USED                DENIALS  RESETS AT\n\
                     y       r     5 of 5/day  DENIED  10       E\n\
                     x       r     5 of 5/day  DENIED  3        E\n";
@@ -209,13 +209,13 @@ mod tests {
     #[test]
     fn slots_that_only_another_node_has_seen_are_added() {
         let slots = |node, total| {
-            let mut view = peer_row(node, [("z", 2), ("w", 0)]);
+            let mut view = peer_ranking(node, [("z", 2), ("w", 0)]);
             let limit = &mut view.limits[0].ranked.counted;
             (limit.period, limit.window_start) = (Some("concurrent".to_owned()), node.to_owned());
             (limit.total, limit.remaining) = (total, Some(5 - total));
             view
         };
-        let mut ranking = Ranking::new(peer_row("a", [("x", 3), ("y", 1)]));
+        let mut ranking = Ranking::new(peer_ranking("a", [("x", 3), ("y", 1)]));
         ranking.merge(slots("b", 4));
         ranking.merge(slots("c", 5));
         let render = ranking.render(3);
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn a_rule_that_only_observes_is_not_said_to_deny() {
-        let mut row = peer_row("a", [("x", 0), ("y", 0)]).limits.remove(0).ranked;
+        let mut row = peer_ranking("a", [("x", 0), ("y", 0)]).limits.remove(0).ranked;
         row.shadow = true;
         assert_eq!(usage_cell(&row), "would be denied");
     }

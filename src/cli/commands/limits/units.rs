@@ -6,9 +6,9 @@ use weir_core::Money;
 
 /// The rules and tiers that count money.
 #[derive(Default)]
-pub(crate) struct Units(pub(super) Vec<String>);
+pub(crate) struct RuleUnits(pub(super) Vec<String>);
 
-impl Units {
+impl RuleUnits {
     /// Fetches the units from `node`. Older versions report none.
     pub(crate) async fn fetch(node: &mut AdminClient) -> anyhow::Result<Self> {
         let view: Option<UnitsView> = node.get_if_supported("/v1/units").await?;

@@ -20,7 +20,7 @@ fn keyring(seeds: &[u64]) -> Keyring {
     Keyring::parse(&lines).unwrap()
 }
 
-fn sealed(seeds: &[u64], cluster: &str) -> Envelope {
+fn encrypting_envelope(seeds: &[u64], cluster: &str) -> Envelope {
     Envelope::sealed(&keyring(seeds), cluster)
 }
 
@@ -32,7 +32,7 @@ fn seal(envelope: &Envelope, plaintext: &[u8]) -> Vec<u8> {
 
 #[test]
 fn it_is_xchacha20_poly1305_as_another_implementation_computes_it() {
-    let envelope = sealed(&[1], "weir");
+    let envelope = encrypting_envelope(&[1], "weir");
     let datagram = seal(&envelope, b"a row");
     let key = hash(
         b"weir gossip aead v1",
@@ -56,10 +56,10 @@ fn it_is_xchacha20_poly1305_as_another_implementation_computes_it() {
 
 #[test]
 fn strangers_are_refused_by_reason() {
-    let ours = sealed(&[1], "weir");
-    let mut datagram = seal(&sealed(&[2], "weir"), b"x");
+    let ours = encrypting_envelope(&[1], "weir");
+    let mut datagram = seal(&encrypting_envelope(&[2], "weir"), b"x");
     assert_eq!(ours.open(&mut datagram), Err(DecryptError::UnknownKey));
-    let mut datagram = seal(&sealed(&[1], "other"), b"x");
+    let mut datagram = seal(&encrypting_envelope(&[1], "other"), b"x");
     assert_eq!(ours.open(&mut datagram), Err(DecryptError::BadTag));
     let mut datagram = seal(&Envelope::open_to_all("weir"), b"x");
     assert_eq!(ours.open(&mut datagram), Err(DecryptError::ProtectionMismatch));
@@ -79,7 +79,7 @@ fn strangers_are_refused_by_reason() {
 
 #[test]
 fn every_flipped_bit_and_every_truncation_is_refused() {
-    let envelope = sealed(&[1], "weir");
+    let envelope = encrypting_envelope(&[1], "weir");
     let datagram = seal(&envelope, b"count 5");
     for bit in 0..datagram.len() * 8 {
         let mut damaged = datagram.clone();
@@ -106,8 +106,8 @@ fn a_key_rotates_without_a_lost_datagram() {
             nodes[turn] = stage;
             for sender in nodes {
                 for receiver in nodes {
-                    let mut datagram = seal(&sealed(sender, "weir"), b"row");
-                    let opened = sealed(receiver, "weir");
+                    let mut datagram = seal(&encrypting_envelope(sender, "weir"), b"row");
+                    let opened = encrypting_envelope(receiver, "weir");
                     assert_eq!(opened.open(&mut datagram).unwrap(), b"row");
                     exchanged += 1;
                 }
@@ -123,7 +123,7 @@ proptest! {
         parts in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..700), 0..3),
         keyed: bool,
     ) {
-        let envelope = if keyed { sealed(&[1, 2], "weir") } else { Envelope::open_to_all("weir") };
+        let envelope = if keyed { encrypting_envelope(&[1, 2], "weir") } else { Envelope::open_to_all("weir") };
         let slices: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
         let mut datagram = Vec::new();
         envelope.seal(&mut rng(), &slices, &mut datagram);
@@ -133,7 +133,7 @@ proptest! {
 
     #[test]
     fn random_bytes_never_open_and_never_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        prop_assert!(sealed(&[1], "weir").open(&mut bytes).is_err());
+        prop_assert!(encrypting_envelope(&[1], "weir").open(&mut bytes).is_err());
         let _ = Envelope::open_to_all("weir").open(&mut bytes);
     }
 }

@@ -7,15 +7,15 @@ use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn at(node: u8) -> SocketAddr {
+fn node_address(node: u8) -> SocketAddr {
     ([10, 0, 0, node], 7946).into()
 }
 
-fn service() -> Vec<String> {
+fn service_names() -> Vec<String> {
     vec!["peers:7946".to_owned()]
 }
 
-fn calls(search: &mut Scheduler) -> Vec<SocketAddr> {
+fn drain_contacts(search: &mut Scheduler) -> Vec<SocketAddr> {
     std::iter::from_fn(|| search.poll_contact()).collect()
 }
 
@@ -34,20 +34,20 @@ fn answer_query(
     .unwrap();
     assert_eq!(search.poll_query(), None);
     search.handle_answer(question.index, answer.map(ResolvedPeers::from), now, rng);
-    calls(search)
+    drain_contacts(search)
 }
 
 #[test]
 fn every_stranger_is_called_and_neither_this_node_nor_live_peers() {
     let mut rng = StdRng::seed_from_u64(1);
     let mapped = "[::ffff:10.0.0.4]:7946".parse().unwrap();
-    let mut search = Scheduler::new(&["10.0.0.9:7946".to_owned()], &service(), at(1));
-    search.handle_live_peers([at(2)], Duration::ZERO);
-    search.add_local_address(at(5));
-    let shown = vec![at(1), at(2), at(3), mapped, at(4), at(5)];
+    let mut search = Scheduler::new(&["10.0.0.9:7946".to_owned()], &service_names(), node_address(1));
+    search.handle_live_peers([node_address(2)], Duration::ZERO);
+    search.add_local_address(node_address(5));
+    let shown = vec![node_address(1), node_address(2), node_address(3), mapped, node_address(4), node_address(5)];
     assert_eq!(
         answer_query(&mut search, Ok(shown), &mut rng),
-        [at(3), at(4), at(9)]
+        [node_address(3), node_address(4), node_address(9)]
     );
     assert_eq!(search.status().addresses, 6);
 }
@@ -56,10 +56,10 @@ fn every_stranger_is_called_and_neither_this_node_nor_live_peers() {
 fn an_incomplete_answer_never_shows_that_a_node_is_alone() {
     let mut rng = StdRng::seed_from_u64(1);
     for failed in [None, Some("SERVFAIL".to_owned())] {
-        let mut search = Scheduler::new(&[], &service(), at(1));
-        for _ in 0..ALONE_ANSWERS {
+        let mut search = Scheduler::new(&[], &service_names(), node_address(1));
+        for _ in 0..SELF_ONLY_ANSWERS_MIN {
             let peers = ResolvedPeers {
-                addresses: vec![at(1)],
+                addresses: vec![node_address(1)],
                 partial_error: failed.clone(),
             };
             search.handle_answer(0, Ok(peers), SECOND, &mut rng);
@@ -72,23 +72,23 @@ fn an_incomplete_answer_never_shows_that_a_node_is_alone() {
 #[test]
 fn this_node_counts_as_an_address_whether_or_not_the_seeds_list_it() {
     for (seeds, addresses) in [(&[][..], 0), (&[1], 1), (&[2], 2), (&[1, 2], 2), (&[2, 3], 3)] {
-        let seeds: Vec<_> = seeds.iter().map(|seed| at(*seed).to_string()).collect();
-        assert_eq!(Scheduler::new(&seeds, &[], at(1)).status().addresses, addresses);
+        let seeds: Vec<_> = seeds.iter().map(|seed| node_address(*seed).to_string()).collect();
+        assert_eq!(Scheduler::new(&seeds, &[], node_address(1)).status().addresses, addresses);
     }
 }
 
 #[test]
 fn dynamic_seeds_replace_each_other_and_leave_configured_ones() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut search = Scheduler::new(&[at(1).to_string()], &[], at(1));
+    let mut search = Scheduler::new(&[node_address(1).to_string()], &[], node_address(1));
     for (seeds, expected) in [
-        (vec![at(1), at(2)], vec![at(2)]),
-        (vec![at(3)], vec![at(3)]),
+        (vec![node_address(1), node_address(2)], vec![node_address(2)]),
+        (vec![node_address(3)], vec![node_address(3)]),
         (vec![], vec![]),
     ] {
         search.handle_dynamic_seeds(&seeds, SECOND);
         search.handle_timeout(SECOND, &mut rng);
-        assert_eq!(calls(&mut search), expected);
+        assert_eq!(drain_contacts(&mut search), expected);
         assert_eq!(search.status().addresses, 1 + expected.len());
         assert_eq!(search.status().lists_only_self, expected.is_empty());
     }
@@ -97,7 +97,7 @@ fn dynamic_seeds_replace_each_other_and_leave_configured_ones() {
 #[test]
 fn the_last_good_addresses_outlive_failures_and_names_that_vanish() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut search = Scheduler::new(&[], &service(), at(1));
+    let mut search = Scheduler::new(&[], &service_names(), node_address(1));
     let nothing = [
         Ok(Vec::new()),
         Err(ResolveError::NoRecords),
@@ -107,12 +107,12 @@ fn the_last_good_addresses_outlive_failures_and_names_that_vanish() {
         assert_eq!(answer_query(&mut search, answer, &mut rng), []);
         assert!(!search.status().lists_only_self);
     }
-    assert_eq!(answer_query(&mut search, Ok(vec![at(2)]), &mut rng), [at(2)]);
+    assert_eq!(answer_query(&mut search, Ok(vec![node_address(2)]), &mut rng), [node_address(2)]);
     for answer in nothing {
-        assert_eq!(answer_query(&mut search, answer, &mut rng), [at(2)]);
+        assert_eq!(answer_query(&mut search, answer, &mut rng), [node_address(2)]);
         assert!(search.status().names[0].error.is_some());
     }
-    assert_eq!(answer_query(&mut search, Ok(vec![at(3)]), &mut rng), [at(3)]);
+    assert_eq!(answer_query(&mut search, Ok(vec![node_address(3)]), &mut rng), [node_address(3)]);
     let status = search.status();
     assert_eq!(status.names[0].error, None);
     assert_eq!(status.lookups, [("answered", 2), ("nothing", 4), ("failed", 2)]);
@@ -121,20 +121,20 @@ fn the_last_good_addresses_outlive_failures_and_names_that_vanish() {
 #[test]
 fn a_node_is_alone_once_two_answers_show_nobody_else() {
     let mut rng = StdRng::seed_from_u64(1);
-    assert!(Scheduler::new(&[], &[], at(1)).status().lists_only_self);
-    let own = [at(1).to_string()];
-    assert!(Scheduler::new(&own, &[], at(1)).status().lists_only_self);
-    let other = [at(2).to_string()];
-    assert!(!Scheduler::new(&other, &[], at(1)).status().lists_only_self);
+    assert!(Scheduler::new(&[], &[], node_address(1)).status().lists_only_self);
+    let own = [node_address(1).to_string()];
+    assert!(Scheduler::new(&own, &[], node_address(1)).status().lists_only_self);
+    let other = [node_address(2).to_string()];
+    assert!(!Scheduler::new(&other, &[], node_address(1)).status().lists_only_self);
 
-    let mut search = Scheduler::new(&own, &service(), at(1));
+    let mut search = Scheduler::new(&own, &service_names(), node_address(1));
     assert_eq!(search.status().listed_nodes, None);
     for (shown, is_alone, nodes) in [
-        (vec![at(1)], false, 1),
-        (vec![at(1)], true, 1),
-        (vec![at(1), at(2), at(3)], false, 3),
-        (vec![at(1)], false, 1),
-        (vec![at(1)], true, 1),
+        (vec![node_address(1)], false, 1),
+        (vec![node_address(1)], true, 1),
+        (vec![node_address(1), node_address(2), node_address(3)], false, 3),
+        (vec![node_address(1)], false, 1),
+        (vec![node_address(1)], true, 1),
     ] {
         answer_query(&mut search, Ok(shown), &mut rng);
         let status = search.status();
@@ -149,12 +149,12 @@ fn a_node_is_alone_once_two_answers_show_nobody_else() {
 #[test]
 fn nodes_with_an_address_of_each_family_are_counted_once() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut search = Scheduler::new(&[], &service(), at(1));
+    let mut search = Scheduler::new(&[], &service_names(), node_address(1));
     let v6 = |node: u8| format!("[fd00::{node}]:7946").parse().unwrap();
     search.add_local_address(v6(1));
     answer_query(
         &mut search,
-        Ok(vec![at(1), at(2), at(3), v6(1), v6(2), v6(3)]),
+        Ok(vec![node_address(1), node_address(2), node_address(3), v6(1), v6(2), v6(3)]),
         &mut rng,
     );
     assert_eq!(search.status().listed_nodes, Some(3));
@@ -163,27 +163,27 @@ fn nodes_with_an_address_of_each_family_are_counted_once() {
 #[test]
 fn the_pause_grows_while_alone_and_follows_the_size_of_the_cluster_afterwards() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut search = Scheduler::new(&[], &service(), at(1));
+    let mut search = Scheduler::new(&[], &service_names(), node_address(1));
     let mut pause = |search: &mut Scheduler| {
         let before = search.poll_timeout().unwrap();
-        answer_query(search, Ok(vec![at(1)]), &mut rng);
+        answer_query(search, Ok(vec![node_address(1)]), &mut rng);
         search.poll_timeout().unwrap() - before
     };
     for millis in [250, 500, 1_000, 2_000, 2_000, 2_000] {
-        let longest = Duration::from_millis(millis);
+        let longest_merge_time = Duration::from_millis(millis);
         let pause = pause(&mut search);
         assert!(
-            (longest.mul_f64(0.75)..=longest).contains(&pause),
-            "{pause:?} {longest:?}"
+            (longest_merge_time.mul_f64(0.75)..=longest_merge_time).contains(&pause),
+            "{pause:?} {longest_merge_time:?}"
         );
     }
-    for (peers, longest) in [(1, 7_500), (2, 7_500), (3, 10_000), (9, 25_000), (200, 30_000)] {
+    for (peers, longest_merge_time) in [(1, 7_500), (2, 7_500), (3, 10_000), (9, 25_000), (200, 30_000)] {
         let now = search.poll_timeout().unwrap();
-        search.handle_live_peers((2..2 + peers).map(at), now);
+        search.handle_live_peers((2..2 + peers).map(node_address), now);
         for _ in 0..100 {
             let pause = pause(&mut search);
             assert!(
-                pause >= 5 * SECOND && pause <= Duration::from_millis(longest),
+                pause >= 5 * SECOND && pause <= Duration::from_millis(longest_merge_time),
                 "{pause:?}"
             );
         }
@@ -205,9 +205,9 @@ fn nodes_that_start_together_do_not_ask_together() {
         let second_looks: BTreeSet<Duration> = (0..100)
             .map(|seed| {
                 let mut rng = StdRng::seed_from_u64(seed);
-                let mut search = Scheduler::new(&[], &service(), at(1));
-                search.handle_live_peers((2..2 + peers).map(at), Duration::ZERO);
-                answer_query(&mut search, Ok(vec![at(1)]), &mut rng);
+                let mut search = Scheduler::new(&[], &service_names(), node_address(1));
+                search.handle_live_peers((2..2 + peers).map(node_address), Duration::ZERO);
+                answer_query(&mut search, Ok(vec![node_address(1)]), &mut rng);
                 search.poll_timeout().unwrap()
             })
             .collect();
@@ -224,17 +224,17 @@ struct Simulation {
     now: Duration,
     nodes: Vec<SimNode>,
     /// The addresses that the name server lists.
-    listed: Vec<SocketAddr>,
+    dns_records: Vec<SocketAddr>,
     /// The answers in flight: arrival time, node, source index and result.
-    answers: Vec<(Duration, usize, usize, DnsAnswer)>,
+    pending_answers: Vec<(Duration, usize, usize, DnsAnswer)>,
     /// The cluster of each node. Members of a cluster all know each other, as with gossip.
     clusters: BTreeMap<usize, usize>,
     /// Whether there is a cache in front of the name server.
     has_cache: bool,
     /// The cached answers with their expiry, by DNS flags and by whether the query is for SRV records.
     cache: HashMap<(CacheBypassFlags, bool), (Duration, DnsAnswer)>,
-    contacts: u64,
-    lookups: u64,
+    contact_count: u64,
+    lookup_count: u64,
 }
 
 struct SimNode {
@@ -248,8 +248,8 @@ impl Simulation {
         let mut rng = StdRng::seed_from_u64(seed);
         let count = rng.random_range(1..=12);
         let nodes = (1..=count).map(|node| SimNode {
-            scheduler: Scheduler::new(&[], &service(), at(node)),
-            address: at(node),
+            scheduler: Scheduler::new(&[], &service_names(), node_address(node)),
+            address: node_address(node),
             starts_at: Duration::from_millis(rng.random_range(0..3_000)),
         });
         let nodes: Vec<_> = nodes.collect();
@@ -259,12 +259,12 @@ impl Simulation {
             rng,
             now: Duration::ZERO,
             nodes,
-            listed: Vec::new(),
-            answers: Vec::new(),
+            dns_records: Vec::new(),
+            pending_answers: Vec::new(),
             has_cache: false,
             cache: HashMap::new(),
-            contacts: 0,
-            lookups: 0,
+            contact_count: 0,
+            lookup_count: 0,
         }
     }
 
@@ -275,18 +275,18 @@ impl Simulation {
             1 if has_faults => Err(ResolveError::NoRecords),
             2 if has_faults => Ok(Vec::new()),
             3..5 if has_faults => {
-                let some = self.rng.random_range(0..=self.listed.len());
-                Ok(self.listed.iter().take(some).copied().collect())
+                let some = self.rng.random_range(0..=self.dns_records.len());
+                Ok(self.dns_records.iter().take(some).copied().collect())
             }
-            _ if self.listed.is_empty() => Err(ResolveError::NoRecords),
-            _ => Ok(self.listed.clone()),
+            _ if self.dns_records.is_empty() => Err(ResolveError::NoRecords),
+            _ => Ok(self.dns_records.clone()),
         }
     }
 
     /// Returns the answer of a cache that stores every answer for half a minute, like CoreDNS with `cache 30`.
     fn cached_answer(&mut self, question: &DnsQuery) -> DnsAnswer {
         let mut ask = |is_srv| {
-            let variant = (question.cache_flags, is_srv);
+            let variant = (question.cache_bypass, is_srv);
             let kept = self.cache.get(&variant).filter(|(until, _)| *until > self.now);
             if let Some((_, answer)) = kept {
                 return answer.clone();
@@ -307,8 +307,8 @@ impl Simulation {
         self.now += Duration::from_millis(50);
         let now = self.now;
         let arrived = self
-            .answers
-            .extract_if(.., |(at, ..)| *at <= now)
+            .pending_answers
+            .extract_if(.., |(node_address, ..)| *node_address <= now)
             .collect::<Vec<_>>();
         for (_, node, index, answer) in arrived {
             self.nodes[node].scheduler.handle_answer(
@@ -324,15 +324,15 @@ impl Simulation {
             }
             self.nodes[node].scheduler.handle_timeout(now, &mut self.rng);
             while let Some(question) = self.nodes[node].scheduler.poll_query() {
-                self.lookups += 1;
+                self.lookup_count += 1;
                 let late = if has_faults { 2_000 } else { 100 };
-                let at = now + Duration::from_millis(self.rng.random_range(0..late));
+                let node_address = now + Duration::from_millis(self.rng.random_range(0..late));
                 let answer = if self.has_cache {
                     self.cached_answer(&question)
                 } else {
                     self.answer(has_faults)
                 };
-                self.answers.push((at, node, question.index, answer));
+                self.pending_answers.push((node_address, node, question.index, answer));
             }
             while let Some(address) = self.nodes[node].scheduler.poll_contact() {
                 self.contact(node, address, has_faults);
@@ -341,7 +341,7 @@ impl Simulation {
     }
 
     fn contact(&mut self, caller: usize, address: SocketAddr, has_faults: bool) {
-        self.contacts += 1;
+        self.contact_count += 1;
         assert_ne!(address, self.nodes[caller].address, "nobody calls itself");
         let callee = self.nodes.iter().position(|node| node.address == address);
         let is_lost = has_faults && self.rng.random_bool(0.5);
@@ -381,8 +381,8 @@ impl Simulation {
     }
 
     /// Makes the name server list all nodes from now on.
-    fn list_all(&mut self) {
-        self.listed = self.nodes.iter().map(|node| node.address).collect();
+    fn publish_all_nodes(&mut self) {
+        self.dns_records = self.nodes.iter().map(|node| node.address).collect();
     }
 
     /// Runs without faults until all nodes form one cluster, and returns the time after `since`. Panics if that exceeds the
@@ -397,58 +397,58 @@ impl Simulation {
 }
 
 /// Returns the longest time that `meet` takes across a thousand simulations.
-fn longest(meet: impl Fn(&mut Simulation) -> Duration) -> Duration {
+fn longest_merge_time(meet: impl Fn(&mut Simulation) -> Duration) -> Duration {
     let took = (0..1_000).map(|seed| meet(&mut Simulation::new(seed)));
     took.max().unwrap_or_default()
 }
 
 #[test]
 fn nodes_that_are_listed_when_they_boot_meet_within_a_second() {
-    let longest = longest(|sim| {
-        sim.list_all();
+    let longest_merge_time = longest_merge_time(|sim| {
+        sim.publish_all_nodes();
         let last_boots = sim.nodes.iter().map(|node| node.starts_at).max().unwrap();
         sim.time_to_merge(last_boots, SECOND)
     });
-    println!("the last met {longest:?} after all had booted");
+    println!("the last met {longest_merge_time:?} after all had booted");
 }
 
 #[test]
 fn nodes_whose_records_come_two_seconds_late_meet_within_three_seconds() {
-    let longest = longest(|sim| {
+    let longest_merge_time = longest_merge_time(|sim| {
         sim.nodes
             .iter_mut()
             .for_each(|node| node.starts_at = Duration::ZERO);
         sim.advance(2 * SECOND);
-        sim.list_all();
+        sim.publish_all_nodes();
         sim.time_to_merge(sim.now, 3 * SECOND)
     });
-    println!("the last met {longest:?} after their records appeared");
+    println!("the last met {longest_merge_time:?} after their records appeared");
 }
 
 /// This holds regardless of the answers that were cached earlier.
 #[test]
 fn nodes_that_are_listed_up_to_fifteen_seconds_late_meet_within_ten_seconds() {
-    let longest = longest(|sim| {
+    let longest_merge_time = longest_merge_time(|sim| {
         sim.has_cache = true;
         let late = Duration::from_millis(sim.rng.random_range(0..15_000));
         sim.advance(late);
-        sim.list_all();
+        sim.publish_all_nodes();
         let last_boots = sim.nodes.iter().map(|node| node.starts_at).max().unwrap();
         sim.time_to_merge(sim.now.max(last_boots), 10 * SECOND)
     });
-    println!("the last met {longest:?} after their records appeared");
+    println!("the last met {longest_merge_time:?} after their records appeared");
 }
 
 /// Otherwise a cache would repeat the first answer, in which the pod was alone.
 #[test]
 fn the_second_question_is_another_one_to_a_cache() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut search = Scheduler::new(&[], &service(), at(1));
+    let mut search = Scheduler::new(&[], &service_names(), node_address(1));
     let mut ask = |now| {
         search.handle_timeout(now, &mut rng);
         let question = search.poll_query().unwrap();
-        search.handle_answer(question.index, Ok(vec![at(1)].into()), now, &mut rng);
-        question.cache_flags
+        search.handle_answer(question.index, Ok(vec![node_address(1)].into()), now, &mut rng);
+        question.cache_bypass
     };
     assert_ne!(ask(Duration::ZERO), ask(SECOND));
 }
@@ -456,53 +456,53 @@ fn the_second_question_is_another_one_to_a_cache() {
 #[test]
 fn a_node_is_unlisted_while_names_are_answered_for_without_it() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut seeded = Scheduler::new(&["seed:7946".to_owned()], &[], at(1));
+    let mut seeded = Scheduler::new(&["seed:7946".to_owned()], &[], node_address(1));
     answer_query(&mut seeded, Err(ResolveError::NoRecords), &mut rng);
-    assert!(!seeded.status().is_unlisted, "a seed lists nobody but itself");
-    let mut search = Scheduler::new(&[], &service(), at(1));
-    assert!(!search.status().is_unlisted, "nobody has said anything");
+    assert!(!seeded.status().dns_omits_self, "a seed lists nobody but itself");
+    let mut search = Scheduler::new(&[], &service_names(), node_address(1));
+    assert!(!search.status().dns_omits_self, "nobody has said anything");
     let late = Err(ResolveError::Failed("late".into()));
     for (answer, is_unlisted) in [
         (late.clone(), false),
         (Err(ResolveError::NoRecords), true),
-        (Ok(vec![at(2)]), true),
+        (Ok(vec![node_address(2)]), true),
         (late, false),
-        (Ok(vec![at(2), at(1)]), false),
+        (Ok(vec![node_address(2), node_address(1)]), false),
         (Err(ResolveError::NoRecords), false),
     ] {
         answer_query(&mut search, answer.clone(), &mut rng);
-        assert_eq!(search.status().is_unlisted, is_unlisted, "{answer:?}");
+        assert_eq!(search.status().dns_omits_self, is_unlisted, "{answer:?}");
     }
 }
 
 #[test]
 fn clusters_that_began_apart_are_one_within_ten_seconds() {
-    let longest = longest(|sim| {
+    let longest_merge_time = longest_merge_time(|sim| {
         sim.clusters
             .iter_mut()
             .for_each(|(node, island)| *island = node % 2);
         sim.update_members();
         let apart = Duration::from_millis(sim.rng.random_range(3_000..60_000));
         sim.advance(apart);
-        sim.list_all();
+        sim.publish_all_nodes();
         sim.time_to_merge(sim.now, 10 * SECOND)
     });
-    println!("the last were one {longest:?} after their records appeared");
+    println!("the last were one {longest_merge_time:?} after their records appeared");
 }
 
 /// After any faults, all nodes form one cluster soon after the name server lists them all.
 #[test]
 fn in_thousands_of_schedules_all_nodes_meet_soon_after_dns_shows_them() {
-    let (mut apart, mut longest) = (0, Duration::ZERO);
+    let (mut apart, mut longest_merge_time) = (0, Duration::ZERO);
     for seed in 0..3_000 {
         let mut sim = Simulation::new(seed);
         let all: Vec<_> = sim.nodes.iter().map(|node| node.address).collect();
         for _ in 0..sim.rng.random_range(0..400) {
             if sim.rng.random_bool(0.05) {
                 let some = sim.rng.random_range(0..=all.len());
-                sim.listed = all[all.len() - some..].to_vec();
+                sim.dns_records = all[all.len() - some..].to_vec();
                 // Of another cluster, or nobody any more: never answers.
-                sim.listed.push(at(200));
+                sim.dns_records.push(node_address(200));
             }
             if sim.rng.random_bool(0.01) {
                 let node = sim.rng.random_range(0..all.len());
@@ -512,19 +512,19 @@ fn in_thousands_of_schedules_all_nodes_meet_soon_after_dns_shows_them() {
             }
             sim.step(true);
         }
-        sim.listed = [all, vec![at(200)]].concat();
+        sim.dns_records = [all, vec![node_address(200)]].concat();
         let shown_at = sim.now.max(3 * SECOND);
         apart += u32::from(sim.clusters() > 1);
-        longest = longest.max(sim.time_to_merge(shown_at, 10 * SECOND));
+        longest_merge_time = longest_merge_time.max(sim.time_to_merge(shown_at, 10 * SECOND));
         if seed % 10 != 0 {
             continue;
         }
         let minutes = 5;
-        let lookups = sim.lookups;
+        let lookups = sim.lookup_count;
         for _ in 0..minutes * 60 * 20 {
             sim.step(false);
         }
-        let (nodes, lookups) = (sim.nodes.len() as u64, sim.lookups - lookups);
+        let (nodes, lookups) = (sim.nodes.len() as u64, sim.lookup_count - lookups);
         // Twice a second is the most that a lone node asks; a cluster asks less often together.
         let max = if nodes == 1 {
             2 * 60 * minutes
@@ -533,6 +533,6 @@ fn in_thousands_of_schedules_all_nodes_meet_soon_after_dns_shows_them() {
         };
         assert!(lookups <= max, "seed {seed}: {nodes} nodes asked {lookups} times");
     }
-    println!("{apart} of 3000 towns were apart when all were shown; the last met after {longest:?}");
+    println!("{apart} of 3000 towns were apart when all were shown; the last met after {longest_merge_time:?}");
     assert!(apart > 1_000, "the trouble separated {apart} towns only");
 }

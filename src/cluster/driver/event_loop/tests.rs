@@ -98,14 +98,14 @@ impl Harness {
             receiver: Receiver::new(Arc::clone(&transport), &replica("a")),
             sender: Sender::new(Arc::clone(&transport)),
             transport,
-            inbox,
+            membership_inbox: inbox,
             to_membership,
             view,
             discovery: watch::channel(Arc::default()).1,
             starts_bounded: false,
             commands,
             flusher: flusher.clone(),
-            pending_flush: None,
+            pending_flush_ticket: None,
             clock: Clock::start(),
             readiness: Readiness::new(ready, false, Duration::ZERO),
             status: Arc::default(),
@@ -127,7 +127,7 @@ impl Harness {
     }
 
     /// Counts one hit for each of `keys` clients. All of these counts are urgent.
-    fn count(&self, keys: u32) {
+    fn count_hits(&self, keys: u32) {
         let wall = self.driver.clock.now().wall;
         for key in 1..=keys {
             let charge = Charge {
@@ -143,7 +143,7 @@ impl Harness {
         }
     }
 
-    fn sent(&self) -> u64 {
+    fn datagrams_sent(&self) -> u64 {
         self.driver.transport.counters().snapshot().datagrams_sent
     }
 }
@@ -157,7 +157,7 @@ async fn a_flush_ends_when_the_last_datagram_that_was_due_has_left_and_not_befor
     let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut harness = Harness::new(Some(peer.local_addr().unwrap()), SyncMode::Gossip);
     // More than one turn sends.
-    harness.count(40_000);
+    harness.count_hits(40_000);
     let mut flushed = std::pin::pin!(harness.flusher.request());
     let mut turns = 0;
     while harness.driver.poll().await {
@@ -165,10 +165,10 @@ async fn a_flush_ends_when_the_last_datagram_that_was_due_has_left_and_not_befor
         assert!(
             is_pending(flushed.as_mut()),
             "{} sent, and more to send",
-            harness.sent()
+            harness.datagrams_sent()
         );
     }
-    assert!(turns > 0 && harness.sent() > SEND_BATCH_MAX as u64);
+    assert!(turns > 0 && harness.datagrams_sent() > SEND_BATCH_MAX as u64);
     assert!(!is_pending(flushed.as_mut()), "all is sent");
     assert!(
         harness.driver.replication.poll_transmit().is_none(),

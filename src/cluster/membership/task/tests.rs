@@ -28,10 +28,10 @@ use weir_core::{Hits, KeyHash, Now, Rule, SendThresholds, UnixMillis};
 use super::*;
 
 const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
-const KEYS: u64 = 20;
+const KEY_COUNT: u64 = 20;
 const DELAY_MILLIS: std::ops::Range<u64> = 1..30;
-const LOSS: f64 = 0.1;
-const NO_SUPPRESSION: SendThresholds = SendThresholds {
+const LOSS_RATE: f64 = 0.1;
+const SEND_ALL_COUNTS: SendThresholds = SendThresholds {
     alpha_permille: 200,
     epsilon_permille: 0,
 };
@@ -46,7 +46,7 @@ struct Mailbox {
 
 /// The numbers of packets that the network dropped, by cause.
 #[derive(Clone, Copy, Debug, Default)]
-struct Faults {
+struct DroppedPackets {
     lost: u64,
     blocked: u64,
 }
@@ -56,12 +56,12 @@ struct Network {
     mailboxes: BTreeMap<SocketAddr, Mailbox>,
     /// The addresses on the far side of a partition.
     partitioned: BTreeSet<SocketAddr>,
-    faults: Faults,
+    faults: DroppedPackets,
 }
 
 type SharedNetwork = Arc<Mutex<Network>>;
 
-fn with<T>(network: &SharedNetwork, act: impl FnOnce(&mut Network) -> T) -> T {
+fn with_network<T>(network: &SharedNetwork, act: impl FnOnce(&mut Network) -> T) -> T {
     act(&mut network.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
@@ -70,17 +70,17 @@ fn network(seed: u64) -> SharedNetwork {
         rng: SmallRng::seed_from_u64(seed),
         mailboxes: BTreeMap::new(),
         partitioned: BTreeSet::new(),
-        faults: Faults::default(),
+        faults: DroppedPackets::default(),
     }))
 }
 
 /// Sends a chitchat message or a replication frame through the network.
-fn post(network: &SharedNetwork, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>, is_frame: bool) {
-    let delay = with(network, |net| {
+fn send_packet(network: &SharedNetwork, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>, is_frame: bool) {
+    let delay = with_network(network, |net| {
         if net.partitioned.contains(&from) != net.partitioned.contains(&to) {
             net.faults.blocked += 1;
             None
-        } else if net.rng.random_bool(LOSS) {
+        } else if net.rng.random_bool(LOSS_RATE) {
             net.faults.lost += 1;
             None
         } else {
@@ -91,7 +91,7 @@ fn post(network: &SharedNetwork, from: SocketAddr, to: SocketAddr, bytes: Vec<u8
     let network = Arc::clone(network);
     tokio::spawn(async move {
         tokio::time::sleep(delay).await;
-        with(&network, |net| {
+        with_network(&network, |net| {
             if let Some(mailbox) = net.mailboxes.get(&to) {
                 let queue = if is_frame {
                     &mailbox.frames
@@ -132,7 +132,7 @@ impl Transport for InMemoryTransport {
 #[async_trait]
 impl Socket for InMemorySocket {
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
-        post(&self.network, self.address, to, message.serialize_to_vec(), false);
+        send_packet(&self.network, self.address, to, message.serialize_to_vec(), false);
         Ok(())
     }
 
@@ -161,7 +161,7 @@ async fn join(
 ) -> (ChitchatHandle, UnboundedReceiver<Packet>) {
     let (messages, inbox) = unbounded_channel();
     let (frames, arriving) = unbounded_channel();
-    with(network, |net| {
+    with_network(network, |net| {
         net.mailboxes.insert(at, Mailbox { messages, frames })
     });
     let config = MembershipConfig {
@@ -191,7 +191,7 @@ async fn join(
 struct Incarnation {
     limiter: Arc<Limiter>,
     hits: UnboundedSender<KeyHash>,
-    peers: watch::Receiver<usize>,
+    peer_count: watch::Receiver<usize>,
     chitchat: ChitchatHandle,
     task: JoinHandle<()>,
 }
@@ -206,7 +206,7 @@ impl Incarnation {
         let (hits, asked) = unbounded_channel();
         let (count, peers) = watch::channel(0);
         let replication = ReplicationConfig {
-            significance: NO_SUPPRESSION,
+            significance: SEND_ALL_COUNTS,
             ..ReplicationConfig::default()
         };
         let node = NodeTask {
@@ -216,14 +216,14 @@ impl Incarnation {
             address: at,
             started_at: began,
             limiter: Arc::clone(&limiter),
-            states: chitchat.chitchat(),
+            chitchat: chitchat.chitchat(),
             records: PeerRecords::default(),
             peer_count: count,
         };
         Self {
             limiter,
             hits,
-            peers,
+            peer_count: peers,
             chitchat,
             task: tokio::spawn(node.run(arriving, asked)),
         }
@@ -251,7 +251,7 @@ struct NodeTask {
     address: SocketAddr,
     started_at: Instant,
     limiter: Arc<Limiter>,
-    states: Arc<tokio::sync::Mutex<Chitchat>>,
+    chitchat: Arc<tokio::sync::Mutex<Chitchat>>,
     records: PeerRecords,
     peer_count: watch::Sender<usize>,
 }
@@ -283,14 +283,14 @@ impl NodeTask {
             }
             while let Some(transmit) = self.core.poll_transmit() {
                 for to in transmit.to.iter() {
-                    post(&self.network, self.address, *to, transmit.payload.clone(), true);
+                    send_packet(&self.network, self.address, *to, transmit.payload.clone(), true);
                 }
             }
         }
     }
 
     async fn refresh(&mut self) {
-        let seen = read_members(&*self.states.lock().await, &mut self.records);
+        let seen = read_members(&*self.chitchat.lock().await, &mut self.records);
         let now = self.now();
         let view = self.table.view(seen, now.monotonic);
         self.core.set_frame_version(view.frame_version);
@@ -310,7 +310,7 @@ impl NodeTask {
 
 fn limiter() -> Limiter {
     let rule = Rule::new("together", ["500/year".parse().expect("a limit")]);
-    Limiter::new(vec![rule], SyncMode::Gossip, NO_SUPPRESSION, 4_096)
+    Limiter::new(vec![rule], SyncMode::Gossip, SEND_ALL_COUNTS, 4_096)
 }
 
 fn address(index: u16) -> SocketAddr {
@@ -322,7 +322,7 @@ struct TestCluster {
     network: SharedNetwork,
     started_at: Instant,
     nodes: Vec<Incarnation>,
-    admitted: BTreeMap<u128, u64>,
+    admitted_hits: BTreeMap<u128, u64>,
     rng: SmallRng,
 }
 
@@ -332,7 +332,7 @@ impl TestCluster {
             network: network(seed),
             started_at: Instant::now(),
             nodes: Vec::new(),
-            admitted: BTreeMap::new(),
+            admitted_hits: BTreeMap::new(),
             rng: SmallRng::seed_from_u64(!seed),
         };
         for index in 0..nodes {
@@ -356,36 +356,36 @@ impl TestCluster {
     }
 
     /// Sends `count` hits to random live nodes, over one second.
-    async fn count(&mut self, count: usize, nodes: std::ops::Range<usize>) {
+    async fn send_hits(&mut self, count: usize, nodes: std::ops::Range<usize>) {
         for _ in 0..count {
             let node = self.rng.random_range(nodes.clone());
-            let key = u128::from(self.rng.random_range(1..=KEYS))
+            let key = u128::from(self.rng.random_range(1..=KEY_COUNT))
                 .wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
-            *self.admitted.entry(key).or_default() += 1;
+            *self.admitted_hits.entry(key).or_default() += 1;
             self.nodes[node].hits.send(KeyHash(key)).expect("it runs");
             tokio::time::sleep(Duration::from_secs(1) / u32::try_from(count).expect("few")).await;
         }
     }
 
     async fn wait_for_peers(&mut self, others: usize) {
-        self.until(&format!("all see {others} others"), |together| {
-            together.nodes.iter().all(|life| *life.peers.borrow() == others)
+        self.wait_until(&format!("all see {others} others"), |together| {
+            together.nodes.iter().all(|life| *life.peer_count.borrow() == others)
         })
         .await;
     }
 
     async fn wait_for_convergence(&mut self) {
-        self.until("all hold the truth", |together| {
+        self.wait_until("all hold the truth", |together| {
             together
                 .nodes
                 .iter()
-                .all(|life| life.totals() == together.admitted)
+                .all(|life| life.totals() == together.admitted_hits)
         })
         .await;
     }
 
     /// Waits for `condition` for up to 30 seconds of virtual time, which is far more than any step needs.
-    async fn until(&mut self, what: &str, condition: impl Fn(&Self) -> bool) {
+    async fn wait_until(&mut self, what: &str, condition: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + Duration::from_secs(30);
         while !condition(self) {
             assert!(
@@ -393,9 +393,9 @@ impl TestCluster {
                 "not within 30 s: {what}: {:?}; truth {:?}, held {:?}",
                 self.nodes
                     .iter()
-                    .map(|life| *life.peers.borrow())
+                    .map(|life| *life.peer_count.borrow())
                     .collect::<Vec<_>>(),
-                self.admitted.values().sum::<u64>(),
+                self.admitted_hits.values().sum::<u64>(),
                 self.nodes
                     .iter()
                     .map(|life| life.totals().values().sum::<u64>())
@@ -408,34 +408,34 @@ impl TestCluster {
 
 /// Runs five nodes through cluster formation, a partition, a restart and healing, while they count hits. Asserts after each
 /// completed stage that every node has exactly the admitted counts.
-async fn run_fault_scenario(seed: u64) -> Faults {
+async fn run_fault_scenario(seed: u64) -> DroppedPackets {
     let mut together = TestCluster::start(5, seed).await;
-    together.count(200, 0..5).await;
+    together.send_hits(200, 0..5).await;
     together.wait_for_convergence().await;
 
     let island = BTreeSet::from([address(3), address(4)]);
-    with(&together.network, |net| net.partitioned = island);
-    together.count(200, 0..5).await;
+    with_network(&together.network, |net| net.partitioned = island);
+    together.send_hits(200, 0..5).await;
     together
-        .until("each side sees itself alone", |together| {
-            let seen: Vec<usize> = together.nodes.iter().map(|life| *life.peers.borrow()).collect();
+        .wait_until("each side sees itself alone", |together| {
+            let seen: Vec<usize> = together.nodes.iter().map(|life| *life.peer_count.borrow()).collect();
             seen == [2, 2, 2, 1, 1]
         })
         .await;
-    together.count(200, 0..5).await;
-    with(&together.network, |net| net.partitioned.clear());
+    together.send_hits(200, 0..5).await;
+    with_network(&together.network, |net| net.partitioned.clear());
     together.wait_for_peers(4).await;
     together.wait_for_convergence().await;
 
     // All know what it counted: a crash takes nothing with it.
     together.nodes[2].kill();
     together.join(2, 2).await;
-    together.count(100, 0..2).await;
+    together.send_hits(100, 0..2).await;
     together.wait_for_peers(4).await;
-    together.count(200, 0..5).await;
+    together.send_hits(200, 0..5).await;
     together.wait_for_convergence().await;
     together.nodes.iter().for_each(Incarnation::kill);
-    with(&together.network, |net| net.faults)
+    with_network(&together.network, |net| net.faults)
 }
 
 #[tokio::test(start_paused = true)]

@@ -12,7 +12,7 @@ use crate::crypto::keyring::{GossipKey, Keyring};
 use crate::crypto::nonce::Sequencer;
 use crate::crypto::seal::Envelope;
 
-const NODES: usize = 4;
+const NODE_COUNT: usize = 4;
 const STEP: Duration = Duration::from_millis(20);
 const DELAY_STEPS: std::ops::Range<u32> = 0..5;
 const ATTACKER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(10, 9, 9, 9)), 9);
@@ -33,20 +33,20 @@ fn envelope(ring: &[u64]) -> Envelope {
 
 /// One incarnation of a node.
 struct Node {
-    numbers: Sequencer,
+    sequencer: Sequencer,
     guard: ReplayGuard,
     started_at: Duration,
-    accepted: HashSet<u64>,
+    accepted_messages: HashSet<u64>,
 }
 
 impl Node {
     fn new(rng: &mut StdRng, now: Duration) -> Self {
-        let life = IncarnationId::random(rng);
+        let incarnation_id = IncarnationId::random(rng);
         Self {
-            numbers: Sequencer::new(life),
-            guard: ReplayGuard::new(life),
+            sequencer: Sequencer::new(incarnation_id),
+            guard: ReplayGuard::new(incarnation_id),
             started_at: now,
-            accepted: HashSet::new(),
+            accepted_messages: HashSet::new(),
         }
     }
 }
@@ -65,10 +65,10 @@ struct World {
     nodes: Vec<Node>,
     in_flight: Vec<Packet>,
     /// All datagrams that were ever sent.
-    recording: Vec<Vec<u8>>,
+    recorded_datagrams: Vec<Vec<u8>>,
     /// When each message was sent, by its number.
-    sent: Vec<Duration>,
-    accepted: usize,
+    send_times: Vec<Duration>,
+    accepted_count: usize,
     replays: usize,
 }
 
@@ -76,35 +76,35 @@ impl World {
     fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         Self {
-            nodes: (0..NODES).map(|_| Node::new(&mut rng, Duration::ZERO)).collect(),
+            nodes: (0..NODE_COUNT).map(|_| Node::new(&mut rng, Duration::ZERO)).collect(),
             rng,
             now: Duration::ZERO,
             envelope: envelope(KEYRINGS[0]),
             in_flight: Vec::new(),
-            recording: Vec::new(),
-            sent: Vec::new(),
-            accepted: 0,
+            recorded_datagrams: Vec::new(),
+            send_times: Vec::new(),
+            accepted_count: 0,
             replays: 0,
         }
     }
 
     /// Sends a new message from one node to another.
     fn send_new(&mut self) {
-        let from = self.rng.random_range(0..NODES);
-        let to = (from + self.rng.random_range(1..NODES)) % NODES;
+        let from = self.rng.random_range(0..NODE_COUNT);
+        let to = (from + self.rng.random_range(1..NODE_COUNT)) % NODE_COUNT;
         let mut plaintext = [0; 40];
-        plaintext[1..9].copy_from_slice(&(self.sent.len() as u64).to_be_bytes());
-        self.sent.push(self.now);
-        self.post(from, address(to), &plaintext);
+        plaintext[1..9].copy_from_slice(&(self.send_times.len() as u64).to_be_bytes());
+        self.send_times.push(self.now);
+        self.send_datagram(from, address(to), &plaintext);
     }
 
-    fn post(&mut self, from: usize, to: SocketAddr, plaintext: &[u8]) {
+    fn send_datagram(&mut self, from: usize, to: SocketAddr, plaintext: &[u8]) {
         let mut datagram = Vec::new();
-        let stamp = self.nodes[from].numbers.next();
+        let stamp = self.nodes[from].sequencer.next();
         self.envelope
             .encrypt_sequenced(stamp, &[plaintext], &mut datagram);
-        self.recording.push(datagram.clone());
-        if let Some(to) = (0..NODES).find(|&node| address(node) == to) {
+        self.recorded_datagrams.push(datagram.clone());
+        if let Some(to) = (0..NODE_COUNT).find(|&node| address(node) == to) {
             let copies = 1 + usize::from(self.rng.random_ratio(1, 10));
             for _ in 0..copies {
                 self.in_flight.push(Packet {
@@ -119,28 +119,28 @@ impl World {
 
     /// Replays a recorded datagram between random addresses.
     fn replay(&mut self) {
-        let Some(datagram) = self.recording.choose(&mut self.rng).cloned() else {
+        let Some(datagram) = self.recorded_datagrams.choose(&mut self.rng).cloned() else {
             return;
         };
         self.replays += 1;
-        let from = [ATTACKER, address(self.rng.random_range(0..NODES))];
+        let from = [ATTACKER, address(self.rng.random_range(0..NODE_COUNT))];
         self.in_flight.push(Packet {
             arrives_at: self.now,
             from: *from.choose(&mut self.rng).unwrap(),
-            to: self.rng.random_range(0..NODES),
+            to: self.rng.random_range(0..NODE_COUNT),
             datagram,
         });
     }
 
     fn restart(&mut self) {
-        let node = self.rng.random_range(0..NODES);
+        let node = self.rng.random_range(0..NODE_COUNT);
         self.nodes[node] = Node::new(&mut self.rng, self.now);
     }
 
     fn step(&mut self) {
         self.now += STEP;
         for node in &mut self.nodes {
-            node.guard.tick(node.numbers.last(), self.now);
+            node.guard.tick(node.sequencer.last_sequence(), self.now);
         }
         let now = self.now;
         let (arrived, waiting) = std::mem::take(&mut self.in_flight)
@@ -164,7 +164,7 @@ impl World {
             self.accept(to, &plaintext);
         }
         if let Some(greeting) = judgement.reply {
-            self.post(to, packet.from, &greeting.to_plaintext());
+            self.send_datagram(to, packet.from, &greeting.to_plaintext());
         }
         while let Some(held) = self.nodes[to].guard.next_verified() {
             self.accept(to, &held.plaintext);
@@ -173,17 +173,17 @@ impl World {
 
     fn accept(&mut self, by: usize, plaintext: &[u8]) {
         let message = u64::from_be_bytes(plaintext[1..9].try_into().unwrap());
-        let sent_at = self.sent[usize::try_from(message).unwrap()];
+        let sent_at = self.send_times[usize::try_from(message).unwrap()];
         let node = &mut self.nodes[by];
-        assert!(node.accepted.insert(message), "{message} was taken twice");
+        assert!(node.accepted_messages.insert(message), "{message} was taken twice");
         let age = self.now - sent_at;
         assert!(age <= ACCEPTED_AGE_MAX, "{message} is {age:?} old");
         let before_birth = node.started_at.saturating_sub(sent_at);
         assert!(
-            before_birth <= RECENT_AGE * 2,
+            before_birth <= RECENT_SEQUENCE_AGE * 2,
             "{message} was sent {before_birth:?} before this life"
         );
-        self.accepted += 1;
+        self.accepted_count += 1;
     }
 }
 
@@ -208,7 +208,7 @@ fn a_recording_is_never_taken_whatever_its_age_through_restarts_silence_and_key_
             }
             world.step();
         }
-        accepted += world.accepted;
+        accepted += world.accepted_count;
     }
     println!("{accepted} taken, {restarts} restarts");
     assert!(accepted > 20 * 2_000 && restarts > 200);
@@ -226,21 +226,21 @@ fn whatever_is_replayed_every_message_between_living_nodes_is_taken_once() {
         }
         (0..100).for_each(|_| world.step());
         // A copy for somebody else that is still young is taken there, too.
-        let addressed = world.sent.len();
-        assert!(world.accepted >= addressed, "{} of {addressed}", world.accepted);
+        let addressed = world.send_times.len();
+        assert!(world.accepted_count >= addressed, "{} of {addressed}", world.accepted_count);
         assert!(world.replays > 1_000);
     }
 }
 
-fn life(seed: u64) -> IncarnationId {
+fn incarnation_id(seed: u64) -> IncarnationId {
     IncarnationId::random(&mut StdRng::seed_from_u64(seed))
 }
 
 /// Returns a guard that has checked a datagram from an unknown incarnation, and the challenge that it sent.
-fn challenged(now: Duration) -> (ReplayGuard, ReplayHandshake) {
-    let mut guard = ReplayGuard::new(life(1));
+fn guard_with_challenge(now: Duration) -> (ReplayGuard, ReplayHandshake) {
+    let mut guard = ReplayGuard::new(incarnation_id(1));
     let stamp = DatagramId {
-        incarnation: life(2),
+        incarnation: incarnation_id(2),
         sequence: 7,
     };
     let judgement = guard.check(stamp, ATTACKER, &[0; 40], now, &mut StdRng::seed_from_u64(3));
@@ -251,14 +251,14 @@ fn challenged(now: Duration) -> (ReplayGuard, ReplayHandshake) {
 #[test]
 fn an_answer_proves_the_life_that_was_asked_while_the_question_is_young() {
     let answer = |question: ReplayHandshake, of: u64, at: u64| {
-        let (mut guard, _) = challenged(Duration::ZERO);
+        let (mut guard, _) = guard_with_challenge(Duration::ZERO);
         let greeting = ReplayHandshake {
             response: question.challenge,
-            recent_after: 6,
+            sequence_floor: 6,
             challenge: 0,
         };
         let stamp = DatagramId {
-            incarnation: life(of),
+            incarnation: incarnation_id(of),
             sequence: 8,
         };
         let mut rng = StdRng::seed_from_u64(4);
@@ -266,7 +266,7 @@ fn an_answer_proves_the_life_that_was_asked_while_the_question_is_young() {
         guard.check(stamp, ATTACKER, &greeting.to_plaintext(), now, &mut rng);
         guard.next_verified().is_some()
     };
-    let (_, question) = challenged(Duration::ZERO);
+    let (_, question) = guard_with_challenge(Duration::ZERO);
     assert!(answer(question, 2, 100));
     assert!(!answer(question, 3, 100), "another life");
     assert!(!answer(question, 2, 6_000), "an answer that was kept");
@@ -279,7 +279,7 @@ fn an_answer_proves_the_life_that_was_asked_while_the_question_is_young() {
 
 #[test]
 fn a_flood_of_recordings_leaves_nothing_but_counts() {
-    let (mut guard, _) = challenged(Duration::ZERO);
+    let (mut guard, _) = guard_with_challenge(Duration::ZERO);
     let mut rng = StdRng::seed_from_u64(5);
     for number in 0..5_000 {
         let stamp = DatagramId {
@@ -287,20 +287,20 @@ fn a_flood_of_recordings_leaves_nothing_but_counts() {
             sequence: number,
         };
         guard.check(stamp, ATTACKER, &[0; 4_000], Duration::ZERO, &mut rng);
-        assert!(guard.pending.len() <= PENDING_MAX && guard.pending_bytes <= PENDING_BYTES_MAX);
+        assert!(guard.pending_datagrams.len() <= PENDING_DATAGRAMS_MAX && guard.pending_bytes <= PENDING_BYTES_MAX);
         assert!(guard.challenges.len() <= CHALLENGES_MAX);
     }
     let refused = guard.tick(0, Duration::ZERO).unverified + guard.tick(0, PENDING_AGE_MAX * 2).unverified;
     let rest = guard.tick(0, PENDING_AGE_MAX * 2).unverified;
     assert_eq!(refused + rest, 5_001);
-    assert_eq!((guard.pending.len(), guard.pending_bytes), (0, 0));
+    assert_eq!((guard.pending_datagrams.len(), guard.pending_bytes), (0, 0));
 }
 
 #[test]
 fn what_is_shorter_than_a_greeting_provokes_none() {
-    let mut guard = ReplayGuard::new(life(1));
+    let mut guard = ReplayGuard::new(incarnation_id(1));
     let stamp = DatagramId {
-        incarnation: life(2),
+        incarnation: incarnation_id(2),
         sequence: 1,
     };
     let mut rng = StdRng::seed_from_u64(1);

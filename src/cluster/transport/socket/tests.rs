@@ -64,7 +64,7 @@ impl Transport {
     }
 }
 
-fn sent(transport: &Transport) -> u64 {
+fn datagrams_sent(transport: &Transport) -> u64 {
     transport.counters().datagrams_sent.get()
 }
 
@@ -104,7 +104,7 @@ async fn the_largest_membership_message_arrives_in_datagrams_of_the_size_that_is
         Sender::new(Arc::clone(&transport))
             .send_message(wire.address(), &message)
             .await;
-        let datagrams = wire.receive(sent(&transport));
+        let datagrams = wire.receive(datagrams_sent(&transport));
         let longest = datagrams.iter().map(Vec::len).max();
         assert_eq!(longest, Some(datagram_bytes), "full datagrams, and none above");
         assert_eq!(transport.counters().too_long.get(), 0);
@@ -126,9 +126,9 @@ async fn a_frame_fills_a_datagram_to_the_last_byte_and_one_byte_more_is_not_sent
     let transport = transport(DATAGRAM_BYTES);
     let mut sender = Sender::new(Arc::clone(&transport));
     sender.send_frame(&[wire.address()], &vec![7; room + 1]).await;
-    assert_eq!((sent(&transport), transport.counters().too_long.get()), (0, 1));
+    assert_eq!((datagrams_sent(&transport), transport.counters().too_long.get()), (0, 1));
     sender.send_frame(&[wire.address()], &vec![7; room]).await;
-    assert_eq!((sent(&transport), transport.counters().too_long.get()), (1, 1));
+    assert_eq!((datagrams_sent(&transport), transport.counters().too_long.get()), (1, 1));
     assert_eq!(wire.receive(1)[0].len(), DATAGRAM_BYTES);
 }
 

@@ -1,6 +1,6 @@
 //! The inverse of expansion: writes settings so that literal text stays literal and variables are read at startup.
 
-use super::{SettingContext, decode, public_bytes, references_in};
+use super::{SettingContext, decode, unredacted_prefix_len, references_in};
 use crate::document::{Item, Secret};
 
 impl Item {
@@ -8,15 +8,15 @@ impl Item {
     #[doc(hidden)]
     pub fn to_configuration_file(&self) -> String {
         let child = |setting: SettingContext, name: &str| {
-            let (values, key) = setting.values.child(name)?;
+            let (values, key) = setting.value_type.child(name)?;
             Some(setting.child(values, key))
         };
         let write = |setting: SettingContext, secret: &Secret| {
-            let form = setting.expanded_form()?;
-            Some(secret.unexpanded(public_bytes(form, &secret.text)))
+            let form = setting.expandable_format()?;
+            Some(secret.to_reference_text(unredacted_prefix_len(form, &secret.text)))
         };
         let mut document = self.clone();
-        document.rewrite_texts(SettingContext::root(), &child, &write);
+        document.rewrite_scalars(SettingContext::root(), &child, &write);
         document.to_yaml()
     }
 }
@@ -28,15 +28,15 @@ impl Secret {
     }
 
     /// Returns whether expansion would find every reference of this secret. A literal `$` before one would escape it.
-    pub fn is_writable(&self) -> bool {
-        let written = self.unexpanded(0);
+    pub fn survives_expansion(&self) -> bool {
+        let written = self.to_reference_text(0);
         let found = references_in(&written).filter(|found| found.name("escape").is_none());
         let names = found.map(|found| found.name("variable").map(|name| name.as_str()));
         names.eq(self.variables.iter().map(|(_, name)| Some(name.as_str())))
     }
 
-    /// Returns the text with references and escapes. The first `public_bytes` are not expanded, and have no variable.
-    fn unexpanded(&self, public_bytes: usize) -> String {
+    /// Returns the text with references and escapes. The first `unredacted_prefix_len` are not expanded, and have no variable.
+    fn to_reference_text(&self, public_bytes: usize) -> String {
         let (mut written, mut done) = (self.text[..public_bytes].to_owned(), public_bytes);
         for (range, name) in &self.variables {
             push_escaped(&mut written, &self.text[done..range.start]);

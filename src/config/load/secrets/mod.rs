@@ -18,11 +18,11 @@ use sha2::{Digest as _, Sha256};
 use super::layer::Layer;
 use crate::diagnostics::error::{ConfigError, Origin};
 use crate::schema::forms::{Redaction, TextFormat};
-use crate::schema::setting::{Key, ReferenceMode};
+use crate::schema::setting::{Key, SecretReferenceMode};
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 use crate::text::format::hex;
-use crate::text::scalars::{BadValue, fail, shown};
+use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 use crate::tree::{Node, Value};
 
 /// Largest secret file. An htpasswd file with the maximum of 10,000 users has about 1.3 MB.
@@ -34,27 +34,27 @@ const EXPANDED_BYTES_MAX: usize = 64 << 20;
 /// Settings whose text commonly contains `${…}` with another meaning: scripts and capture groups.
 const TEMPLATE_SETTINGS: [&str; 2] = ["body", "replacement"];
 
-static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
+static REFERENCE_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r"(?x) (?<escape>\$)? \$\{ (?:
         (?<bare>[A-Z_][A-Z0-9_]*) | env:(?<variable>[A-Za-z_][A-Za-z0-9_]*) | file:(?<file>[^}]+) ) \}";
     Regex::new(pattern).expect("a valid pattern")
 });
 
-/// Shell syntax that is not a [`REFERENCE`], such as `$NAME`, `${name}` and `${NAME:-default}`.
-static SHELL_VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
+/// Shell syntax that is not a [`REFERENCE_REGEX`], such as `$NAME`, `${name}` and `${NAME:-default}`.
+static SHELL_VARIABLE_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\$\{[A-Za-z_][^}]*\}|(?:^|[ :=])\$[A-Z][A-Z0-9_]+$").expect("a valid pattern")
 });
 
 /// A whole credential that looks like a mistyped variable or a template: `$name`, `${NAME`, `%NAME%`, `<name>` or `__NAME__`. It can
 /// also be a real secret, so it only causes a warning.
-static LIKELY_PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
+static PLACEHOLDER_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r"(?x-u) ^(?:base64:)? (?:
         \$[{(]? [A-Za-z_][\w:./-]* [})]? | \{[A-Z_][A-Z0-9_]*\} | %[A-Za-z_]\w*% | <[A-Za-z_][\w\x20-]*> | __[A-Z][A-Z0-9_]*__ )$";
     Regex::new(pattern).expect("a valid pattern")
 });
 
 /// Parts of the names of headers and query parameters that carry a credential.
-const CREDENTIAL_NAMES: [&str; 7] = ["auth", "cookie", "key", "passw", "secret", "signature", "token"];
+const CREDENTIAL_NAME_PARTS: [&str; 7] = ["auth", "cookie", "key", "passw", "secret", "signature", "token"];
 
 /// Access to the environment and the file system, provided by the caller.
 #[doc(hidden)]
@@ -72,7 +72,7 @@ impl SecretSources<'_> {
     /// # Errors
     /// The file is unreadable, too large, empty or not text. The message never includes its content.
     pub fn read_file(self, path: &Path) -> Result<String, String> {
-        let name = format!("secret file `{}`", shown(&path.to_string_lossy()));
+        let name = format!("secret file `{}`", sanitize_for_message(&path.to_string_lossy()));
         match (self.file)(path, SECRET_FILE_BYTES_MAX + 1) {
             Ok(bytes) if bytes.len() > SECRET_FILE_BYTES_MAX => Err(format!("{name} exceeds 2 MiB")),
             Ok(bytes) => decode(&name, &bytes),
@@ -82,7 +82,7 @@ impl SecretSources<'_> {
     }
 
     fn read_variable(self, variable: &str) -> Result<String, String> {
-        let name = format!("environment variable `{}`", shown(variable));
+        let name = format!("environment variable `{}`", sanitize_for_message(variable));
         let value = (self.variable)(variable).ok_or_else(|| format!("{name} is not set"))?;
         decode(&name, value.as_encoded_bytes())
     }
@@ -105,7 +105,7 @@ impl Layer {
     /// Expands the references in values that come from the configuration `files`. Failures are reported by
     /// [`Config::resolve`](crate::Config::resolve), together with all other errors.
     ///
-    /// `is_unused` selects, by key, the settings that the caller only validates. If such a secret is unavailable, it gets a
+    /// `is_unused_setting` selects, by key, the settings that the caller only validates. If such a secret is unavailable, it gets a
     /// predictable placeholder and a warning, so the caller must never serve requests with it.
     #[doc(hidden)]
     pub fn expand_secrets(
@@ -114,9 +114,9 @@ impl Layer {
         sources: SecretSources<'_>,
         is_unused: fn(&str) -> bool,
     ) {
-        let mut expander = Expander {
-            files,
-            is_unused,
+        let mut expander = SecretExpander {
+            config_files: files,
+            is_unused_setting: is_unused,
             sources,
             cache: HashMap::new(),
             expanded_bytes: 0,
@@ -159,7 +159,7 @@ fn placeholder(form: &TextFormat, text: &str) -> String {
 }
 
 /// Returns the length of the prefix of `text` that is not redacted, and therefore not expanded.
-fn public_bytes(form: &TextFormat, text: &str) -> usize {
+fn unredacted_prefix_len(form: &TextFormat, text: &str) -> usize {
     match form.redaction {
         Redaction::AfterPrefix(public) => public(text).len(),
         Redaction::All | Redaction::Never => 0,
@@ -168,7 +168,7 @@ fn public_bytes(form: &TextFormat, text: &str) -> usize {
 
 /// Returns the references in `text`, including escaped ones.
 fn references_in(text: &str) -> impl Iterator<Item = Captures<'_>> {
-    REFERENCE.captures_iter(text).filter(move |found| {
+    REFERENCE_REGEX.captures_iter(text).filter(move |found| {
         let span = found.get_match().range();
         let is_word = |c: char| c.is_ascii_alphanumeric();
         // Generated passwords can contain such a sequence by chance.
@@ -180,44 +180,44 @@ fn references_in(text: &str) -> impl Iterator<Item = Captures<'_>> {
 /// The schema of the setting that a tree node belongs to.
 #[derive(Clone, Copy)]
 struct SettingContext {
-    values: ValueType,
+    value_type: ValueType,
     name: &'static str,
-    references: ReferenceMode,
+    reference_mode: SecretReferenceMode,
 }
 
 impl SettingContext {
     fn root() -> Self {
         Self {
-            values: ValueType::Object(&ROOT),
+            value_type: ValueType::Object(&ROOT),
             name: "",
-            references: ReferenceMode::Value,
+            reference_mode: SecretReferenceMode::SingleValue,
         }
     }
 
     /// Returns the form of this setting if references are expanded in it.
-    fn expanded_form(self) -> Option<&'static TextFormat> {
-        let form = self.values.secret_format();
-        form.filter(|_| self.references != ReferenceMode::Literal)
+    fn expandable_format(self) -> Option<&'static TextFormat> {
+        let form = self.value_type.secret_format();
+        form.filter(|_| self.reference_mode != SecretReferenceMode::Literal)
     }
 
     fn child(self, values: ValueType, key: Option<&'static Key>) -> Self {
-        let references = match (self.references, key) {
-            (ReferenceMode::Literal | ReferenceMode::Forwarded, _) | (_, None) => self.references,
-            (_, Some(key)) if !key.in_file => ReferenceMode::Literal,
-            (_, Some(key)) => key.references,
+        let references = match (self.reference_mode, key) {
+            (SecretReferenceMode::Literal | SecretReferenceMode::Forwarded, _) | (_, None) => self.reference_mode,
+            (_, Some(key)) if !key.is_allowed_in_file => SecretReferenceMode::Literal,
+            (_, Some(key)) => key.reference_mode,
         };
         Self {
-            values,
+            value_type: values,
             name: key.map_or(self.name, |key| key.name),
-            references,
+            reference_mode: references,
         }
     }
 }
 
-struct Expander<'e> {
-    files: &'e [&'e str],
+struct SecretExpander<'e> {
+    config_files: &'e [&'e str],
     sources: SecretSources<'e>,
-    is_unused: fn(&str) -> bool,
+    is_unused_setting: fn(&str) -> bool,
     /// Results by reference, so that all uses get the same value even if a file changes meanwhile.
     cache: HashMap<String, Result<Arc<str>, String>>,
     expanded_bytes: usize,
@@ -228,7 +228,7 @@ struct Expander<'e> {
     secret_files: &'e mut Vec<PathBuf>,
 }
 
-impl Expander<'_> {
+impl SecretExpander<'_> {
     fn visit(&mut self, node: &mut Node, setting: SettingContext) {
         let length = self.path.len();
         match &mut node.value {
@@ -252,11 +252,11 @@ impl Expander<'_> {
             }
             Value::Map(entries) => {
                 for entry in entries {
-                    let Some((values, key)) = setting.values.child(&entry.key) else {
+                    let Some((values, key)) = setting.value_type.child(&entry.key) else {
                         continue;
                     };
                     self.path
-                        .extend([if length == 0 { "" } else { "." }, &shown(&entry.key)]);
+                        .extend([if length == 0 { "" } else { "." }, &sanitize_for_message(&entry.key)]);
                     self.visit(&mut entry.node, setting.child(values, key));
                     self.path.truncate(length);
                 }
@@ -265,16 +265,16 @@ impl Expander<'_> {
     }
 
     fn visit_scalar(&mut self, node: &mut Node, text: &str, setting: SettingContext) {
-        if !matches!(&node.origin, Origin::File { file, .. } if self.files.contains(&&**file)) {
+        if !matches!(&node.origin, Origin::File { file, .. } if self.config_files.contains(&&**file)) {
             return;
         }
-        let Some(form) = setting.expanded_form() else {
-            if REFERENCE.is_match(text) && !TEMPLATE_SETTINGS.contains(&setting.name) {
+        let Some(form) = setting.expandable_format() else {
+            if REFERENCE_REGEX.is_match(text) && !TEMPLATE_SETTINGS.contains(&setting.name) {
                 self.warn_not_secret(&node.origin);
             }
             return;
         };
-        if setting.references == ReferenceMode::Forwarded && self.is_literal_text(text) {
+        if setting.reference_mode == SecretReferenceMode::Forwarded && self.is_literal_text(text) {
             let warning = self.diagnostic(
                 &node.origin,
                 "`${…}` is sent literally, because the variable is not set",
@@ -282,17 +282,17 @@ impl Expander<'_> {
             );
             return self.warnings.push(warning);
         }
-        let is_whole = REFERENCE
+        let is_whole = REFERENCE_REGEX
             .captures(text)
             .is_some_and(|found| found[0].len() == text.len() && found.name("escape").is_none());
         let expanded = if is_whole {
-            self.expand_whole(text, form, setting.references, &node.origin)
+            self.expand_single_reference(text, form, setting.reference_mode, &node.origin)
         } else {
-            self.expand_parts(text, form, setting.references, &node.origin)
+            self.expand_inline_references(text, form, setting.reference_mode, &node.origin)
         };
         match expanded {
             Ok(value) => node.value = value,
-            Err(BadValue { problem, .. }) if (self.is_unused)(&self.path) => {
+            Err(BadValue { problem, .. }) if (self.is_unused_setting)(&self.path) => {
                 let warning = self.diagnostic(&node.origin, format!("not validated: {problem}"), "");
                 self.warnings.push(warning);
                 node.value = Value::Scalar(placeholder(form, text).into());
@@ -316,59 +316,59 @@ impl Expander<'_> {
         let is_unset = |found: Captures<'_>| {
             found.name("escape").is_none() && (self.sources.variable)(&found["bare"]).is_none()
         };
-        !CREDENTIAL_NAMES.iter().any(|part| name.contains(part))
-            && REFERENCE
+        !CREDENTIAL_NAME_PARTS.iter().any(|part| name.contains(part))
+            && REFERENCE_REGEX
                 .captures_iter(text)
                 .all(|found| found.name("bare").is_some())
-            && REFERENCE.captures_iter(text).any(is_unset)
+            && REFERENCE_REGEX.captures_iter(text).any(is_unset)
     }
 
     /// Expands a value that is a single reference.
-    fn expand_whole(
+    fn expand_single_reference(
         &mut self,
         reference: &str,
         form: &TextFormat,
-        references: ReferenceMode,
+        references: SecretReferenceMode,
         origin: &Origin,
     ) -> Result<Value, BadValue> {
-        let secret = self.read(&REFERENCE.captures(reference).expect("the caller matched it"))?;
+        let secret = self.read(&REFERENCE_REGEX.captures(reference).expect("the caller matched it"))?;
         if matches!(form.redaction, Redaction::AfterPrefix(public) if public(&secret).len() == secret.len()) {
             return fail(
-                format!("the value of `{}` is not a secret", shown(reference)),
+                format!("the value of `{}` is not a secret", sanitize_for_message(reference)),
                 "a reference can hold PEM, a query or a header value; write file paths, addresses and names \
                  directly",
             );
         }
-        if references != ReferenceMode::Lines {
+        if references != SecretReferenceMode::ItemPerLine {
             return Ok(Value::Scalar(secret));
         }
         let lines = secret.lines().map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
         let lines: Vec<_> = lines.map(|line| Node::scalar(origin.clone(), line)).collect();
-        self.reserve(lines.len() * size_of::<Node>())?;
+        self.reserve_bytes(lines.len() * size_of::<Node>())?;
         if lines.is_empty() {
-            let problem = format!("`{}` has only comments", shown(reference));
+            let problem = format!("`{}` has only comments", sanitize_for_message(reference));
             return fail(problem, "add an entry");
         }
         Ok(Value::List(lines))
     }
 
     /// Expands the references in the redacted part of `text`.
-    fn expand_parts(
+    fn expand_inline_references(
         &mut self,
         text: &str,
         form: &TextFormat,
-        references: ReferenceMode,
+        references: SecretReferenceMode,
         origin: &Origin,
     ) -> Result<Value, BadValue> {
-        let (public, hidden) = text.split_at(public_bytes(form, text));
-        if REFERENCE.is_match(public) {
+        let (public, hidden) = text.split_at(unredacted_prefix_len(form, text));
+        if REFERENCE_REGEX.is_match(public) {
             self.warn_not_secret(origin);
         }
         let (mut expanded, mut done, mut has_other_syntax) = (public.to_owned(), 0, false);
         for found in references_in(hidden) {
             let span = found.get_match().range();
-            has_other_syntax |= SHELL_VARIABLE.is_match(&hidden[done..span.start]);
+            has_other_syntax |= SHELL_VARIABLE_REGEX.is_match(&hidden[done..span.start]);
             expanded.push_str(&hidden[done..span.start]);
             match found.name("escape") {
                 Some(_) => expanded.push_str(&found[0][1..]),
@@ -378,10 +378,10 @@ impl Expander<'_> {
         }
         expanded.push_str(&hidden[done..]);
         // Forwarded values have variables of their own, such as `$(claims.sub)`.
-        has_other_syntax |= references != ReferenceMode::Forwarded
+        has_other_syntax |= references != SecretReferenceMode::Forwarded
             && done == 0
-            && LIKELY_PLACEHOLDER.is_match(hidden.trim_start_matches('='));
-        if has_other_syntax || SHELL_VARIABLE.is_match(&hidden[done..]) {
+            && PLACEHOLDER_REGEX.is_match(hidden.trim_start_matches('='));
+        if has_other_syntax || SHELL_VARIABLE_REGEX.is_match(&hidden[done..]) {
             let warning = self.diagnostic(
                 origin,
                 "the value resembles a variable, but is used literally",
@@ -393,7 +393,7 @@ impl Expander<'_> {
     }
 
     fn read(&mut self, reference: &Captures<'_>) -> Result<Arc<str>, BadValue> {
-        self.reserve(0)?;
+        self.reserve_bytes(0)?;
         let file = reference.name("file").map(|path| Path::new(path.as_str()));
         let variable = reference.name("bare").or(reference.name("variable"));
         let secret = self.cache.entry(reference[0].to_owned()).or_insert_with(|| {
@@ -408,11 +408,11 @@ impl Expander<'_> {
         });
         let remedy = variable.map_or("", |_| "set it, or write `$${` for a literal `${`");
         let secret = secret.clone().or_else(|problem| fail(problem, remedy))?;
-        self.reserve(secret.len())?;
+        self.reserve_bytes(secret.len())?;
         Ok(secret)
     }
 
-    fn reserve(&mut self, bytes: usize) -> Result<(), BadValue> {
+    fn reserve_bytes(&mut self, bytes: usize) -> Result<(), BadValue> {
         self.expanded_bytes = self.expanded_bytes.saturating_add(bytes);
         if self.expanded_bytes > EXPANDED_BYTES_MAX {
             let problem = "the expanded secrets exceed 64 MiB";

@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 /// The maximum nesting depth of an expression.
-const DEPTH_MAX: usize = 32;
+const NESTING_DEPTH_MAX: usize = 32;
 
 /// The maximum number of operands and method calls in an expression. Each can add a level to its tree, which is evaluated and
 /// dropped recursively.
@@ -44,18 +44,18 @@ pub trait TemplateContext {
 
 /// The part of a request that a template variable reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Namespace {
+enum VariableSource {
     Headers,
     Parameters,
     Captures,
     Claims,
 }
 
-const NAMESPACES: [(&str, Namespace); 4] = [
-    ("claims", Namespace::Claims),
-    ("headers", Namespace::Headers),
-    ("query_params", Namespace::Parameters),
-    ("uri_captures", Namespace::Captures),
+const VARIABLE_SOURCES: [(&str, VariableSource); 4] = [
+    ("claims", VariableSource::Claims),
+    ("headers", VariableSource::Headers),
+    ("query_params", VariableSource::Parameters),
+    ("uri_captures", VariableSource::Captures),
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ enum Expression {
     Nil,
     Bool(bool),
     Text(String),
-    Variable(Namespace, String),
+    Variable(VariableSource, String),
     Not(Box<Expression>),
     And(Box<Expression>, Box<Expression>),
     Or(Box<Expression>, Box<Expression>),
@@ -99,7 +99,7 @@ impl Template {
                 operands_left: OPERANDS_MAX,
                 has_claims: false,
             };
-            match parser.parse_or().filter(|_| parser.take(")")) {
+            match parser.parse_or().filter(|_| parser.consume_token(")")) {
                 Some(expression) => {
                     if !plain.is_empty() {
                         parts.push(TemplatePart::Text(std::mem::take(&mut plain)));
@@ -108,8 +108,8 @@ impl Template {
                     has_claims |= parser.has_claims;
                     rest = parser.rest;
                 }
-                None if NAMESPACES.iter().any(|(name, _)| enclosed(after).contains(name)) => {
-                    return Err(format!("{EXPRESSION_START}{}", enclosed(after)));
+                None if VARIABLE_SOURCES.iter().any(|(name, _)| through_closing_paren(after).contains(name)) => {
+                    return Err(format!("{EXPRESSION_START}{}", through_closing_paren(after)));
                 }
                 // Literal text may contain the delimiter without being an expression.
                 None => {
@@ -180,10 +180,10 @@ impl Expression {
             Self::Text(text) => Value::Text(text.as_bytes().into()),
             Self::Variable(namespace, name) => {
                 let found = match namespace {
-                    Namespace::Headers => request.header(name),
-                    Namespace::Parameters => request.parameter(name),
-                    Namespace::Captures => request.capture(name),
-                    Namespace::Claims => request.claim(name),
+                    VariableSource::Headers => request.header(name),
+                    VariableSource::Parameters => request.parameter(name),
+                    VariableSource::Captures => request.capture(name),
+                    VariableSource::Claims => request.claim(name),
                 };
                 found.map_or(Value::Nil, Value::Text)
             }
@@ -212,7 +212,7 @@ impl Expression {
 }
 
 /// Returns `parse_string`, which follows an opening parenthesis, up to and including the matching closing one.
-fn enclosed(text: &str) -> &str {
+fn through_closing_paren(text: &str) -> &str {
     let mut open = 1_usize;
     let end = text.find(|c| {
         match c {
@@ -247,12 +247,12 @@ struct Parser<'t> {
 
 impl<'t> Parser<'t> {
     fn parse_or(&mut self) -> Option<Expression> {
-        if self.depth == DEPTH_MAX {
+        if self.depth == NESTING_DEPTH_MAX {
             return None;
         }
         self.depth += 1;
         let mut one = self.parse_and()?;
-        while self.take_word("or") {
+        while self.consume_word("or") {
             one = Expression::Or(one.into(), self.parse_and()?.into());
         }
         self.depth -= 1;
@@ -261,7 +261,7 @@ impl<'t> Parser<'t> {
 
     fn parse_and(&mut self) -> Option<Expression> {
         let mut one = self.parse_comparison()?;
-        while self.take_word("and") {
+        while self.consume_word("and") {
             one = Expression::And(one.into(), self.parse_comparison()?.into());
         }
         Some(one)
@@ -269,10 +269,10 @@ impl<'t> Parser<'t> {
 
     fn parse_comparison(&mut self) -> Option<Expression> {
         let one = self.parse_concat()?;
-        if self.take("==") {
+        if self.consume_token("==") {
             return Some(Expression::Equal(one.into(), self.parse_concat()?.into()));
         }
-        if self.take("~=") {
+        if self.consume_token("~=") {
             let equal = Expression::Equal(one.into(), self.parse_concat()?.into());
             return Some(Expression::Not(equal.into()));
         }
@@ -281,7 +281,7 @@ impl<'t> Parser<'t> {
 
     fn parse_concat(&mut self) -> Option<Expression> {
         let mut one = self.parse_unary()?;
-        while self.take("..") {
+        while self.consume_token("..") {
             one = Expression::Concat(one.into(), self.parse_unary()?.into());
         }
         Some(one)
@@ -289,9 +289,9 @@ impl<'t> Parser<'t> {
 
     fn parse_unary(&mut self) -> Option<Expression> {
         self.operands_left = self.operands_left.checked_sub(1)?;
-        if self.take_word("not") {
+        if self.consume_word("not") {
             self.depth += 1;
-            let operand = if self.depth < DEPTH_MAX {
+            let operand = if self.depth < NESTING_DEPTH_MAX {
                 self.parse_unary()?
             } else {
                 return None;
@@ -299,9 +299,9 @@ impl<'t> Parser<'t> {
             self.depth -= 1;
             return Some(Expression::Not(operand.into()));
         }
-        let mut one = if self.take("(") {
+        let mut one = if self.consume_token("(") {
             let inner = self.parse_or()?;
-            self.take(")").then_some(inner)?
+            self.consume_token(")").then_some(inner)?
         } else if self.rest.trim_start().starts_with(['\'', '"']) {
             Expression::Text(self.parse_string()?)
         } else {
@@ -312,7 +312,7 @@ impl<'t> Parser<'t> {
                 name => self.parse_variable(name)?,
             }
         };
-        while self.take(":") {
+        while self.consume_token(":") {
             one = self.parse_method(one)?;
         }
         Some(one)
@@ -320,25 +320,25 @@ impl<'t> Parser<'t> {
 
     /// Parses the rest of a variable: `NAME.x`, `NAME['x']` or `NAME[1]`.
     fn parse_variable(&mut self, name: &str) -> Option<Expression> {
-        let (_, namespace) = NAMESPACES.iter().find(|(known, _)| *known == name)?;
-        let key = if self.take(".") {
+        let (_, namespace) = VARIABLE_SOURCES.iter().find(|(known, _)| *known == name)?;
+        let key = if self.consume_token(".") {
             self.next_word().to_owned()
         } else {
-            self.take("[").then_some(())?;
+            self.consume_token("[").then_some(())?;
             let is_number = self.rest.trim_start().starts_with(|c: char| c.is_ascii_digit());
             let key = if is_number {
                 self.next_word().to_owned()
             } else {
                 self.parse_string()?
             };
-            self.take("]").then_some(key)?
+            self.consume_token("]").then_some(key)?
         };
         // Lua names cannot contain dashes, so Kong accepts underscores instead.
         let key = match namespace {
-            Namespace::Headers => key.to_ascii_lowercase().replace('_', "-"),
-            Namespace::Parameters | Namespace::Captures | Namespace::Claims => key,
+            VariableSource::Headers => key.to_ascii_lowercase().replace('_', "-"),
+            VariableSource::Parameters | VariableSource::Captures | VariableSource::Claims => key,
         };
-        self.has_claims |= *namespace == Namespace::Claims;
+        self.has_claims |= *namespace == VariableSource::Claims;
         (!key.is_empty()).then_some(Expression::Variable(*namespace, key))
     }
 
@@ -346,23 +346,23 @@ impl<'t> Parser<'t> {
     fn parse_method(&mut self, operand: Expression) -> Option<Expression> {
         self.operands_left = self.operands_left.checked_sub(1)?;
         let name = self.next_word();
-        self.take("(").then_some(())?;
+        self.consume_token("(").then_some(())?;
         let operand = Box::new(operand);
         let called = match name {
             "lower" => Expression::Lower(operand),
             "upper" => Expression::Upper(operand),
             "sub" => {
                 let first = self.parse_number()?;
-                let last = if self.take(",") { self.parse_number()? } else { -1 };
+                let last = if self.consume_token(",") { self.parse_number()? } else { -1 };
                 Expression::Slice(operand, first, last)
             }
             _ => return None,
         };
-        self.take(")").then_some(called)
+        self.consume_token(")").then_some(called)
     }
 
     fn parse_number(&mut self) -> Option<i32> {
-        let sign = if self.take("-") { -1 } else { 1 };
+        let sign = if self.consume_token("-") { -1 } else { 1 };
         Some(
             sign * self
                 .next_word()
@@ -372,13 +372,13 @@ impl<'t> Parser<'t> {
         )
     }
 
-    fn take(&mut self, token: &str) -> bool {
+    fn consume_token(&mut self, token: &str) -> bool {
         let rest = self.rest.trim_start().strip_prefix(token);
         self.rest = rest.unwrap_or(self.rest);
         rest.is_some()
     }
 
-    fn take_word(&mut self, word: &str) -> bool {
+    fn consume_word(&mut self, word: &str) -> bool {
         let before = self.rest;
         let is_match = self.next_word() == word;
         if !is_match {
@@ -498,7 +498,7 @@ mod tests {
 
     #[test]
     fn what_asks_for_more_than_a_value_is_an_error() {
-        let deep = format!("$({}headers.a{})", "(".repeat(DEPTH_MAX), ")".repeat(DEPTH_MAX));
+        let deep = format!("$({}headers.a{})", "(".repeat(NESTING_DEPTH_MAX), ")".repeat(NESTING_DEPTH_MAX));
         for text in [
             "$(headers.a:gsub('a', 'b'))",
             "$(headers.a",

@@ -32,7 +32,7 @@ pub struct RuleDefinition {
     /// The cost of a request by route name (`hits.by_route`).
     pub hits_by_route: BTreeMap<String, Hits>,
     /// The cost of LLM token usage (`hits.usage` and `hits.prices`).
-    pub usage: Option<Arc<TokenCost>>,
+    pub token_cost: Option<Arc<TokenCost>>,
     /// Whether hits are counted provisionally until the response arrives (`hits.hold`).
     pub holds_hits: bool,
     /// Whether usage reports are kept for the rule (`report`).
@@ -53,7 +53,7 @@ impl From<Rule> for RuleDefinition {
             exempt: list(&rule.exempt),
             deny: list(&rule.deny),
             hits_by_route: BTreeMap::new(),
-            usage: None,
+            token_cost: None,
             holds_hits: true,
             reports_usage: false,
             report_period: None,
@@ -95,12 +95,12 @@ impl RuleDefinition {
     /// Returns whether the rule's hits are millionths of a dollar.
     #[must_use]
     pub fn counts_money(&self) -> bool {
-        self.usage.as_deref().is_some_and(TokenCost::is_money)
+        self.token_cost.as_deref().is_some_and(TokenCost::is_money)
     }
 
     /// Returns the selector lists that the rule declares in the file, with their keys. A tier declares only `for` and inherits
     /// the rest.
-    pub(crate) fn declared_lists(&self) -> impl Iterator<Item = (&'static str, &Vec<RuleSelector>)> {
+    pub(crate) fn declared_selector_lists(&self) -> impl Iterator<Item = (&'static str, &Vec<RuleSelector>)> {
         let lists = [
             ("for", &self.only),
             ("exempt", &self.exempt),

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 
 use weir_auth::Consumer;
-use weir_rules::{CountBy, MissingPolicy, RuleScope, Selector, family_name};
+use weir_rules::{CountBy, MissingPolicy, RuleScope, Selector, parent_rule_name};
 
 use super::definition::RuleDefinition;
 use super::selector::RuleSelector;
@@ -19,9 +19,9 @@ pub enum RuleMatch {
     /// The rule applies.
     Applies,
     /// The rule may apply: its `for` list depends on an unknown attribute.
-    Possible,
+    MayApply,
     /// The rule's `for` list does not match the request.
-    Unselected,
+    NotSelected,
     /// The rule's `exempt` list matches the request.
     Exempt,
     /// The rule's `deny` list matches the request.
@@ -41,7 +41,7 @@ impl RuleMatch {
         let mut is_certain = true;
         for list in only {
             match has(list) {
-                Some(false) => return Self::Unselected,
+                Some(false) => return Self::NotSelected,
                 found => is_certain &= found.is_some(),
             }
         }
@@ -51,8 +51,8 @@ impl RuleMatch {
         match (is_certain, has(exempt) == Some(true)) {
             (true, true) => Self::Exempt,
             (true, false) => Self::Applies,
-            (false, true) => Self::Unselected,
-            (false, false) => Self::Possible,
+            (false, true) => Self::NotSelected,
+            (false, false) => Self::MayApply,
         }
     }
 }
@@ -62,7 +62,7 @@ pub trait SelectableRule {
     /// Returns whether the rule is in shadow mode, in which it rejects no request.
     fn is_shadow(&self) -> bool;
     /// Returns whether this rule and `next` are mutually exclusive: at most one of them counts a request.
-    fn excludes(&self, next: &Self) -> bool;
+    fn is_exclusive_with(&self, next: &Self) -> bool;
 }
 
 /// The action for a request that lacks the rate limit key of a rule.
@@ -107,17 +107,17 @@ pub fn select<'r, R: SelectableRule, K>(
         RuleMatch::Denied => return Err((DenyReason::Denylist, None)),
         _ => {}
     }
-    for set in rules.chunk_by(R::excludes) {
+    for set in rules.chunk_by(R::is_exclusive_with) {
         for (at, rule) in set.iter().enumerate() {
             let found = matches(rule);
             let counted = match found {
-                RuleMatch::Unselected => continue,
+                RuleMatch::NotSelected => continue,
                 RuleMatch::Exempt => {
                     check_denylists(&set[at + 1..])?;
                     break;
                 }
                 RuleMatch::Denied => Err(DenyReason::Denylist),
-                RuleMatch::Applies | RuleMatch::Possible => match key(rule) {
+                RuleMatch::Applies | RuleMatch::MayApply => match key(rule) {
                     Ok(key) => Ok(key),
                     Err(OnMissingKey::Deny) if found == RuleMatch::Applies => Err(DenyReason::MissingKey),
                     Err(_) => continue,
@@ -127,7 +127,7 @@ pub fn select<'r, R: SelectableRule, K>(
                 Err(reason) if !rule.is_shadow() => return Err((reason, Some(rule))),
                 counted => count(rule, counted.ok()),
             }
-            if found != RuleMatch::Possible {
+            if found != RuleMatch::MayApply {
                 break;
             }
         }
@@ -140,7 +140,7 @@ impl SelectableRule for &RuleDefinition {
         self.options.shadow
     }
 
-    fn excludes(&self, next: &Self) -> bool {
+    fn is_exclusive_with(&self, next: &Self) -> bool {
         self.set() == next.set()
     }
 }
@@ -194,7 +194,7 @@ impl Config {
             is_known.map_or(Some(true), |is_known| is_known.then_some(false))
         };
         let own = self.rule(family);
-        let is_own = |rule: &RuleDefinition| family_name(rule) == family;
+        let is_own = |rule: &RuleDefinition| parent_rule_name(rule) == family;
         let alternatives = self.limits.rules.iter();
         let alternatives: Vec<_> = alternatives
             .filter(|it| own.is_some_and(|own| own.set() == it.set()))
@@ -205,7 +205,7 @@ impl Config {
                 .filter(|list| !list.is_empty());
             match RuleMatch::evaluate(only, &*rule.exempt, deny, any) {
                 found if is_own(rule) || own.is_some_and(|own| covers_scope_of(rule, own)) => found,
-                _ => RuleMatch::Unselected,
+                _ => RuleMatch::NotSelected,
             }
         };
         let is_listed = |named: &[Selector]| {
@@ -227,9 +227,9 @@ impl Config {
             |rule, _| tiers.push(*rule),
         );
         tiers.retain(|rule| is_own(rule));
-        let lists = everywhere(&self.limits.deny);
+        let selector_lists = everywhere(&self.limits.deny);
         let rejection = select(
-            lists,
+            selector_lists,
             &alternatives,
             |rule| matches(rule, &rule.deny),
             key,
@@ -238,7 +238,7 @@ impl Config {
         .err();
         RuleSelection {
             tiers,
-            rejected_by: rejection.map(|(_, rule)| rule.copied().map_or("limits.deny", |it| family_name(it))),
+            rejected_by: rejection.map(|(_, rule)| rule.copied().map_or("limits.deny", |it| parent_rule_name(it))),
         }
     }
 }
@@ -268,19 +268,19 @@ mod tests {
     const SELECTORS: [&str; 4] = ["10.0.0.1", "10.0.0.2", "header:a=1", "path:/a"];
 
     /// Generates the `for`, `exempt` and `deny` lists of three rules with the same `one_of`.
-    fn lists() -> impl Strategy<Value = Vec<Vec<&'static str>>> {
+    fn selector_lists() -> impl Strategy<Value = Vec<Vec<&'static str>>> {
         prop::collection::vec(subsequence(SELECTORS.to_vec(), 0..=2), 9)
     }
 
     proptest! {
         /// The model knows whole requests: the first rule whose `for` selects one decides it.
         #[test]
-        fn unknown_facts_hide_no_rule_that_a_request_can_count_under(lists in lists(), known in 0..16_usize, facts in 0..16_usize) {
+        fn unknown_facts_hide_no_rule_that_a_request_can_count_under(selector_lists in selector_lists(), known in 0..16_usize, facts in 0..16_usize) {
             let file = "node_id: a\nupstreams: [{name: u, targets: 'http://a'}]\nrules: [{name: r, windows: 1/day}]";
             let mut config = Config::from_yaml("test", file).unwrap();
             let blank = config.limits.rules.remove(0);
-            for (at, lists) in lists.chunks(3).enumerate() {
-                let list = |at: usize| lists[at].iter().map(|it| it.parse().unwrap()).collect();
+            for (at, selector_lists) in selector_lists.chunks(3).enumerate() {
+                let list = |at: usize| selector_lists[at].iter().map(|it| it.parse().unwrap()).collect();
                 let mut rule = RuleDefinition { only: list(0), exempt: list(1), deny: list(2), ..blank.clone() };
                 (rule.name, rule.one_of) = (at.to_string(), Some("plan".to_owned()));
                 config.limits.rules.push(rule);
@@ -289,8 +289,8 @@ mod tests {
             for own in 0..3 {
                 let counts = |request: usize| {
                     let has = |list: &Vec<&str>| list.iter().any(|it| request & bit(it) != 0);
-                    let first = lists.chunks(3).position(|it| it[0].is_empty() || has(&it[0]));
-                    first == Some(own) && !has(&lists[3 * own + 1])
+                    let first = selector_lists.chunks(3).position(|it| it[0].is_empty() || has(&it[0]));
+                    first == Some(own) && !has(&selector_lists[3 * own + 1])
                 };
                 let is_possible = (0..16).any(|request| (request ^ facts) & known == 0 && counts(request));
                 let has = |it: &RuleSelector| (known & bit(&it.to_string()) != 0).then(|| facts & bit(&it.to_string()) != 0);

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::{errors_at, every_section, keys, put};
+use super::{errors_at, full_config, keys, set_at_path};
 use crate::Config;
 use crate::load::layer::Layer;
 use crate::model::surroundings::HostInfo;
@@ -12,7 +12,7 @@ use crate::schema::setting::{IfAbsent, Key};
 use crate::schema::values::ValueType;
 
 /// Lists and maps whose entries grant something. Without entries, they admit fewer requests, never more.
-const GRANTS: &[&str] = &[
+const ALLOWLIST_SETTINGS: &[&str] = &[
     "consumers",
     "consumer_groups",
     "consumers[].keys",
@@ -34,7 +34,7 @@ const GRANTS: &[&str] = &[
 ];
 
 /// Lists whose entries each deny or limit something. Removing the last entry lifts only that entry.
-const DENIALS: &[&str] = &[
+const DENYLIST_SETTINGS: &[&str] = &[
     "rules",
     "rules[].overrides",
     "routes[].ip_restriction.deny",
@@ -43,7 +43,7 @@ const DENIALS: &[&str] = &[
 ];
 
 /// Settings, and prefixes of settings, that do not decide who has access.
-const UNRELATED: &[&str] = &[
+const NON_ACCESS_SETTINGS: &[&str] = &[
     "listen[].tls.certificates[].hosts",
     "cluster.seeds",
     "cluster.dns",
@@ -69,7 +69,7 @@ const UNRELATED: &[&str] = &[
 ];
 
 /// Conditions that `/v1/config` prints as `[]` or `{}`. That form is valid with a warning, and null is an error.
-const PRINTED_EMPTY: &[&str] = &[
+const SETTINGS_PRINTED_EMPTY: &[&str] = &[
     "routes[].hosts",
     "routes[].methods",
     "routes[].headers",
@@ -82,7 +82,7 @@ const PRINTED_EMPTY: &[&str] = &[
 ];
 
 /// Patterns for which `""` matches no request, or denies all.
-const CLOSED_BY_EMPTY_PATTERN: &[&str] = &[
+const FAIL_CLOSED_PATTERN_SETTINGS: &[&str] = &[
     "routes[].path_regex",
     "routes[].matches[].path_regex",
     "routes[].cors.origins[].regex",
@@ -90,10 +90,10 @@ const CLOSED_BY_EMPTY_PATTERN: &[&str] = &[
 ];
 
 /// The Helm chart writes `[]` for all namespaces. Null is an error.
-const NAMESPACES: &str = "kubernetes.namespaces";
+const NAMESPACES_SETTING: &str = "kubernetes.namespaces";
 
 fn empty_values(key: &Key) -> Vec<Value> {
-    match key.values {
+    match key.value_type {
         // An empty section is the same as a section whose keys are all absent.
         ValueType::Object(_) => Vec::new(),
         ValueType::List(_) | ValueType::ObjectList(_) => {
@@ -121,26 +121,26 @@ fn warns_at(document: &Value, key_path: &str) -> bool {
 #[test]
 fn no_empty_value_removes_a_restriction() {
     let (mut open, mut rejected) = (Vec::new(), 0);
-    for (path, key) in keys().filter(|(path, _)| !is_listed(&[UNRELATED], path)) {
+    for (path, key) in keys().filter(|(path, _)| !is_listed(&[NON_ACCESS_SETTINGS], path)) {
         for value in empty_values(key) {
-            let mut document = every_section();
+            let mut document = full_config();
             document["kubernetes"] = json!({"enabled": true});
-            let place = put(&mut document, &path, value.clone());
+            let place = set_at_path(&mut document, &path, value.clone());
             let is_explicit = value == json!([]) || value == json!({});
             let has_errors = || super::read(&document).is_err();
             // Other errors count only for lists of sections, whose empty items lack required keys.
             let is_rejected = !errors_at(&document, &place).is_empty()
-                || (matches!(key.values, ValueType::ObjectList(_)) && value == json!([null]) && has_errors());
+                || (matches!(key.value_type, ValueType::ObjectList(_)) && value == json!([null]) && has_errors());
             rejected += usize::from(is_rejected);
             let is_safe = is_rejected
-                || (is_listed(&[GRANTS], &path) && (is_explicit || value.is_null()))
-                || (is_listed(&[CLOSED_BY_EMPTY_PATTERN], &path) && value == "")
-                || (is_listed(&[DENIALS], &path)
+                || (is_listed(&[ALLOWLIST_SETTINGS], &path) && (is_explicit || value.is_null()))
+                || (is_listed(&[FAIL_CLOSED_PATTERN_SETTINGS], &path) && value == "")
+                || (is_listed(&[DENYLIST_SETTINGS], &path)
                     && (is_explicit || has_errors() || warns_at(&document, &place)))
-                || (is_listed(&[PRINTED_EMPTY], &path)
+                || (is_listed(&[SETTINGS_PRINTED_EMPTY], &path)
                     && is_explicit
                     && (has_errors() || warns_at(&document, &place)))
-                || (path == NAMESPACES && is_explicit);
+                || (path == NAMESPACES_SETTING && is_explicit);
             if !is_safe {
                 open.push(format!("`{path}: {value}`"));
             }
@@ -158,14 +158,14 @@ fn no_empty_value_removes_a_restriction() {
 #[test]
 fn the_classification_names_existing_settings_and_no_allowlist() {
     let all: Vec<_> = keys().collect();
-    for listed in [GRANTS, DENIALS, UNRELATED, PRINTED_EMPTY, CLOSED_BY_EMPTY_PATTERN].concat() {
+    for listed in [ALLOWLIST_SETTINGS, DENYLIST_SETTINGS, NON_ACCESS_SETTINGS, SETTINGS_PRINTED_EMPTY, FAIL_CLOSED_PATTERN_SETTINGS].concat() {
         assert!(
             all.iter().any(|(path, _)| is_listed(&[&[listed]], path)),
             "{listed}"
         );
     }
-    for (path, key) in all.iter().filter(|(path, _)| is_listed(&[DENIALS], path)) {
-        assert!(matches!(key.absent, IfAbsent::Described("none")), "{path}");
+    for (path, key) in all.iter().filter(|(path, _)| is_listed(&[DENYLIST_SETTINGS], path)) {
+        assert!(matches!(key.if_absent, IfAbsent::DocumentedDefault("none")), "{path}");
     }
 }
 
@@ -175,13 +175,13 @@ fn the_restrictions_of_all_routes_cannot_be_lifted_by_an_empty_value() {
         ("all_routes", Value::Null),
         ("routes[].ip_restriction", json!({"deny": []})),
     ] {
-        let mut document = every_section();
-        put(
+        let mut document = full_config();
+        set_at_path(
             &mut document,
             "all_routes.ip_restriction",
             json!({"allow": ["10.0.0.0/8"]}),
         );
-        let place = put(&mut document, path, value);
+        let place = set_at_path(&mut document, path, value);
         let errors = super::read(&document).unwrap_err().to_string();
         assert!(errors.contains(&place), "{errors}");
     }
@@ -191,13 +191,13 @@ fn the_restrictions_of_all_routes_cannot_be_lifted_by_an_empty_value() {
 fn an_empty_denylist_that_replaces_no_restriction_is_a_warning() {
     for parent in ["routes[]", "all_routes"] {
         for deny in [json!([]), Value::Null] {
-            let mut document = every_section();
-            put(&mut document, "all_routes.ip_restriction", json!("off"));
+            let mut document = full_config();
+            set_at_path(&mut document, "all_routes.ip_restriction", json!("off"));
             let path = format!("{parent}.ip_restriction");
-            let place = put(&mut document, &path, json!({"deny": deny, "status": 404}));
+            let place = set_at_path(&mut document, &path, json!({"deny": deny, "status": 404}));
             assert!(warns_at(&document, &format!("{place}.deny")), "{place}: {deny}");
             let config = super::read(&document).unwrap();
-            put(&mut document, &path, json!("off"));
+            set_at_path(&mut document, &path, json!("off"));
             assert_eq!(config, super::read(&document).unwrap());
         }
     }
@@ -213,8 +213,8 @@ fn a_section_that_protects_a_route_stays_closed_when_it_is_empty() {
         "user_agents",
     ] {
         for parent in ["routes[]", "all_routes"] {
-            let mut document = every_section();
-            let place = put(&mut document, &format!("{parent}.{section}"), json!({}));
+            let mut document = full_config();
+            let place = set_at_path(&mut document, &format!("{parent}.{section}"), json!({}));
             match super::read(&document) {
                 Ok(config) => assert!(section == "auth" && config.routes[0].auth.is_some(), "{place}"),
                 Err(errors) => assert!(errors.to_string().contains(&place), "{errors}"),
@@ -226,8 +226,8 @@ fn a_section_that_protects_a_route_stays_closed_when_it_is_empty() {
 #[test]
 fn an_empty_allowlist_is_valid_only_in_the_printed_form_of_a_denylist() {
     let with = |restriction: &Value| {
-        let mut document = every_section();
-        let place = put(&mut document, "routes[].ip_restriction", restriction.clone());
+        let mut document = full_config();
+        let place = set_at_path(&mut document, "routes[].ip_restriction", restriction.clone());
         (document, place)
     };
     let config = super::read(&with(&json!({"deny": ["192.0.2.0/24"]})).0).unwrap();

@@ -30,7 +30,7 @@ fn yaml(text: &str) -> Value {
 }
 
 /// Returns a configuration that contains every section.
-pub(super) fn every_section() -> Value {
+pub(super) fn full_config() -> Value {
     yaml(include_str!("every-section.yaml"))
 }
 
@@ -46,7 +46,7 @@ fn sections() -> Vec<(String, &'static Settings)> {
         }
         all.push((path.to_owned(), section));
         for key in section.all_keys() {
-            for (infix, below) in key.values.sections() {
+            for (infix, below) in key.value_type.sections() {
                 add(&join(path, &format!("{}{infix}", key.name)), below, all);
             }
         }
@@ -66,7 +66,7 @@ pub(super) fn join(path: &str, key: &str) -> String {
 
 /// Writes `value` at `path`, and creates missing parents. In a list, it uses the element that already has most of the path.
 /// Returns the resulting key path as errors print it.
-pub(super) fn put(document: &mut Value, path: &str, value: Value) -> String {
+pub(super) fn set_at_path(document: &mut Value, path: &str, value: Value) -> String {
     let steps: Vec<_> = path.split('.').collect();
     let mut location = String::new();
     let mut node = document;
@@ -87,7 +87,7 @@ pub(super) fn put(document: &mut Value, path: &str, value: Value) -> String {
             let rest = &steps[index + 1..];
             let best = (0..elements.len())
                 .rev()
-                .max_by_key(|at| depth(&elements[*at], rest))
+                .max_by_key(|at| matching_depth(&elements[*at], rest))
                 .unwrap_or(0);
             location = format!("{location}[{best}]");
             node = &mut elements[best];
@@ -98,15 +98,15 @@ pub(super) fn put(document: &mut Value, path: &str, value: Value) -> String {
 }
 
 /// Scores how many of `steps` exist below `node`. A scalar scores lower than an empty mapping.
-fn depth(node: &Value, steps: &[&str]) -> usize {
+fn matching_depth(node: &Value, steps: &[&str]) -> usize {
     let Some((step, rest)) = steps.split_first() else {
         return 1;
     };
     let below = node.get(step.trim_end_matches("[]"));
     usize::from(node.is_object())
         + below.map_or(0, |below| match below.as_array() {
-            Some(elements) => 1 + elements.iter().map(|one| depth(one, rest)).max().unwrap_or(0),
-            None => 1 + depth(below, rest),
+            Some(elements) => 1 + elements.iter().map(|one| matching_depth(one, rest)).max().unwrap_or(0),
+            None => 1 + matching_depth(below, rest),
         })
 }
 
@@ -124,9 +124,9 @@ pub(super) fn errors_at(document: &Value, location: &str) -> Vec<String> {
 }
 
 /// Returns the keys that the reader of the section at `path` accepts, taken from its error for an unknown key.
-fn reader_keys(path: &str) -> BTreeSet<String> {
-    let mut document = every_section();
-    let location = put(&mut document, &join(path, UNKNOWN_KEY), json!("x"));
+fn accepted_keys(path: &str) -> BTreeSet<String> {
+    let mut document = full_config();
+    let location = set_at_path(&mut document, &join(path, UNKNOWN_KEY), json!("x"));
     let errors = errors_at(&document, &location).concat();
     let (_, keys) = errors.split_once("valid keys are ").unwrap_or_else(|| {
         panic!("no reader opens `{path}`, which src/config/sections has as a section: {errors:?}")
@@ -138,7 +138,7 @@ fn reader_keys(path: &str) -> BTreeSet<String> {
 fn the_reference_has_the_keys_that_the_readers_ask_for() {
     let mut differences = Vec::new();
     for (path, section) in sections() {
-        let read = reader_keys(&path);
+        let read = accepted_keys(&path);
         let described: BTreeSet<_> = section.all_keys().map(|key| key.name.to_owned()).collect();
         for key in read.difference(&described) {
             differences.push(format!(
@@ -166,19 +166,19 @@ pub(super) fn keys() -> impl Iterator<Item = (String, &'static Key)> {
         let keys = section.all_keys();
         keys.map(move |key| (join(&path, key.name), key))
     });
-    keys.filter(|(_, key)| key.in_file)
+    keys.filter(|(_, key)| key.is_allowed_in_file)
 }
 
 #[test]
 fn a_default_that_is_written_changes_nothing() {
     for (path, key) in keys() {
-        let IfAbsent::Default(default) = key.absent else {
+        let IfAbsent::Default(default) = key.if_absent else {
             continue;
         };
-        let (mut with, mut without) = (every_section(), every_section());
-        put(&mut with, &path, yaml_value(default));
+        let (mut with, mut without) = (full_config(), full_config());
+        set_at_path(&mut with, &path, yaml_value(default));
         // Written as `null`, a key is an error; a parent that was made on the way has to be in both.
-        put(&mut without, &path, Value::Null);
+        set_at_path(&mut without, &path, Value::Null);
         remove_nulls(&mut without);
         let (with, without) = (read(&with), read(&without));
         let with = with.unwrap_or_else(|errors| panic!("`{path}: {default}`: {errors}"));
@@ -190,8 +190,8 @@ fn a_default_that_is_written_changes_nothing() {
 #[test]
 fn every_setting_that_stands_once_is_shown_in_the_configuration() {
     fn hidden(section: &Settings, path: &str) -> Vec<String> {
-        let keys = section.all_keys().filter(|key| key.value.is_none());
-        let hidden = keys.flat_map(|key| match key.values {
+        let keys = section.all_keys().filter(|key| key.to_json.is_none());
+        let hidden = keys.flat_map(|key| match key.value_type {
             // Shown with each route.
             _ if key.name == "all_routes" => Vec::new(),
             ValueType::Object(below) => hidden(below, &join(path, key.name)),
@@ -208,7 +208,7 @@ fn every_setting_that_stands_once_is_shown_in_the_configuration() {
 
 #[test]
 fn the_core_starts_from_the_same_defaults() {
-    let config = read(&every_section()).unwrap();
+    let config = read(&full_config()).unwrap();
     assert_eq!(config.sync.significance, SendThresholds::default());
     assert_eq!(config.sync.mode, SyncMode::default());
     assert_eq!(config.sync.frame_version, FRAME_VERSION_NEWEST);
@@ -244,7 +244,7 @@ impl Samples {
         match values {
             ValueType::Text(TextFormat {
                 examples: fits,
-                invalid: misfits,
+                invalid_examples: misfits,
                 ..
             }) => {
                 samples.valid = fits.iter().map(|text| yaml_value(text)).collect();
@@ -307,7 +307,7 @@ impl Samples {
             ValueType::Object(_) | ValueType::ObjectList(_) | ValueType::MapOf(_) => {
                 samples.invalid = vec![json!("x")];
             }
-            ValueType::Anything => samples.valid = vec![json!("x"), json!({ "x": 1 })],
+            ValueType::Ignored => samples.valid = vec![json!("x"), json!({ "x": 1 })],
         }
         samples
     }
@@ -327,8 +327,8 @@ fn durations_outside(low: &str, high: &str) -> Vec<Value> {
 #[test]
 fn different_values_of_a_setting_give_different_configurations() {
     let mut ignored = Vec::new();
-    for (path, key) in keys().filter(|(_, key)| !matches!(key.values, ValueType::Anything)) {
-        let mut values = Samples::new(&key.values).valid;
+    for (path, key) in keys().filter(|(_, key)| !matches!(key.value_type, ValueType::Ignored)) {
+        let mut values = Samples::new(&key.value_type).valid;
         // `off` and `false`, or a value and a list of it, are the same.
         let mut seen = BTreeSet::new();
         values.retain(|value| {
@@ -340,8 +340,8 @@ fn different_values_of_a_setting_give_different_configurations() {
             )
         });
         let mut configs = values.into_iter().filter_map(|value| {
-            let mut document = every_section();
-            put(&mut document, &path, value);
+            let mut document = full_config();
+            set_at_path(&mut document, &path, value);
             read(&document).ok()
         });
         let (Some(first), Some(second)) = (configs.next(), configs.next()) else {
@@ -359,10 +359,10 @@ fn schema_and_readers_take_and_refuse_the_same_values() {
     let schema = Schema::new();
     let mut differences = Vec::new();
     for (path, key) in keys() {
-        let samples = Samples::new(&key.values);
+        let samples = Samples::new(&key.value_type);
         let mut judge = |value: &Value, by_readers: bool, by_schema: bool| {
-            let mut document = every_section();
-            let place = put(&mut document, &path, value.clone());
+            let mut document = full_config();
+            let place = set_at_path(&mut document, &path, value.clone());
             let errors_at = errors_at(&document, &place);
             let refusal = schema.validation_error(&document);
             if errors_at.is_empty() != by_readers {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{every_section, join, put};
+use super::{full_config, join, set_at_path};
 use crate::Config;
 use crate::diagnostics::error::{ConfigErrors, Origin};
 use crate::load::layer::Layer;
@@ -20,10 +20,10 @@ const SECRET: &str = "hush!7Gv0-qL9z";
 /// A setting that can hold a secret, with the format of its value.
 struct SecretSetting {
     path: String,
-    form: &'static TextFormat,
+    format: &'static TextFormat,
     /// Wraps a string in the structure that the setting expects at `path`.
-    wrap: fn(Value) -> Value,
-    in_file: bool,
+    wrap_value: fn(Value) -> Value,
+    is_allowed_in_file: bool,
 }
 
 /// Returns every setting that is wholly or partly redacted, at each path where its section is used.
@@ -35,8 +35,8 @@ fn secret_settings() -> Vec<SecretSetting> {
         let above = [above, &[section.name]].concat();
         for key in section.all_keys() {
             let path = join(path, key.name);
-            collect_settings(&path, key, key.values, |text| text, all);
-            for (infix, below) in key.values.sections() {
+            collect_settings(&path, key, key.value_type, |text| text, all);
+            for (infix, below) in key.value_type.sections() {
                 add(&format!("{path}{infix}"), below, &above, all);
             }
         }
@@ -56,9 +56,9 @@ fn collect_settings(
     match values {
         ValueType::Text(form) if !matches!(form.redaction, Redaction::Never) => all.push(SecretSetting {
             path: path.to_owned(),
-            form,
-            wrap,
-            in_file: key.in_file,
+            format: form,
+            wrap_value: wrap,
+            is_allowed_in_file: key.is_allowed_in_file,
         }),
         ValueType::AnyOf(several) => several
             .iter()
@@ -71,10 +71,10 @@ fn collect_settings(
 
 impl SecretSetting {
     fn load_with(&self, text: &str) -> Result<(Config, Layer), ConfigErrors> {
-        let mut document = every_section();
+        let mut document = full_config();
         let mut above = Layer::default();
-        if self.in_file {
-            put(&mut document, &self.path, (self.wrap)(text.into()));
+        if self.is_allowed_in_file {
+            set_at_path(&mut document, &self.path, (self.wrap_value)(text.into()));
         } else {
             let path: Vec<_> = self.path.split('.').collect();
             above.set(&path, Origin::Variable("X".into()), text);
@@ -86,7 +86,7 @@ impl SecretSetting {
 
     /// Returns the unredacted prefixes of the example values, both correct and with typos.
     fn misspelled_prefixes(&self) -> Vec<String> {
-        let shown = self.form.examples.iter().map(|text| self.form.redact(text));
+        let shown = self.format.examples.iter().map(|text| self.format.redact(text));
         let beginnings = shown.filter_map(|text| Some(text.strip_suffix("(redacted)")?.to_owned()));
         let typos = |text: String| [text[1..].to_owned(), text.replace(['-', 'l'], " "), text];
         beginnings.flat_map(typos).collect()
@@ -95,14 +95,14 @@ impl SecretSetting {
     /// Returns valid values for this setting, each with its secret part.
     fn secrets(&self) -> Vec<(String, String)> {
         let fits = self
-            .form
+            .format
             .examples
             .iter()
-            .filter(|text| self.form.redact(text) != **text);
+            .filter(|text| self.format.redact(text) != **text);
         let ends_so = fits
             .clone()
             .map(|text| (format!("{text}{SECRET}"), SECRET.to_owned()));
-        let alone = Some(SECRET).filter(|text| self.form.redact(text) != *text);
+        let alone = Some(SECRET).filter(|text| self.format.redact(text) != *text);
         let alone = alone.map(|text| (text.to_owned(), text.to_owned()));
         // Of a hash, its digits are.
         let digits = |text: &&str| {
@@ -168,8 +168,8 @@ impl SecretSetting {
         text: &str,
         secret: Option<&[u8]>,
     ) -> Result<(Config, Layer), ConfigErrors> {
-        let mut document = every_section();
-        put(&mut document, &self.path, (self.wrap)(text.into()));
+        let mut document = full_config();
+        set_at_path(&mut document, &self.path, (self.wrap_value)(text.into()));
         load_with_secret(&document.to_string(), secret)
     }
 
@@ -179,15 +179,15 @@ impl SecretSetting {
     }
 }
 
-const REFERENCES: [&str; 3] = ["${S}", "${env:S}", "${file:s}"];
+const SECRET_REFERENCES: [&str; 3] = ["${S}", "${env:S}", "${file:s}"];
 
 #[test]
 fn every_secret_can_come_from_a_variable_or_a_file_and_stays_hidden() {
     let secret_settings = secret_settings().into_iter();
-    for place in secret_settings.filter(|place| place.in_file && !place.is_sent_to_clients()) {
+    for place in secret_settings.filter(|place| place.is_allowed_in_file && !place.is_sent_to_clients()) {
         let (text, secret) = place.secrets().remove(0);
         let (literal, _) = place.load_with(text.trim_end()).unwrap();
-        for reference in REFERENCES {
+        for reference in SECRET_REFERENCES {
             let source = format!("`{}: {reference}`", place.path);
             let loaded = place.load_with_reference(reference, Some(format!("{text}\n").as_bytes()));
             let (config, layer) = loaded.unwrap_or_else(|errors| panic!("{source}: {errors}"));
@@ -207,7 +207,7 @@ fn every_secret_can_come_from_a_variable_or_a_file_and_stays_hidden() {
 #[test]
 fn a_missing_empty_or_unreadable_secret_is_an_error_at_its_setting() {
     let secret_settings = secret_settings().into_iter();
-    for place in secret_settings.filter(|place| place.in_file && !place.is_sent_to_clients()) {
+    for place in secret_settings.filter(|place| place.is_allowed_in_file && !place.is_sent_to_clients()) {
         let key = place.path.rsplit('.').next().unwrap();
         // In these, an unset `${S}` can be literal text.
         let is_forwarded = place.path.contains("request_headers") || place.path.contains("request_query");
@@ -234,9 +234,9 @@ fn a_configuration_can_be_validated_without_its_secrets() {
         file: &|_, _| Err(std::io::ErrorKind::NotFound.into()),
     };
     let secret_settings = secret_settings().into_iter();
-    for place in secret_settings.filter(|place| place.in_file && !place.is_sent_to_clients()) {
-        let mut document = every_section();
-        put(&mut document, &place.path, (place.wrap)("${env:S}".into()));
+    for place in secret_settings.filter(|place| place.is_allowed_in_file && !place.is_sent_to_clients()) {
+        let mut document = full_config();
+        set_at_path(&mut document, &place.path, (place.wrap_value)("${env:S}".into()));
         let mut layer = Layer::from_yaml("test", &document.to_string()).unwrap();
         layer.expand_secrets(&["test"], sources, |_| true);
         assert!(layer.warnings[0].problem.contains("`S` is not set"));
@@ -246,7 +246,7 @@ fn a_configuration_can_be_validated_without_its_secrets() {
 
 #[test]
 fn a_referenced_value_of_the_wrong_form_is_never_shown() {
-    for place in secret_settings().into_iter().filter(|place| place.in_file) {
+    for place in secret_settings().into_iter().filter(|place| place.is_allowed_in_file) {
         for value in [SECRET.to_owned(), format!("/{SECRET}"), format!("a\n{SECRET} é")] {
             let shown = match place.load_with_reference("${S}", Some(value.as_bytes())) {
                 Ok((config, layer)) if place.is_sent_to_clients() => {
@@ -265,7 +265,7 @@ fn no_error_repeats_a_secret_that_is_written_wrongly() {
     let mut refused = 0;
     for place in secret_settings() {
         let others = ["", "(", "[", "é", " ", "sha256:", "Bearer "].map(str::to_owned);
-        let beginnings = match place.form.redaction {
+        let beginnings = match place.format.redaction {
             Redaction::AfterPrefix(_) => place.misspelled_prefixes(),
             _ => others.to_vec(),
         };
@@ -293,8 +293,8 @@ fn no_error_repeats_the_password_of_a_url() {
         "http://user:a?SECRET@h",
         "ftp://user:SECRET@h",
     ] {
-        let mut document = every_section();
-        put(
+        let mut document = full_config();
+        set_at_path(
             &mut document,
             "upstreams[].targets",
             json!([url.replace("SECRET", SECRET)]),
@@ -307,7 +307,7 @@ fn no_error_repeats_the_password_of_a_url() {
 
 #[test]
 fn two_routes_that_match_the_same_are_named_without_what_they_compare_with() {
-    let mut document = every_section();
+    let mut document = full_config();
     let route = |name: &str| json!({ "name": name, "upstream": "app", "headers": { "x-key": SECRET } });
     document["routes"] = json!([route("a"), route("b")]);
     let errors = Config::from_yaml("test", &document.to_string())

@@ -9,12 +9,12 @@ use crate::schema::setting::{IfAbsent, Key};
 use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 
-const FILE: &str = "docs/configuration.md";
+const REFERENCE_FILE: &str = "docs/configuration.md";
 const BEGIN_MARKER: &str = "<!-- keys: ";
 const END_MARKER: &str = "<!-- end -->";
 
 /// The environment variable that `scripts/reference` sets to rewrite the file.
-const WRITE_VARIABLE: &str = "WEIR_WRITE_REFERENCE";
+const REWRITE_ENV_VAR: &str = "WEIR_WRITE_REFERENCE";
 
 /// Generates the tables of one document. A section that is used in several places is listed only at the first.
 #[derive(Default)]
@@ -47,9 +47,9 @@ impl TableGenerator {
             "| Key, flag, variable | Values | Default | Description |\n|---|---|---|---|\n".to_owned();
         for name in names.split(' ') {
             let key = ROOT.keys.iter().find(|key| key.name == name);
-            let key = key.unwrap_or_else(|| panic!("{FILE} has a table of `{name}`, which is no key"));
+            let key = key.unwrap_or_else(|| panic!("{REFERENCE_FILE} has a table of `{name}`, which is no key"));
             // What a whole section is for, the text around the table says.
-            if !matches!(key.values, ValueType::Object(_) | ValueType::ObjectList(_)) {
+            if !matches!(key.value_type, ValueType::Object(_) | ValueType::ObjectList(_)) {
                 table.push_str(&row(name, key));
             }
             self.append_children(name, key, &mut table);
@@ -58,7 +58,7 @@ impl TableGenerator {
     }
 
     fn append_children(&mut self, path: &str, key: &Key, table: &mut String) {
-        for (infix, section) in key.values.sections() {
+        for (infix, section) in key.value_type.sections() {
             if !self.seen_sections.insert(section.name) {
                 continue;
             }
@@ -80,7 +80,7 @@ impl TableGenerator {
 }
 
 fn row(path: &str, key: &Key) -> String {
-    let mut names = if key.in_file {
+    let mut names = if key.is_allowed_in_file {
         format!("`{path}`")
     } else {
         String::new()
@@ -92,23 +92,23 @@ fn row(path: &str, key: &Key) -> String {
         let line = if names.is_empty() { "" } else { "<br>" };
         write!(names, "{line}{others}").expect("a String takes it");
     }
-    let default = match key.absent {
-        IfAbsent::Error => "required".to_owned(),
+    let default = match key.if_absent {
+        IfAbsent::Required => "required".to_owned(),
         IfAbsent::Default(value) => format!("`{value}`"),
         // Its keys have defaults of their own.
-        IfAbsent::Described("none") if matches!(key.values, ValueType::Object(_)) => "–".to_owned(),
-        IfAbsent::Described(words) => words.to_owned(),
+        IfAbsent::DocumentedDefault("none") if matches!(key.value_type, ValueType::Object(_)) => "–".to_owned(),
+        IfAbsent::DocumentedDefault(words) => words.to_owned(),
     };
     format!(
         "| {names} | {} | {default} | {} |\n",
-        key.values.describe(),
+        key.value_type.describe(),
         key.doc
     )
 }
 
 #[test]
 fn the_tables_of_the_documentation_are_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(FILE);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(REFERENCE_FILE);
     let text = std::fs::read_to_string(&path).unwrap();
     let renewed = TableGenerator::default().regenerate(&text);
     for key in ROOT.keys {
@@ -118,14 +118,14 @@ fn the_tables_of_the_documentation_are_up_to_date() {
             .filter_map(|rest| rest.split_once(" -->"));
         assert!(
             tables.any(|(names, _)| names.split(' ').any(|name| name == key.name)),
-            "`{}` has no table in {FILE}: add `{BEGIN_MARKER}{} -->` and `{END_MARKER}` to the appropriate section",
+            "`{}` has no table in {REFERENCE_FILE}: add `{BEGIN_MARKER}{} -->` and `{END_MARKER}` to the appropriate section",
             key.name,
             key.name
         );
     }
-    if std::env::var_os(WRITE_VARIABLE).is_some() {
+    if std::env::var_os(REWRITE_ENV_VAR).is_some() {
         std::fs::write(&path, renewed).unwrap();
     } else {
-        assert!(text == renewed, "{FILE} is out of date: run scripts/reference");
+        assert!(text == renewed, "{REFERENCE_FILE} is out of date: run scripts/reference");
     }
 }

@@ -17,8 +17,8 @@ pub const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for
 /// Returns whether `address` belongs to a proxy whose forwarding headers are trusted.
 #[inline]
 #[must_use]
-pub fn is_trusted(address: IpAddr, trusted: &[IpNet]) -> bool {
-    trusted.iter().any(|net| net.contains(&address))
+pub fn is_trusted(address: IpAddr, trusted_networks: &[IpNet]) -> bool {
+    trusted_networks.iter().any(|net| net.contains(&address))
 }
 
 /// Returns the client address: `peer` if it is not trusted, otherwise the rightmost untrusted address in `header`.
@@ -28,9 +28,9 @@ pub fn is_trusted(address: IpAddr, trusted: &[IpNet]) -> bool {
 /// the client. IPv4-mapped IPv6 addresses are converted to IPv4.
 #[inline]
 #[must_use]
-pub fn client_ip(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNet], header: ClientIpHeader) -> IpAddr {
+pub fn client_ip(peer: IpAddr, headers: &HeaderMap, trusted_networks: &[IpNet], header: ClientIpHeader) -> IpAddr {
     let mut nearest = peer.to_canonical();
-    if !is_trusted(nearest, trusted) {
+    if !is_trusted(nearest, trusted_networks) {
         return nearest;
     }
     for address in hops(headers, header) {
@@ -38,7 +38,7 @@ pub fn client_ip(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNet], header: C
             return nearest;
         };
         nearest = address;
-        if !is_trusted(nearest, trusted) {
+        if !is_trusted(nearest, trusted_networks) {
             return nearest;
         }
     }
@@ -73,7 +73,7 @@ mod tests {
 
     use super::*;
 
-    fn trusted() -> Vec<IpNet> {
+    fn trusted_networks() -> Vec<IpNet> {
         ["10.0.0.0/8", "fd00::/8"].map(|net| net.parse().unwrap()).into()
     }
 
@@ -82,7 +82,7 @@ mod tests {
         for line in lines {
             headers.append(header.name(), line.parse().unwrap());
         }
-        client_ip(peer.parse().unwrap(), &headers, &trusted(), header).to_string()
+        client_ip(peer.parse().unwrap(), &headers, &trusted_networks(), header).to_string()
     }
 
     #[test]
@@ -154,7 +154,7 @@ mod tests {
         }
     }
 
-    fn claim() -> impl Strategy<Value = String> {
+    fn forged_header() -> impl Strategy<Value = String> {
         let pieces = prop::sample::select(vec![
             "6.6.6.6",
             "10.1.1.1",
@@ -186,7 +186,7 @@ mod tests {
     proptest! {
         #[test]
         fn what_an_untrusted_client_sends_never_becomes_its_identity(
-            claims in prop::collection::vec(claim(), 0..4),
+            claims in prop::collection::vec(forged_header(), 0..4),
             hops in 1usize..4,
             same_line in any::<bool>(),
             v6 in any::<bool>(),
@@ -194,11 +194,11 @@ mod tests {
             let client: IpAddr = if v6 { "2001:db8::9".parse().unwrap() } else { "192.0.2.9".parse().unwrap() };
             for header in [ClientIpHeader::XForwardedFor, ClientIpHeader::Forwarded] {
                 let mut headers = HeaderMap::new();
-                for claim in &claims {
-                    headers.append(header.name(), claim.parse().unwrap());
+                for forged_header in &claims {
+                    headers.append(header.name(), forged_header.parse().unwrap());
                 }
                 // Untouched on the way, nothing that the client says counts.
-                prop_assert_eq!(client_ip(client, &headers, &trusted(), header), client);
+                prop_assert_eq!(client_ip(client, &headers, &trusted_networks(), header), client);
                 // Trusted proxies append whom they heard, to the last line or as a line of their own.
                 let mut heard = client;
                 for hop in 0..hops {
@@ -221,7 +221,7 @@ mod tests {
                     }
                     heard = format!("10.0.0.{hop}").parse().unwrap();
                 }
-                prop_assert_eq!(client_ip(heard, &headers, &trusted(), header), client);
+                prop_assert_eq!(client_ip(heard, &headers, &trusted_networks(), header), client);
             }
         }
     }

@@ -255,7 +255,7 @@ mod tests {
 
     use super::*;
 
-    const ALL: [EscapedSlashes; 3] = [
+    const SLASH_POLICIES: [EscapedSlashes; 3] = [
         EscapedSlashes::Check,
         EscapedSlashes::Refuse,
         EscapedSlashes::Pass,
@@ -289,7 +289,7 @@ mod tests {
             ("/", "/"),
             ("/a;p=1/b@c:d!$&'()*+,=", "/a;p=1/b@c:d!$&'()*+,="),
         ] {
-            for slashes in ALL {
+            for slashes in SLASH_POLICIES {
                 assert_eq!(normalize(path, slashes).as_deref(), Ok(expected), "{path}");
             }
         }
@@ -321,7 +321,7 @@ mod tests {
             ("/.;", PathError::DotParameter),
             ("/a/..%3bx/b", PathError::DotParameter),
         ] {
-            for slashes in ALL {
+            for slashes in SLASH_POLICIES {
                 assert_eq!(normalize(path, slashes), Err(error), "{path}");
             }
         }
@@ -383,7 +383,7 @@ mod tests {
     proptest! {
         #[test]
         fn normalising_again_changes_nothing(path in paths()) {
-            for slashes in ALL {
+            for slashes in SLASH_POLICIES {
                 if let Ok(normal) = normalize(&path, slashes) {
                     prop_assert_eq!(normalize(&normal, slashes), Ok(Cow::Borrowed(&*normal)));
                     prop_assert!(normal.starts_with('/') && normal.len() <= path.len());
@@ -396,7 +396,7 @@ mod tests {
 
         #[test]
         fn any_text_is_normalised_or_refused(path in any::<String>()) {
-            for slashes in ALL {
+            for slashes in SLASH_POLICIES {
                 if let Ok(normal) = normalize(&path, slashes) {
                     prop_assert!(normal.bytes().all(|byte| byte.is_ascii_graphic()));
                 }

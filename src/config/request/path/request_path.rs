@@ -24,9 +24,9 @@ struct PathVariants {
     /// The path with encoded slashes treated as separators. `None` if it has none, or they are not checked.
     slashes_decoded: Option<Box<str>>,
     /// The path with parameters removed, after any checked slashes are decoded. `None` if it has no parameters.
-    stripped: Option<Box<str>>,
+    without_parameters: Option<Box<str>>,
     /// The normal form with its punctuation decoded. `None` if none is encoded.
-    decoded: Option<Box<str>>,
+    punctuation_decoded: Option<Box<str>>,
 }
 
 impl PathVariants {
@@ -53,8 +53,8 @@ impl PathVariants {
         Ok(has_any.then(|| {
             Box::new(Self {
                 slashes_decoded: separated,
-                stripped,
-                decoded,
+                without_parameters: stripped,
+                punctuation_decoded: decoded,
             })
         }))
     }
@@ -95,7 +95,7 @@ impl<'p> RequestPath<'p> {
         let variant = self
             .variants
             .as_ref()
-            .and_then(|it| it.stripped.as_deref().or(it.slashes_decoded.as_deref()));
+            .and_then(|it| it.without_parameters.as_deref().or(it.slashes_decoded.as_deref()));
         variant.unwrap_or(&self.normal)
     }
 
@@ -104,7 +104,7 @@ impl<'p> RequestPath<'p> {
     #[inline]
     #[must_use]
     pub fn has_parameters(&self) -> bool {
-        self.variants.as_ref().is_some_and(|it| it.stripped.is_some())
+        self.variants.as_ref().is_some_and(|it| it.without_parameters.is_some())
     }
 
     /// Returns the path with its punctuation decoded, as most servers interpret it: `/a:b` for `/a%3Ab`. `None` if none is
@@ -113,7 +113,7 @@ impl<'p> RequestPath<'p> {
     #[inline]
     #[must_use]
     pub fn decoded(&self) -> Option<&str> {
-        self.variants.as_ref()?.decoded.as_deref()
+        self.variants.as_ref()?.punctuation_decoded.as_deref()
     }
 
     /// Returns whether the path has encoded slashes that some servers treat as separators, and that must be checked for
@@ -167,7 +167,7 @@ mod tests {
     use super::*;
     use crate::request::path::upstream_path::RawPath;
 
-    fn checked(path: &str) -> Result<RequestPath<'_>, PathError> {
+    fn parse_checked(path: &str) -> Result<RequestPath<'_>, PathError> {
         RequestPath::try_new(path, EscapedSlashes::Check)
     }
 
@@ -182,7 +182,7 @@ mod tests {
             ("/a%252Fb", "/a%252Fb", "/a%252Fb"),
             ("/x%2Fy/../a", "/a", "/a"),
         ] {
-            let found = checked(path).unwrap();
+            let found = parse_checked(path).unwrap();
             assert_eq!((&**found.normal(), found.counted()), (normal, counted), "{path}");
             let passed = RequestPath::try_new(path, EscapedSlashes::Pass).unwrap();
             assert_eq!((&**passed.normal(), passed.counted()), (normal, normal), "{path}");
@@ -199,16 +199,16 @@ mod tests {
             "/.%5Ca",
             "/a%2F.",
         ] {
-            assert_eq!(checked(path), Err(PathError::AmbiguousSlash), "{path}");
+            assert_eq!(parse_checked(path), Err(PathError::AmbiguousSlash), "{path}");
         }
-        assert_eq!(checked("/a%2F..;x/b"), Err(PathError::DotParameter));
-        assert!(checked("/a%2F..b/...%2Fc").is_ok());
+        assert_eq!(parse_checked("/a%2F..;x/b"), Err(PathError::DotParameter));
+        assert!(parse_checked("/a%2F..b/...%2Fc").is_ok());
     }
 
     #[test]
     fn servers_may_take_either_kind_of_encoded_slash_for_a_separator() {
         let readings = |path| {
-            checked(path)
+            parse_checked(path)
                 .unwrap()
                 .readings()
                 .map(Cow::into_owned)
@@ -227,7 +227,7 @@ mod tests {
             ]), 0..12),
         ) {
             let path = format!("/{}", pieces.concat());
-            if let Ok(found) = checked(&path) {
+            if let Ok(found) = parse_checked(&path) {
                 let upstream = RawPath::new(&path).as_str().replace("%2e", ".");
                 let decoded = ["%2F", "%2f", "%5C", "%5c"].iter().fold(upstream, |path, slash| path.replace(slash, "/"));
                 prop_assert!(!decoded.split('/').any(|segment| matches!(segment, "." | "..")), "{}", decoded);

@@ -21,7 +21,7 @@ pub(crate) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Ve
             ListItem::Section(mut section) => {
                 section.require("hash", "set it to the hash from `weir keygen api-key`");
                 let hash = section.value("hash", credential_hash);
-                let expires = section.value("expires", timestamp);
+                let expires = section.value("expires", parse_timestamp);
                 section.finish();
                 let hash = hash?;
                 expiries.extend(expires.map(|expires| (hash.value, expires.value)));
@@ -32,7 +32,7 @@ pub(crate) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Ve
 }
 
 /// Parses an expiry time. The UTC offset is required, so that a key expires at the same instant on all nodes.
-fn timestamp(text: &str) -> Result<UnixMillis, BadValue> {
+fn parse_timestamp(text: &str) -> Result<UnixMillis, BadValue> {
     // The last day of 9999 is a common way to say "never", and lies beyond the range of `Timestamp`.
     match text.replace("9999-12-31", "9999-12-29").parse::<Timestamp>() {
         Ok(time) => Ok(UnixMillis(u64::try_from(time.as_millisecond()).unwrap_or(0))),
@@ -71,16 +71,16 @@ mod tests {
     use crate::load::layer::Layer;
 
     /// The output of `date -ud 2030-01-31 +%s`, in milliseconds.
-    const EXPIRY: u64 = 1_896_048_000_000;
+    const EXPIRY_MILLIS: u64 = 1_896_048_000_000;
 
-    fn file(name: &str, port: u16, keys: &str) -> String {
+    fn config_yaml(name: &str, port: u16, keys: &str) -> String {
         format!(
             "node_id: a\nlisten: 127.0.0.1:{port}\nroutes: [{{name: {name}, auth: on, respond: {{status: 200}}}}]\n\
              consumers:\n- name: {name}\n  keys: {keys}\n"
         )
     }
 
-    fn expiring(key: &str) -> String {
+    fn expiring_key_yaml(key: &str) -> String {
         let hash = CredentialHash::of_key(key.as_bytes());
         format!("{{hash: '{hash}', expires: '2030-01-31T01:00:00+01:00'}}")
     }
@@ -101,15 +101,15 @@ mod tests {
     #[test]
     fn a_key_is_rejected_and_reported_from_its_expiry() {
         let lasting = CredentialHash::of_key(b"new");
-        let text = file("app", 8000, &format!("['{lasting}', {}]", expiring("old")));
+        let text = config_yaml("app", 8000, &format!("['{lasting}', {}]", expiring_key_yaml("old")));
         let config = Config::from_yaml("w.yaml", &text).unwrap();
-        assert_eq!(authenticate(&config, "old", EXPIRY - 1), Ok(()));
-        assert_eq!(authenticate(&config, "old", EXPIRY), Err(AuthFailure::Wrong));
+        assert_eq!(authenticate(&config, "old", EXPIRY_MILLIS - 1), Ok(()));
+        assert_eq!(authenticate(&config, "old", EXPIRY_MILLIS), Err(AuthFailure::Wrong));
         assert_eq!(authenticate(&config, "new", u64::MAX), Ok(()));
 
         let layer = Layer::from_yaml("w.yaml", &text).unwrap();
-        assert!(config.expired_keys(&layer, UnixMillis(EXPIRY - 1)).is_empty());
-        let warnings = config.expired_keys(&layer, UnixMillis(EXPIRY));
+        assert!(config.expired_keys(&layer, UnixMillis(EXPIRY_MILLIS - 1)).is_empty());
+        let warnings = config.expired_keys(&layer, UnixMillis(EXPIRY_MILLIS));
         let keys: Vec<_> = warnings.iter().map(|warning| &*warning.key).collect();
         assert_eq!(keys, ["consumers[0].keys[1].expires"]);
         assert_eq!(
@@ -120,18 +120,18 @@ mod tests {
 
     #[test]
     fn the_last_day_of_9999_is_a_valid_expiry() {
-        assert!(timestamp("9999-12-31T23:59:59Z").is_ok_and(|time| time > UnixMillis(EXPIRY)));
+        assert!(parse_timestamp("9999-12-31T23:59:59Z").is_ok_and(|time| time > UnixMillis(EXPIRY_MILLIS)));
     }
 
     #[test]
     fn kubernetes_objects_expire_only_their_own_keys() {
         let hash = format!("'{}'", CredentialHash::of_key(b"own"));
-        let own = Config::from_yaml("w.yaml", &file("own", 8000, &hash)).unwrap();
+        let own = Config::from_yaml("w.yaml", &config_yaml("own", 8000, &hash)).unwrap();
         for (key, expected) in [("own", Ok(())), ("other", Err(AuthFailure::Wrong))] {
-            let objects = Config::from_yaml("objects", &file("other", 8010, &expiring(key))).unwrap();
+            let objects = Config::from_yaml("objects", &config_yaml("other", 8010, &expiring_key_yaml(key))).unwrap();
             let both = own.clone().merge(objects).unwrap();
-            assert_eq!(authenticate(&both, key, EXPIRY - 1), Ok(()));
-            assert_eq!(authenticate(&both, key, EXPIRY), expected);
+            assert_eq!(authenticate(&both, key, EXPIRY_MILLIS - 1), Ok(()));
+            assert_eq!(authenticate(&both, key, EXPIRY_MILLIS), expected);
         }
     }
 }

@@ -5,13 +5,13 @@ use weir_auth::{AuthConfig, CredentialSource, TimeChecks, TokenPolicy};
 use weir_rules::{RuleError, Selector};
 
 use super::claims;
-use super::settings::{EACH_KIND, HIDE_CREDENTIALS, LEEWAY, LIFETIME_MAX, OPTIONS_PASS};
+use super::settings::{REQUIRE_EACH_TYPE, HIDE_CREDENTIALS, JWT_LEEWAY, JWT_LIFETIME_MAX, SKIP_AUTH_FOR_OPTIONS};
 use super::values::{consumer_name, list_or_null};
 use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
-use crate::text::format::{text, text_or};
-use crate::text::scalars::{BadValue, fail, invalid, on_off, shown};
+use crate::text::format::{text, duration_or};
+use crate::text::scalars::{BadValue, fail, invalid, bool_to_on_off, sanitize_for_message};
 
 /// Reads the authentication of a route: `on` for the defaults, `off` for none, or a section. Returns `None` if the key is
 /// absent.
@@ -26,14 +26,14 @@ pub(crate) fn auth(
     }
     if !section.is_section("auth") {
         let defaults = AuthConfig::new(default_sources());
-        let is_on = section.value("auth", on_or_off)?;
+        let is_on = section.value("auth", parse_on_off)?;
         return Some(is_on.value.then_some(defaults));
     }
     let mut section = section.section("auth");
     let from = section.values("from", parse_source);
     let remedy = "add at least one credential location, such as `header:x-api-key`";
     section.reject_empty_list("from", remedy);
-    let each_kind = section.read(&EACH_KIND);
+    let each_kind = section.read(&REQUIRE_EACH_TYPE);
     let hide_credentials = section.read(&HIDE_CREDENTIALS);
     let anonymous = section.value("anonymous", consumer_name);
     names.consumer_refs.extend(anonymous.clone());
@@ -42,7 +42,7 @@ pub(crate) fn auth(
         read_callers(&mut section, "deny"),
     );
     names.add_refs(allow.iter().chain(&deny));
-    let options_pass = section.read(&OPTIONS_PASS);
+    let options_pass = section.read(&SKIP_AUTH_FOR_OPTIONS);
     let tokens = read_jwt_options(&mut section, report);
     section.finish();
     let from = from.map(|list| {
@@ -88,8 +88,8 @@ fn read_jwt_options(section: &mut Section<'_>, report: &ErrorCollector) -> Token
     let terms = TokenPolicy {
         issuer_claim: section.value_or("issuer_claim", consumer_name, defaults.issuer_claim),
         times: read_time_claims(&mut section, report),
-        lifetime_max: section.read(&LIFETIME_MAX),
-        leeway: section.optional(&LEEWAY),
+        lifetime_max: section.read(&JWT_LIFETIME_MAX),
+        leeway: section.optional(&JWT_LEEWAY),
         claims: claims::read(&mut section),
     };
     section.finish();
@@ -103,7 +103,7 @@ fn read_time_claims(section: &mut Section<'_>, report: &ErrorCollector) -> TimeC
         "nbf" => Ok("nbf"),
         "none" => Ok("none"),
         _ => fail(
-            format!("unsupported JWT time claim `{}`", shown(text)),
+            format!("unsupported JWT time claim `{}`", sanitize_for_message(text)),
             "use `exp`, `nbf` or `none`",
         ),
     };
@@ -123,8 +123,8 @@ fn read_time_claims(section: &mut Section<'_>, report: &ErrorCollector) -> TimeC
     }
 }
 
-fn on_or_off(text: &str) -> Result<bool, BadValue> {
-    match on_off(text) {
+fn parse_on_off(text: &str) -> Result<bool, BadValue> {
+    match bool_to_on_off(text) {
         "on" => Ok(true),
         "off" => Ok(false),
         _ => invalid(
@@ -151,7 +151,7 @@ fn parse_source(text: &str) -> Result<CredentialSource, BadValue> {
             text,
             ["header:x-api-key", "query:api_key", "bearer", "basic", "jwt"],
         );
-        let problem = format!("invalid credential location `{}`: {error}", shown(text));
+        let problem = format!("invalid credential location `{}`: {error}", sanitize_for_message(text));
         fail(problem, remedy)
     })
 }
@@ -177,7 +177,7 @@ pub(crate) fn auth_to_json(auth: &AuthConfig) -> Value {
                     named.map(|(name, _)| name).collect()
                 }
             },
-            "lifetime_max": text_or(auth.tokens.lifetime_max, "unlimited"),
+            "lifetime_max": duration_or(auth.tokens.lifetime_max, "unlimited"),
             "leeway": auth.tokens.leeway.map(text),
             "claims": claims::to_json(&auth.tokens.claims),
         },

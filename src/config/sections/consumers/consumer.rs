@@ -9,7 +9,7 @@ use crate::diagnostics::error::ErrorCollector;
 use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::{FirstUses, NameRegistry, check_unique, describe_location};
-use crate::text::scalars::shown;
+use crate::text::scalars::sanitize_for_message;
 
 /// The maximum number of consumers. A node reads them all at once, and searches them by key.
 const CONSUMERS_MAX: usize = crate::maxima::CONSUMERS;
@@ -76,7 +76,7 @@ fn read_consumer(
     let mut basic = section.section("basic");
     for username in basic.keys() {
         if username.is_empty() || username.contains(':') || username.len() > NAME_BYTES_MAX {
-            let problem = format!("invalid username `{}`", shown(username));
+            let problem = format!("invalid username `{}`", sanitize_for_message(username));
             basic.reject(username, problem, "use 1 to 128 bytes without `:`");
         }
         let hash = basic.value(username, |text| credential(text, Some(username)));

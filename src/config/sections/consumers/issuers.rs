@@ -4,13 +4,13 @@ use serde_json::{Value, json};
 use weir_auth::{FetchOptions, InvalidJwksUrl, Issuer, JwksUrl, TENANT_PLACEHOLDER, TokenKey, discovery_url};
 
 use super::claims::{self, claim_value};
-use super::settings::ALGORITHMS;
+use super::settings::JWT_ALGORITHMS;
 use super::values::list_or_null;
 use crate::diagnostics::error::ErrorCollector;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::{FirstUses, check_unique};
 use crate::sections::syntax::{path, pem};
-use crate::text::scalars::{BadValue, fail, on_off, reject_placeholder, shown};
+use crate::text::scalars::{BadValue, fail, bool_to_on_off, reject_placeholder, sanitize_for_message};
 
 /// The maximum length of a key in bytes. It fits four times an 8,192-bit RSA key, or a certificate with many names.
 const KEY_BYTES_MAX: usize = 8 * 1024;
@@ -34,11 +34,11 @@ fn read_issuer(
 ) -> Option<Issuer> {
     section.require("issuer", "set it to the `iss` claim of the tokens");
     let name = section.value("issuer", claim_value);
-    let secrets = section.values("secret", secret);
-    let public = section.values("public_key", public_key);
-    let (published, fetch) = key_source(&mut section, name.as_ref().map(|found| &*found.value), report);
+    let secrets = section.values("secret", parse_hmac_secret);
+    let public = section.values("public_key", parse_public_key);
+    let (published, fetch) = read_jwks_source(&mut section, name.as_ref().map(|found| &*found.value), report);
     let claims = claims::read(&mut section);
-    let algorithm = section.value("algorithm", algorithm);
+    let parse_algorithm = section.value("algorithm", parse_algorithm);
     section.reject_empty("audience", "add an audience, or remove the key to accept all");
     let audiences = section.values("audience", claim_value);
     if !["secret", "public_key", "jwks", "discovery"]
@@ -55,8 +55,8 @@ fn read_issuer(
         .flat_map(|list| list.value)
         .collect();
     for key in &keys {
-        if let Some(algorithm) = algorithm.as_ref().filter(|found| !key.value.is_for(found.value)) {
-            let problem = format!("the key cannot be used with {}", algorithm.value);
+        if let Some(parse_algorithm) = parse_algorithm.as_ref().filter(|found| !key.value.is_for(found.value)) {
+            let problem = format!("the key cannot be used with {}", parse_algorithm.value);
             report.error(&key.at, problem, "change or remove `algorithm`");
         }
     }
@@ -73,19 +73,19 @@ fn read_issuer(
         published,
         fetch,
         claims,
-        algorithm: algorithm.map(|found| found.value),
+        algorithm: parse_algorithm.map(|found| found.value),
         audiences: audiences.map_or_else(Vec::new, Spanned::into_values),
     })
 }
 
 /// Reads the URL and the options for fetching the keys of an issuer.
-fn key_source(
+fn read_jwks_source(
     section: &mut Section<'_>,
     issuer: Option<&str>,
     report: &ErrorCollector,
 ) -> (Option<JwksUrl>, FetchOptions) {
     let jwks = section.optional_value("jwks", parse_jwks_url);
-    let discovery = section.value("discovery", |text| match on_off(text) {
+    let discovery = section.value("discovery", |text| match bool_to_on_off(text) {
         "on" => Ok(issuer.and_then(discovery_url)),
         _ => parse_jwks_url(text).map(Some),
     });
@@ -118,7 +118,7 @@ fn key_source(
 }
 
 /// Parses an HMAC secret. Errors never include it.
-fn secret(text: &str) -> Result<TokenKey, BadValue> {
+fn parse_hmac_secret(text: &str) -> Result<TokenKey, BadValue> {
     reject_placeholder(text)?;
     if text.is_empty() || text.len() > KEY_BYTES_MAX {
         return fail("the secret is empty or too long", "");
@@ -126,7 +126,7 @@ fn secret(text: &str) -> Result<TokenKey, BadValue> {
     TokenKey::of_secret(text).or_else(|error| fail(error.to_string(), ""))
 }
 
-fn public_key(text: &str) -> Result<TokenKey, BadValue> {
+fn parse_public_key(text: &str) -> Result<TokenKey, BadValue> {
     if text.len() > KEY_BYTES_MAX {
         return fail("the public key is too long", "");
     }
@@ -141,16 +141,16 @@ fn parse_jwks_url(text: &str) -> Result<JwksUrl, BadValue> {
     })
 }
 
-fn algorithm(text: &str) -> Result<&'static str, BadValue> {
-    let found = ALGORITHMS.iter().find(|known| **known == text);
+fn parse_algorithm(text: &str) -> Result<&'static str, BadValue> {
+    let found = JWT_ALGORITHMS.iter().find(|known| **known == text);
     found.copied().map_or_else(
         || {
-            let known = ALGORITHMS.iter().find(|known| known.eq_ignore_ascii_case(text));
+            let known = JWT_ALGORITHMS.iter().find(|known| known.eq_ignore_ascii_case(text));
             let remedy = match known {
                 Some(known) => format!("use `{known}`"),
-                None => format!("use one of {}", ALGORITHMS.join(", ")),
+                None => format!("use one of {}", JWT_ALGORITHMS.join(", ")),
             };
-            fail(format!("unsupported JWT algorithm `{}`", shown(text)), remedy)
+            fail(format!("unsupported JWT algorithm `{}`", sanitize_for_message(text)), remedy)
         },
         Ok,
     )

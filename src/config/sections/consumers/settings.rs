@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::schema::forms::{
-    CALLER, CLAIM_VALUE, CONSUMER, CREDENTIAL, CREDENTIAL_SOURCE, FILE, JWKS_URL, JWT_SECRET, PEM,
+    CALLER_SELECTOR, CLAIM_VALUE, CONSUMER_NAME, CREDENTIAL, CREDENTIAL_SOURCE, FILE_PATH, JWKS_URL, JWT_SECRET, PEM,
     PUBLIC_KEY, TIMESTAMP,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
@@ -14,13 +14,13 @@ use crate::schema::values::ValueType::{
 pub(crate) static CONSUMERS: Settings = section(
     "consumer",
     &[
-        key("name", Text(&CONSUMER)).doc("Unique name.").required(),
-        key("id", Text(&CONSUMER)).doc("Sent upstream as `X-Consumer-ID`."),
-        key("custom_id", Text(&CONSUMER)).doc("Sent upstream as `X-Consumer-Custom-ID`."),
-        key("groups", List(&Text(&CONSUMER))).doc("Group memberships."),
+        key("name", Text(&CONSUMER_NAME)).doc("Unique name.").required(),
+        key("id", Text(&CONSUMER_NAME)).doc("Sent upstream as `X-Consumer-ID`."),
+        key("custom_id", Text(&CONSUMER_NAME)).doc("Sent upstream as `X-Consumer-Custom-ID`."),
+        key("groups", List(&Text(&CONSUMER_NAME))).doc("Group memberships."),
         key("keys", List(&AnyOf(&[Text(&CREDENTIAL), Object(&API_KEY)])))
             .doc("API key hashes from `weir keygen api-key`.")
-            .one_per_line(),
+            .split_secret_lines(),
         key("basic", MapOf(&Text(&CREDENTIAL)))
             .doc("Basic authentication: username to hash of `USERNAME:PASSWORD`."),
         key("tokens", ObjectList(&ISSUER)).doc(
@@ -54,9 +54,9 @@ static ISSUER: Settings = section(
         key("ca", Text(&PEM))
             .doc("CAs for `jwks` or `discovery`.")
             .default_doc("system CAs"),
-        key("bearer_token_file", Text(&FILE))
+        key("bearer_token_file", Text(&FILE_PATH))
             .doc("Token sent to the `jwks` or `discovery` host; read for each fetch."),
-        key("algorithm", Enum(ALGORITHMS))
+        key("algorithm", Enum(JWT_ALGORITHMS))
             .doc("Only accepted signature algorithm.")
             .default_doc("any matching the keys"),
         key("audience", List(&Text(&CLAIM_VALUE)))
@@ -68,7 +68,7 @@ static ISSUER: Settings = section(
 );
 
 /// The supported JWT signature algorithms.
-pub(crate) const ALGORITHMS: &[&str] = &[
+pub(crate) const JWT_ALGORITHMS: &[&str] = &[
     "HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384",
     "EdDSA",
 ];
@@ -78,7 +78,7 @@ pub(crate) static HIDE_CREDENTIALS: Setting<bool> = key("hide_credentials", Bool
     .default("false")
     .typed();
 
-pub(crate) static EACH_KIND: Setting<bool> = key("each_kind", Boolean)
+pub(crate) static REQUIRE_EACH_TYPE: Setting<bool> = key("each_kind", Boolean)
     .doc(
         "Require every credential type in `from` (JWT, API key, password). The last identifies the \
          consumer.",
@@ -86,13 +86,13 @@ pub(crate) static EACH_KIND: Setting<bool> = key("each_kind", Boolean)
     .default("false")
     .typed();
 
-pub(crate) static OPTIONS_PASS: Setting<bool> = key("options_pass", Boolean)
+pub(crate) static SKIP_AUTH_FOR_OPTIONS: Setting<bool> = key("options_pass", Boolean)
     .doc("Skip authentication for OPTIONS requests (CORS preflights).")
     .default("false")
     .typed();
 
 /// The maximum remaining lifetime of a JWT. The upper bound of one year matches Kong's.
-pub(crate) static LIFETIME_MAX: Setting<Option<Duration>> = key(
+pub(crate) static JWT_LIFETIME_MAX: Setting<Option<Duration>> = key(
     "lifetime_max",
     AnyOf(&[Enum(&["unlimited"]), Between("1s", "366days")]),
 )
@@ -101,7 +101,7 @@ pub(crate) static LIFETIME_MAX: Setting<Option<Duration>> = key(
 .typed();
 
 /// The tolerated clock skew for JWTs. RFC 7519 §4.1.4 allows "a few minutes".
-pub(crate) static LEEWAY: Setting<Duration> = key("leeway", Between("0s", "10m"))
+pub(crate) static JWT_LEEWAY: Setting<Duration> = key("leeway", Between("0s", "10m"))
     .doc("Clock skew tolerated for `nbf`, `exp` and `lifetime_max`.")
     .default_doc("60s for `nbf` only")
     .typed();
@@ -118,15 +118,15 @@ pub(crate) static AUTH: Settings = section(
         )
         .doc("Credential locations, in search order.")
         .default("[header:x-api-key, bearer, basic]"),
-        EACH_KIND.key,
+        REQUIRE_EACH_TYPE.key,
         HIDE_CREDENTIALS.key,
-        key("anonymous", Text(&CONSUMER))
+        key("anonymous", Text(&CONSUMER_NAME))
             .doc("Consumer for unauthenticated requests, which otherwise get 401."),
-        key("allow", List(&Text(&CALLER)))
+        key("allow", List(&Text(&CALLER_SELECTOR)))
             .doc("ACL allowlist; others get 403.")
             .default_doc("all consumers"),
-        key("deny", List(&Text(&CALLER))).doc("ACL denylist; overrides `allow`."),
-        OPTIONS_PASS.key,
+        key("deny", List(&Text(&CALLER_SELECTOR))).doc("ACL denylist; overrides `allow`."),
+        SKIP_AUTH_FOR_OPTIONS.key,
         key("tokens", Object(&JWT_OPTIONS)).doc("[JWT](authentication.md#jwt) validation."),
     ],
 );
@@ -134,14 +134,14 @@ pub(crate) static AUTH: Settings = section(
 static JWT_OPTIONS: Settings = section(
     "token_terms",
     &[
-        key("issuer_claim", Text(&CONSUMER))
+        key("issuer_claim", Text(&CONSUMER_NAME))
             .doc("Claim, or else JWT header field, that names the issuer.")
             .default("iss"),
         key("verify", AnyOf(&[Enum(&["none"]), List(&Enum(&["exp", "nbf"]))]))
             .doc("Time claims to require and verify; others are ignored.")
             .default_doc("both, if present"),
-        LIFETIME_MAX.key,
-        LEEWAY.key,
+        JWT_LIFETIME_MAX.key,
+        JWT_LEEWAY.key,
         key("claims", MapOf(&List(&Text(&CLAIM_VALUE))))
             .doc("[Required claims](authentication.md#require-claims); other valid tokens get 403."),
     ],

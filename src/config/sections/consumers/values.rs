@@ -3,7 +3,7 @@
 use serde_json::Value;
 use weir_auth::CredentialHash;
 
-use crate::text::scalars::{BadValue, fail, reject_placeholder, shown};
+use crate::text::scalars::{BadValue, fail, reject_placeholder, sanitize_for_message};
 
 /// The maximum length of a consumer, group or user name in bytes. Such names appear in logs and headers.
 pub(super) const NAME_BYTES_MAX: usize = 128;
@@ -37,7 +37,7 @@ pub(crate) fn consumer_name(text: &str) -> Result<String, BadValue> {
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && is_plain {
         Ok(text.to_owned())
     } else {
-        let problem = format!("`{}` is empty, too long or not a valid header value", shown(text));
+        let problem = format!("`{}` is empty, too long or not a valid header value", sanitize_for_message(text));
         let remedy =
             format!("use 1 to {NAME_BYTES_MAX} bytes without control characters or surrounding spaces");
         fail(problem, remedy)
@@ -48,7 +48,7 @@ pub(crate) fn consumer_name(text: &str) -> Result<String, BadValue> {
 pub(crate) fn group_name(text: &str) -> Result<String, BadValue> {
     match text.contains(',') {
         true => fail(
-            format!("group name `{}` contains a comma", shown(text)),
+            format!("group name `{}` contains a comma", sanitize_for_message(text)),
             "remove the comma, which separates groups in headers",
         ),
         false => consumer_name(text),

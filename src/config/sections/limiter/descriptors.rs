@@ -16,7 +16,7 @@ use crate::sections::rules::bounded_mode::check_windows as check_bounded;
 use crate::sections::rules::windows::check_windows;
 use crate::sections::syntax::{sync_mode, window_limit};
 use crate::text::format::period_text;
-use crate::text::scalars::{BadValue, fail, shown};
+use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 /// The maximum length of a domain, key or value in bytes. These become part of rule names, which operators read.
 const TEXT_BYTES_MAX: usize = 256;
@@ -42,7 +42,7 @@ impl DescriptorConfig {
                     json!({ "unit": unit_text(*period), "requests_per_unit": 0, "name": name });
             }
             DescriptorLimit::Rule { rule, name } if !self.options.replaces.is_empty() => {
-                // Only `rate_limit` has `replaces`, so there is one window.
+                // Only `read_rate_limit` has `replaces`, so there is one window.
                 json["rate_limit"] = json!({
                     "unit": rule.windows.first().map(|window| unit_text(window.period)),
                     "requests_per_unit": rule.windows.first().map(|window| window.limit.hits()),
@@ -104,14 +104,14 @@ pub(crate) fn read_domains(
     let mut domains = Vec::new();
     for mut section in section.sections("domains") {
         section.require("domain", "set it to the domain that callers send");
-        let name = section.value("domain", plain_text);
+        let name = section.value("domain", parse_descriptor_text);
         let path = name
             .as_ref()
             .map_or(String::new(), |name| percent_encode(&name.value));
         if let Some(name) = &name {
             check_unique(&mut names, name.value.clone(), &name.at, "domain", report);
         }
-        let reader = DescriptorReader { modes, report };
+        let reader = DescriptorReader { sync_settings: modes, errors: report };
         let descriptors = reader.read_children(&mut section, &path);
         section.finish();
         domains.extend(name.map(|name| DomainConfig {
@@ -123,8 +123,8 @@ pub(crate) fn read_domains(
 }
 
 struct DescriptorReader<'r> {
-    modes: (SyncMode, &'r BoundedConfig),
-    report: &'r ErrorCollector,
+    sync_settings: (SyncMode, &'r BoundedConfig),
+    errors: &'r ErrorCollector,
 }
 
 impl DescriptorReader<'_> {
@@ -138,7 +138,7 @@ impl DescriptorReader<'_> {
                 continue;
             };
             let entry = (descriptor.key.clone(), descriptor.value.clone());
-            check_unique(&mut known, entry, &at, "descriptor", self.report);
+            check_unique(&mut known, entry, &at, "descriptor", self.errors);
             level.push(descriptor);
         }
         level
@@ -146,8 +146,8 @@ impl DescriptorReader<'_> {
 
     fn read_descriptor(&self, mut section: Section<'_>, path: &str) -> Option<DescriptorConfig> {
         section.require("key", "set the descriptor entry key, such as `remote_address`");
-        let key = section.value("key", plain_text);
-        let value = section.optional_value("value", plain_text);
+        let key = section.value("key", parse_descriptor_text);
+        let value = section.optional_value("value", parse_descriptor_text);
         let path = key.as_ref().map_or(path.to_owned(), |key| {
             let value = value
                 .as_ref()
@@ -155,7 +155,7 @@ impl DescriptorReader<'_> {
             format!("{path}/{}{value}", percent_encode(&key.value))
         });
         let mut replaces = Vec::new();
-        let limit = self.limit(&mut section, &path, &mut replaces);
+        let limit = self.read_limit(&mut section, &path, &mut replaces);
         let shadow = section.read(&keys::SHADOW_MODE);
         let options = DescriptorOptions {
             quota_mode: section.read(&keys::QUOTA_MODE),
@@ -184,8 +184,8 @@ impl DescriptorReader<'_> {
         })
     }
 
-    /// Reads the limit of a descriptor: either `windows`, as in rules, or `rate_limit`.
-    fn limit(
+    /// Reads the limit of a descriptor: either `windows`, as in rules, or `read_rate_limit`.
+    fn read_limit(
         &self,
         section: &mut Section<'_>,
         path: &str,
@@ -194,7 +194,7 @@ impl DescriptorReader<'_> {
         let at = section.at.clone();
         let windows = section.values("windows", window_limit);
         let mode = section.value("mode", sync_mode);
-        let name = section.optional_value("name", plain_text);
+        let name = section.optional_value("name", parse_descriptor_text);
         let rate_limit = section.has("rate_limit").then(|| section.section("rate_limit"));
         section.allow_key("rate_limit");
         let has_windows = section.has("windows");
@@ -202,28 +202,28 @@ impl DescriptorReader<'_> {
         let limit = match (has_windows, rate_limit) {
             (true, Some(rate_limit)) => {
                 let problem = "`windows` and `rate_limit` are mutually exclusive";
-                self.report.error(&rate_limit.at, problem, "remove one of them");
+                self.errors.error(&rate_limit.at, problem, "remove one of them");
                 return None;
             }
             (true, None) => {
                 section.require_elements("windows", "add at least one window, such as `5/minute`");
                 let windows = windows?;
-                check_windows(&windows, self.report);
+                check_windows(&windows, self.errors);
                 let windows: Vec<_> = windows.value;
-                (!windows.is_empty()).then(|| self.rule(path, &windows, mode_value, name))?
+                (!windows.is_empty()).then(|| self.build_rule(path, &windows, mode_value, name))?
             }
-            (false, Some(rate_limit)) => self.rate_limit(rate_limit, path, mode_value, name, replaces)?,
+            (false, Some(rate_limit)) => self.read_rate_limit(rate_limit, path, mode_value, name, replaces)?,
             (false, None) => DescriptorLimit::None,
         };
         if let (Some(mode), false) = (&mode, matches!(limit, DescriptorLimit::Rule { .. })) {
-            let problem = format!("`mode` has no effect because {} has no limit", at.key);
-            self.report
+            let problem = format!("`mode` has no effect because {} has no limit", at.path);
+            self.errors
                 .error(&mode.at, problem, "add a limit, such as `windows: [5/minute]`");
         }
         Some(limit)
     }
 
-    fn rate_limit(
+    fn read_rate_limit(
         &self,
         mut section: Section<'_>,
         path: &str,
@@ -231,18 +231,18 @@ impl DescriptorReader<'_> {
         name: Option<String>,
         replaces: &mut Vec<String>,
     ) -> Option<DescriptorLimit> {
-        let unlimited = section.find(&keys::UNLIMITED);
-        let unit = section.value("unit", unit);
-        let requests = section.find(&keys::REQUESTS_PER_UNIT);
-        let own_name = section.optional_value("name", plain_text);
+        let unlimited = section.optional_spanned(&keys::UNLIMITED);
+        let parse_time_unit = section.value("unit", parse_time_unit);
+        let requests = section.optional_spanned(&keys::REQUESTS_PER_UNIT);
+        let own_name = section.optional_value("name", parse_descriptor_text);
         let name = own_name.or(name);
-        *replaces = self.replaces(&mut section, name.as_deref());
+        *replaces = self.read_replaces(&mut section, name.as_deref());
         if unlimited.is_some_and(|found| found.value) {
             for key in ["unit", "requests_per_unit"] {
                 if section.has(key) {
                     let at = section.locate(key);
                     let problem = "cannot be combined with `unlimited`";
-                    self.report.error(&at, problem, "remove this key or `unlimited`");
+                    self.errors.error(&at, problem, "remove this key or `unlimited`");
                 }
             }
             section.finish();
@@ -252,21 +252,21 @@ impl DescriptorReader<'_> {
         section.require("requests_per_unit", "set it to an integer");
         let at = section.at.clone();
         section.finish();
-        let (period, requests) = (unit?.value, requests?.value);
+        let (period, requests) = (parse_time_unit?.value, requests?.value);
         let Some(limit) = Limit::try_new(requests) else {
             return Some(DescriptorLimit::Nothing { period, name });
         };
         let value = WindowLimit { limit, period };
-        Some(self.rule(path, &[Spanned { value, at }], mode, name))
+        Some(self.build_rule(path, &[Spanned { value, at }], mode, name))
     }
 
-    fn replaces(&self, rate_limit: &mut Section<'_>, own_name: Option<&str>) -> Vec<String> {
+    fn read_replaces(&self, rate_limit: &mut Section<'_>, own_name: Option<&str>) -> Vec<String> {
         let mut names = Vec::new();
         for mut section in rate_limit.sections("replaces") {
             section.require("name", "set it to the name of another limit");
-            match section.value("name", plain_text) {
+            match section.value("name", parse_descriptor_text) {
                 Some(found) if Some(found.value.as_str()) == own_name => {
-                    self.report
+                    self.errors
                         .error(&found.at, "a limit cannot replace itself", "remove this entry");
                 }
                 found => names.extend(found.map(|found| found.value)),
@@ -276,15 +276,15 @@ impl DescriptorReader<'_> {
         names
     }
 
-    fn rule(
+    fn build_rule(
         &self,
         path: &str,
         windows: &[Spanned<WindowLimit>],
         mode: Option<SyncMode>,
         name: Option<String>,
     ) -> DescriptorLimit {
-        let (cluster_mode, bounded) = self.modes;
-        check_bounded(mode.unwrap_or(cluster_mode), windows, bounded, self.report);
+        let (cluster_mode, bounded) = self.sync_settings;
+        check_bounded(mode.unwrap_or(cluster_mode), windows, bounded, self.errors);
         let mut rule = Rule::new(path, windows.iter().map(|found| found.value));
         rule.count_by = CountBy::Descriptor;
         rule.mode = mode;
@@ -304,7 +304,7 @@ fn check_unique<K: std::hash::Hash + Eq>(
     if let Some(first) = known.get(&key) {
         let problem = format!(
             "duplicate {kind}, first defined by {} at {}",
-            first.key, first.origin
+            first.path, first.origin
         );
         report.error(at, problem, "remove one of them");
     } else {
@@ -313,13 +313,13 @@ fn check_unique<K: std::hash::Hash + Eq>(
 }
 
 /// Parses a domain, key, value or name.
-fn plain_text(text: &str) -> Result<String, BadValue> {
+fn parse_descriptor_text(text: &str) -> Result<String, BadValue> {
     if (1..=TEXT_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control) {
         Ok(text.to_owned())
     } else {
         let problem = format!(
             "`{}` is empty, too long or contains control characters",
-            shown(text)
+            sanitize_for_message(text)
         );
         let remedy = format!("use 1 to {TEXT_BYTES_MAX} bytes without control characters");
         fail(problem, remedy)
@@ -327,7 +327,7 @@ fn plain_text(text: &str) -> Result<String, BadValue> {
 }
 
 /// Parses a unit of time, ignoring case.
-fn unit(text: &str) -> Result<Period, BadValue> {
+fn parse_time_unit(text: &str) -> Result<Period, BadValue> {
     const UNITS: [&str; 7] = ["second", "minute", "hour", "day", "week", "month", "year"];
     let lower = text.to_ascii_lowercase();
     if !UNITS.contains(&lower.as_str()) {
@@ -335,7 +335,7 @@ fn unit(text: &str) -> Result<Period, BadValue> {
         if remedy.is_empty() {
             remedy = format!("use {}", UNITS.join(", "));
         }
-        return fail(format!("unknown unit `{}`", shown(text)), remedy);
+        return fail(format!("unknown unit `{}`", sanitize_for_message(text)), remedy);
     }
     let period = if lower == "week" { "7d" } else { lower.as_str() };
     period

@@ -12,7 +12,7 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Boolean, Bytes, Enum, Integer, List, Object, Text};
 use crate::sections::rules::json::selectors_json;
 use crate::sections::rules::selectors::{GlobalSelectors, read_global};
-use crate::sections::syntax::{overflow, parse_rule};
+use crate::sections::syntax::{overflow, parse_rule_value};
 
 pub(crate) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000_000))
     .doc(
@@ -23,81 +23,81 @@ pub(crate) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000
     .default("1000000")
     .flag("--max-keys", "N")
     .help("Maximum number of counters in memory, 1024 to 100000000")
-    .value(|config| json!(config.limits.max_keys))
+    .to_json(|config| json!(config.limits.max_keys))
     .needs_restart()
     .typed();
 
-static HEADERS: Setting<HeaderStyle> = key("headers", Enum(&["kong", "ietf", "both", "none"]))
+static HEADER_STYLE: Setting<HeaderStyle> = key("headers", Enum(&["kong", "ietf", "both", "none"]))
     .doc("Style of [rate limit headers](limits.md#rate-limit-headers).")
     .default("kong")
-    .value(|config| config.limits.headers.style.to_string().into())
-    .parse_with(parse_rule);
+    .to_json(|config| config.limits.headers.style.to_string().into())
+    .parse_with(parse_rule_value);
 
 static HIDE_HEADERS: Setting<bool> = key("hide_headers", Boolean)
     .doc("Omit rate limit headers, including `Retry-After`.")
     .default("false")
     .flag("--hide-headers", "BOOL")
     .help("Omit all rate limit headers from responses, including Retry-After")
-    .value(|config| json!(config.limits.headers.hidden))
+    .to_json(|config| json!(config.limits.headers.hidden))
     .typed();
 
 static EXPLAIN_DENIALS: Setting<bool> = key("explain_denials", Boolean)
     .doc("Return the [denial reason](limits.md#denial-reasons) in `X-Weir-Denied`.")
     .default("false")
-    .value(|config| json!(config.limits.headers.explains_denials))
+    .to_json(|config| json!(config.limits.headers.explains_denials))
     .typed();
 
-static OVERFLOW: Setting<OverflowPolicy> = key("overflow", Enum(&["deny", "allow"]))
+static OVERFLOW_POLICY: Setting<OverflowPolicy> = key("overflow", Enum(&["deny", "allow"]))
     .doc(
         "Handling of new clients under bounded rules once `max_keys` is reached. `deny` keeps the \
          guarantee; `allow` admits them uncounted. Other modes evict counters.",
     )
     .default("deny")
-    .value(|config| json!(config.limits.overflow))
+    .to_json(|config| json!(config.limits.overflow))
     .parse_with(overflow);
 
 static IPV4_PREFIX: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
     .doc("IPv4 prefix length that identifies a client.")
     .default("32")
-    .value(|config| json!(config.limits.ip_prefixes.v4))
+    .to_json(|config| json!(config.limits.ip_prefixes.v4))
     .typed();
 
 static IPV6_PREFIX: Setting<u8> = key("ipv6_prefix", Integer(1, 128))
     .doc("IPv6 [prefix length](client-ip.md#ipv6-and-cidr-prefixes) that identifies a client.")
     .default("64")
-    .value(|config| json!(config.limits.ip_prefixes.v6))
+    .to_json(|config| json!(config.limits.ip_prefixes.v6))
     .typed();
 
-static NAME_BYTES: Setting<usize> = key("name_bytes", Bytes(0, 1024))
+static CLIENT_NAME_BYTES: Setting<usize> = key("name_bytes", Bytes(0, 1024))
     .doc("Bytes of each client identifier shown in the admin API, access log and traces. Use 0 if identifiers are secrets.")
     .default("128")
-    .value(|config| json!(config.limits.name_bytes))
+    .to_json(|config| json!(config.limits.name_bytes))
     .typed();
 
 pub(crate) static LIMITS: Settings = section(
     "limits",
     &[
         MAX_KEYS.key,
-        HEADERS.key,
+        HEADER_STYLE.key,
         HIDE_HEADERS.key,
         EXPLAIN_DENIALS.key,
-        OVERFLOW.key,
+        OVERFLOW_POLICY.key,
         key("snapshot", Object(&SNAPSHOT))
             .doc(
                 "[Persist counters](limits.md#persist-quotas-with-snapshots) with windows of an hour or \
                  more across full cluster restarts.",
             )
-            .value(|config| json!(config.limits.snapshot.as_ref().map(SnapshotConfig::to_json)))
+            .to_json(|config| json!(config.limits.snapshot.as_ref().map(SnapshotConfig::to_json)))
             .needs_restart(),
         IPV4_PREFIX.key,
         IPV6_PREFIX.key,
-        NAME_BYTES.key,
+        CLIENT_NAME_BYTES.key,
         key("exempt", List(&Text(&SELECTOR)))
             .doc("Clients [exempt](limits.md#exemptions) from all rules.")
-            .value(|config| selectors_json(&config.limits.exempt)),
+            .to_json(|config| selectors_json(&config.limits.exempt)),
         key("deny", List(&Text(&SELECTOR)))
             .doc("Clients rejected with 403 on all routes.")
-            .value(|config| selectors_json(&config.limits.deny)),
+            .to_json(|config| selectors_json(&config.limits.deny)),
     ],
 );
 
@@ -111,16 +111,16 @@ pub(crate) fn read(
     let limits = LimitsConfig {
         max_keys: section.read(&MAX_KEYS),
         headers: HeaderSettings {
-            style: section.read(&HEADERS),
+            style: section.read(&HEADER_STYLE),
             hidden: section.read(&HIDE_HEADERS),
             explains_denials: section.read(&EXPLAIN_DENIALS),
         },
-        overflow: section.read(&OVERFLOW),
+        overflow: section.read(&OVERFLOW_POLICY),
         ip_prefixes: IpPrefixes {
             v4: section.read(&IPV4_PREFIX),
             v6: section.read(&IPV6_PREFIX),
         },
-        name_bytes: section.read(&NAME_BYTES),
+        name_bytes: section.read(&CLIENT_NAME_BYTES),
         snapshot: snapshot::read(&mut section),
         exempt: Vec::new(),
         deny: Vec::new(),

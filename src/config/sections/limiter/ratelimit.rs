@@ -13,11 +13,11 @@ use crate::diagnostics::error::ErrorCollector;
 use crate::model::listeners::addresses_conflict;
 use crate::model::ratelimit::{DomainConfig, RatelimitConfig};
 use crate::model::replication::BoundedConfig;
-use crate::schema::forms::{ADDRESS, DESCRIPTOR_TEXT, SECRET, WINDOW};
+use crate::schema::forms::{ADDRESS, DESCRIPTOR_TEXT, SECRET, WINDOW_LIMIT};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::ValueType::{Anything, Boolean, Enum, Integer, List, Object, ObjectList, Text};
-use crate::sections::replication::sync::MODES;
+use crate::schema::values::ValueType::{Ignored, Boolean, Enum, Integer, List, Object, ObjectList, Text};
+use crate::sections::replication::sync::SYNC_MODES;
 use crate::text::scalars::{secret, socket_addr};
 
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
@@ -28,7 +28,7 @@ static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
         "Address of the rate limit service (Envoy gRPC API and `/v1/check`); requires a token unless it \
          is a loopback address [default: none]",
     )
-    .value(|config| json!(config.ratelimit.listen))
+    .to_json(|config| json!(config.ratelimit.listen))
     .needs_restart()
     .parse_with(socket_addr);
 
@@ -39,14 +39,14 @@ static TOKEN: Setting<String> = key("token", Text(&SECRET))
         "Bearer token for the rate limit service. Prefer the environment variable: other users can read \
          process arguments",
     )
-    .value(|config| json!(config.ratelimit.token))
+    .to_json(|config| json!(config.ratelimit.token))
     .needs_restart()
     .parse_with(secret);
 
 static INSECURE: Setting<bool> = key("insecure", Boolean)
     .doc("Allow unauthenticated access beyond loopback. Anyone who reaches the port can exhaust limits.")
     .default("false")
-    .value(|config| if_configured(config, config.ratelimit.insecure.into()))
+    .to_json(|config| if_configured(config, config.ratelimit.insecure.into()))
     .typed();
 
 pub(crate) static RATELIMIT: Settings = section(
@@ -57,7 +57,7 @@ pub(crate) static RATELIMIT: Settings = section(
         INSECURE.key,
         key("domains", ObjectList(&DOMAIN))
             .doc("Limits in [envoyproxy/ratelimit format](ratelimit-service.md#envoy).")
-            .value(|config| {
+            .to_json(|config| {
                 if_configured(
                     config,
                     config
@@ -111,18 +111,18 @@ static DESCRIPTOR: Settings = section(
         key("value", Text(&DESCRIPTOR_TEXT))
             .doc("Entry value; `*` matches any text.")
             .default_doc("any unmatched value"),
-        key("windows", List(&Text(&WINDOW))).doc("Limits for descriptors ending with this entry."),
+        key("windows", List(&Text(&WINDOW_LIMIT))).doc("Limits for descriptors ending with this entry."),
         key("rate_limit", Object(&RATE_LIMIT)).doc("Single-window alternative to `windows`."),
-        key("mode", Enum(MODES))
+        key("mode", Enum(SYNC_MODES))
             .doc("Sync mode override.")
             .default_doc("`sync.mode`"),
         key("name", Text(&DESCRIPTOR_TEXT)).doc("Limit name returned to callers."),
         SHADOW_MODE.key,
         QUOTA_MODE.key,
         SHARE_THRESHOLD.key,
-        key("detailed_metric", Anything).doc("Ignored; accepted for compatibility."),
-        key("value_to_metric", Anything).doc("Ignored; accepted for compatibility."),
-        key("metadata", Anything).doc("Ignored; accepted for compatibility."),
+        key("detailed_metric", Ignored).doc("Ignored; accepted for compatibility."),
+        key("value_to_metric", Ignored).doc("Ignored; accepted for compatibility."),
+        key("metadata", Ignored).doc("Ignored; accepted for compatibility."),
         key("descriptors", ObjectList(&DESCRIPTOR)).doc("Matchers for the next entry."),
     ],
 );
@@ -168,8 +168,8 @@ pub(crate) fn read(
     report: &ErrorCollector,
 ) -> RatelimitConfig {
     let mut section = root.section("ratelimit");
-    let listen = section.find(&LISTEN);
-    let token = section.find(&TOKEN);
+    let listen = section.optional_spanned(&LISTEN);
+    let token = section.optional_spanned(&TOKEN);
     let insecure = section.read(&INSECURE);
     if let Some(listen) = &listen {
         for (owner, addresses) in taken {

@@ -8,13 +8,13 @@ use weir_rules::SyncMode;
 use crate::diagnostics::error::{ErrorCollector, Location};
 use crate::model::limits::{LimitsConfig, SNAPSHOT_WINDOW_MIN, SnapshotConfig};
 use crate::model::replication::SyncConfig;
-use crate::schema::forms::FILE;
+use crate::schema::forms::FILE_PATH;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Duration as Between, Text};
 use crate::sections::syntax::path;
 
-static PATH: Setting<PathBuf> = key("path", Text(&FILE))
+static PATH: Setting<PathBuf> = key("path", Text(&FILE_PATH))
     .doc("Snapshot file; one per node.")
     .required()
     .flag("--snapshot", "FILE")
@@ -36,7 +36,7 @@ pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
     if is_given {
         section.require("path", "set it to a file on persistent storage");
     }
-    let file = section.find(&PATH);
+    let file = section.optional_spanned(&PATH);
     let interval = section.read(&INTERVAL);
     section.finish();
     file.map(|file| SnapshotConfig {
@@ -47,7 +47,7 @@ pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
 
 /// Rejects rules in local mode whose counters a snapshot cannot restore. With `sync.audit`, replicated counts belong to the
 /// previous incarnation after a restart, and local mode enforces only the current one's.
-pub(crate) fn check(at: &Location, limits: &LimitsConfig, sync: &SyncConfig, report: &ErrorCollector) {
+pub(crate) fn check_restorable(at: &Location, limits: &LimitsConfig, sync: &SyncConfig, report: &ErrorCollector) {
     if limits.snapshot.is_none() || !sync.audit {
         return;
     }
@@ -71,10 +71,10 @@ pub(crate) fn check(at: &Location, limits: &LimitsConfig, sync: &SyncConfig, rep
 mod tests {
     use crate::Config;
 
-    const BASE: &str = "node_id: a\nupstreams: [{name: up, targets: [http://h:1]}]\n";
+    const BASE_YAML: &str = "node_id: a\nupstreams: [{name: up, targets: [http://h:1]}]\n";
 
     fn read(section: &str) -> Result<Config, String> {
-        Config::from_yaml("test", &format!("{BASE}{section}")).map_err(|errors| errors.to_string())
+        Config::from_yaml("test", &format!("{BASE_YAML}{section}")).map_err(|errors| errors.to_string())
     }
 
     #[test]

@@ -4,13 +4,13 @@ use serde_json::json;
 
 use crate::diagnostics::error::did_you_mean;
 use crate::model::observability::{AccessLogConfig, AccessLogFormat, AccessLogPath};
-use crate::schema::forms::FILE;
+use crate::schema::forms::FILE_PATH;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{AnyOf, Bytes, Enum, Fraction, Text};
 use crate::schema::values::fraction;
 use crate::sections::syntax::path;
-use crate::text::scalars::{BadValue, fail, on_off, shown};
+use crate::text::scalars::{BadValue, fail, bool_to_on_off, sanitize_for_message};
 
 const FORMATS: [(&str, Option<AccessLogFormat>); 3] = [
     ("off", None),
@@ -21,30 +21,30 @@ const FORMATS: [(&str, Option<AccessLogFormat>); 3] = [
 static FORMAT: Setting<Option<AccessLogFormat>> = key("format", Enum(&["off", "json", "text"]))
     .doc("[Access log](access-log.md) format. Entries are written when the response ends.")
     .default("off")
-    .value(|config| format_name(config.access_log.format).into())
+    .to_json(|config| format_name(config.access_log.format).into())
     .parse_with(format);
 
-static PATH: Setting<AccessLogPath> = key("path", AnyOf(&[Enum(&["stdout", "stderr"]), Text(&FILE)]))
+static PATH: Setting<AccessLogPath> = key("path", AnyOf(&[Enum(&["stdout", "stderr"]), Text(&FILE_PATH)]))
     .doc("Destination. Files are appended to.")
     .default("stdout")
-    .value(|config| config.access_log.path.to_string().into())
-    .parse_with(destination);
+    .to_json(|config| config.access_log.path.to_string().into())
+    .parse_with(parse_destination);
 
-static SAMPLE: Setting<u32> = key("sample", Fraction(1, 1000))
+static SAMPLE_RATE: Setting<u32> = key("sample", Fraction(1, 1000))
     .doc("Fraction of requests logged.")
     .default("1")
-    .value(|config| fraction(config.access_log.sample_permille).into())
+    .to_json(|config| fraction(config.access_log.sample_permille).into())
     .typed();
 
-static TEXT_BYTES: Setting<usize> = key("text_bytes", Bytes(0, 16_384))
+static FIELD_BYTES_MAX: Setting<usize> = key("text_bytes", Bytes(0, 16_384))
     .doc("Maximum logged length of host, path, user agent and referer. 0 omits them.")
     // Fits most URLs and user agents, and keeps a flood of long ones from filling the disk.
     .default("1024")
-    .value(|config| json!(config.access_log.text_bytes))
+    .to_json(|config| json!(config.access_log.text_bytes))
     .typed();
 
 pub(crate) static ACCESS_LOG: Settings =
-    section("access_log", &[FORMAT.key, PATH.key, SAMPLE.key, TEXT_BYTES.key]);
+    section("access_log", &[FORMAT.key, PATH.key, SAMPLE_RATE.key, FIELD_BYTES_MAX.key]);
 
 /// Reads the section `access_log`.
 pub(crate) fn read(root: &mut Section<'_>) -> AccessLogConfig {
@@ -52,8 +52,8 @@ pub(crate) fn read(root: &mut Section<'_>) -> AccessLogConfig {
     let config = AccessLogConfig {
         format: section.read(&FORMAT),
         path: section.read(&PATH),
-        sample_permille: section.read(&SAMPLE),
-        text_bytes: section.read(&TEXT_BYTES),
+        sample_permille: section.read(&SAMPLE_RATE),
+        text_bytes: section.read(&FIELD_BYTES_MAX),
     };
     section.finish();
     config
@@ -61,20 +61,20 @@ pub(crate) fn read(root: &mut Section<'_>) -> AccessLogConfig {
 
 pub(crate) fn format(text: &str) -> Result<Option<AccessLogFormat>, BadValue> {
     let names = FORMATS.map(|(name, _)| name);
-    let known = FORMATS.iter().find(|(name, _)| *name == on_off(text));
+    let known = FORMATS.iter().find(|(name, _)| *name == bool_to_on_off(text));
     known.map_or_else(
         || {
             let mut remedy = did_you_mean(text, names);
             if remedy.is_empty() {
                 remedy = format!("use one of {}", names.join(", "));
             }
-            fail(format!("unknown access log format `{}`", shown(text)), remedy)
+            fail(format!("unknown access log format `{}`", sanitize_for_message(text)), remedy)
         },
         |(_, format)| Ok(*format),
     )
 }
 
-fn destination(text: &str) -> Result<AccessLogPath, BadValue> {
+fn parse_destination(text: &str) -> Result<AccessLogPath, BadValue> {
     match text {
         "stdout" => Ok(AccessLogPath::Stdout),
         "stderr" => Ok(AccessLogPath::Stderr),
@@ -92,8 +92,8 @@ impl Default for AccessLogConfig {
         Self {
             format: FORMAT.default(),
             path: PATH.default(),
-            sample_permille: SAMPLE.default(),
-            text_bytes: TEXT_BYTES.default(),
+            sample_permille: SAMPLE_RATE.default(),
+            text_bytes: FIELD_BYTES_MAX.default(),
         }
     }
 }

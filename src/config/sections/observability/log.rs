@@ -21,7 +21,7 @@ static FILTER: Setting<String> = key("filter", Text(&LOG_FILTER))
         "Log level (error, warn, info, debug, off) or per-target levels such as `info,weir=debug`; trace \
          is treated as debug",
     )
-    .value(|config| json!(config.log.filter))
+    .to_json(|config| json!(config.log.filter))
     .parse_with(log_filter);
 
 static JSON: Setting<bool> = key("json", Boolean)
@@ -29,7 +29,7 @@ static JSON: Setting<bool> = key("json", Boolean)
     .default("false")
     .flag("--log-json", "BOOL")
     .help("Write logs as JSON, one object per line")
-    .value(|config| json!(config.log.json))
+    .to_json(|config| json!(config.log.json))
     .needs_restart()
     .typed();
 

@@ -9,7 +9,7 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Fraction, Text};
 use crate::schema::values::fraction;
 use crate::sections::syntax::target;
-use crate::text::scalars::{BadValue, fail, shown};
+use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 static ENDPOINT: Setting<String> = key("endpoint", Text(&COLLECTOR_URL))
     .doc(
@@ -17,23 +17,23 @@ static ENDPOINT: Setting<String> = key("endpoint", Text(&COLLECTOR_URL))
          `http://127.0.0.1:4318`.",
     )
     .default_doc("disabled")
-    .value(|config| json!(config.tracing.endpoint))
+    .to_json(|config| json!(config.tracing.endpoint))
     .parse_with(parse_collector_url);
 
-static SAMPLE: Setting<u32> = key("sample", Fraction(0, 1000))
+static SAMPLE_RATE: Setting<u32> = key("sample", Fraction(0, 1000))
     .doc("Sampling ratio. A trusted proxy's sampling decision takes precedence.")
     .default("0.01")
-    .value(|config| fraction(config.tracing.sample_permille).into())
+    .to_json(|config| fraction(config.tracing.sample_permille).into())
     .typed();
 
-pub(crate) static TRACING: Settings = section("tracing", &[ENDPOINT.key, SAMPLE.key]);
+pub(crate) static TRACING: Settings = section("tracing", &[ENDPOINT.key, SAMPLE_RATE.key]);
 
 /// Reads the section `tracing`.
 pub(crate) fn read(root: &mut Section<'_>) -> TracingConfig {
     let mut section = root.section("tracing");
     let config = TracingConfig {
         endpoint: section.optional(&ENDPOINT),
-        sample_permille: section.read(&SAMPLE),
+        sample_permille: section.read(&SAMPLE_RATE),
     };
     section.finish();
     config
@@ -41,7 +41,7 @@ pub(crate) fn read(root: &mut Section<'_>) -> TracingConfig {
 
 fn parse_collector_url(text: &str) -> Result<String, BadValue> {
     if target(text)?.tls {
-        let problem = format!("cannot export spans to `{}`: TLS is not supported", shown(text));
+        let problem = format!("cannot export spans to `{}`: TLS is not supported", sanitize_for_message(text));
         let remedy = "export to a local OpenTelemetry collector over `http://`";
         return fail(problem, remedy);
     }
@@ -52,7 +52,7 @@ impl Default for TracingConfig {
     fn default() -> Self {
         Self {
             endpoint: None,
-            sample_permille: SAMPLE.default(),
+            sample_permille: SAMPLE_RATE.default(),
         }
     }
 }

@@ -10,8 +10,8 @@ use crate::model::replication::{BoundedConfig, ClusterConfig, SyncConfig};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{AnyOf, Boolean, Duration as Between, Enum, Integer};
-use crate::text::format::{text, text_or};
-use crate::text::scalars::{BadValue, fail, shown};
+use crate::text::format::{text, duration_or};
+use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 impl BoundedConfig {
     /// Returns the maximum wait for tokens, given the round-trip time to the slowest peer.
@@ -25,35 +25,35 @@ impl BoundedConfig {
     }
 }
 
-static SKEW: Setting<Duration> = key("skew", Between("1ms", "1h"))
+static CLOCK_SKEW: Setting<Duration> = key("skew", Between("1ms", "1h"))
     .doc(
         "Maximum clock skew that the guarantee assumes; at most `sync.max_clock_skew`. A starting node \
          waits this long for its first tokens.",
     )
     .default_doc("`1s`, capped at `sync.max_clock_skew`")
-    .value(|config| text(config.bounded.skew).into())
+    .to_json(|config| text(config.bounded.skew).into())
     .typed();
 
 /// The default clock skew, many times what NTP allows. A starting node waits this long for its first share.
 const DEFAULT_SKEW: Duration = Duration::from_secs(1);
 
-static WAIT: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["auto"]), Between("0s", "10s")]))
+static TOKEN_WAIT: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["auto"]), Between("0s", "10s")]))
     .doc(
         "Maximum wait for tokens from peers; `0s` disables waiting. `auto` is 20 ms plus four round trips to the \
          slowest peer, at most 2 s. Ends early if no node has tokens. The queue holds 256 requests per counter, \
          4,096 in total; more are denied.",
     )
     .default("auto")
-    .value(|config| {
+    .to_json(|config| {
         let bounded = &config.bounded;
-        text_or((!bounded.wait_follows_round_trip).then_some(bounded.wait), "auto")
+        duration_or((!bounded.wait_follows_round_trip).then_some(bounded.wait), "auto")
     })
     .typed();
 
 /// The base wait for tokens. It covers scheduling delays and a retransmission, and is short compared with upstream latency.
-const WAIT_BASE: Duration = Duration::from_millis(20);
+const TOKEN_WAIT_BASE: Duration = Duration::from_millis(20);
 
-static MIN_ROSTER: Setting<u32> = key("min_roster", Integer(1, 1000))
+static MIN_ROSTER_SIZE: Setting<u32> = key("min_roster", Integer(1, 1000))
     .doc(
         "Members required to bootstrap a cluster. Set it on every node to a majority of the maximum \
          cluster size; a roster holds at most 256. Set it explicitly if a seed hostname is the node \
@@ -61,10 +61,10 @@ static MIN_ROSTER: Setting<u32> = key("min_roster", Integer(1, 1000))
     )
     .default_doc("majority of this node, `cluster.seeds` and `cluster.dns` results")
     // If the value depends on DNS results, it is not known yet.
-    .value(|config| json!((!config.bounded.min_roster_by_dns).then_some(config.bounded.min_roster)))
+    .to_json(|config| json!((!config.bounded.min_roster_by_dns).then_some(config.bounded.min_roster)))
     .typed();
 
-static FORGET_AFTER: Setting<Option<Duration>> = key(
+static FORGET_MEMBER_AFTER: Setting<Option<Duration>> = key(
     "forget_after",
     AnyOf(&[Enum(&["never"]), Between("1m", "30days")]),
 )
@@ -73,7 +73,7 @@ static FORGET_AFTER: Setting<Option<Duration>> = key(
      partition lasts longer.",
 )
 .default("never")
-.value(|config| text_or(config.bounded.forget_after, "never"))
+.to_json(|config| duration_or(config.bounded.forget_after, "never"))
 .typed();
 
 static STRICT_START: Setting<bool> = key("strict_start", Boolean)
@@ -82,22 +82,22 @@ static STRICT_START: Setting<bool> = key("strict_start", Boolean)
          tokens spent before a crash.",
     )
     .default("false")
-    .value(|config| json!(config.bounded.strict_start))
+    .to_json(|config| json!(config.bounded.strict_start))
     .typed();
 
-static WHEN_WITHOUT_SHARE: Setting<NoSharePolicy> = key("when_without_share", Enum(WITHOUT_SHARE_VALUES))
+static NO_SHARE_POLICY: Setting<NoSharePolicy> = key("when_without_share", Enum(NO_SHARE_POLICIES))
     .doc(
         "Behavior when the node has no share of a window and gets no tokens from peers. `gossip` and \
          `local` fail open, suspending the guarantee.",
     )
     .default("deny")
-    .value(|config| config.bounded.when_without_share.to_string().into())
-    .parse_with(without_share);
+    .to_json(|config| config.bounded.when_without_share.to_string().into())
+    .parse_with(parse_no_share_policy);
 
 static ALLOW_LONG_WINDOWS: Setting<bool> = key("allow_long_windows", Boolean)
     .doc("Allow windows over one hour. A crashed node's tokens are lost until the window ends.")
     .default("false")
-    .value(|config| json!(config.bounded.allow_long_windows))
+    .to_json(|config| json!(config.bounded.allow_long_windows))
     .typed();
 
 static RETIRE_ON_RESTART: Setting<bool> = key("retire_on_restart", Boolean)
@@ -106,18 +106,18 @@ static RETIRE_ON_RESTART: Setting<bool> = key("retire_on_restart", Boolean)
          address. Safe only if the platform guarantees it, as StatefulSets do.",
     )
     .default("false")
-    .value(|config| json!(config.bounded.retire_on_restart))
+    .to_json(|config| json!(config.bounded.retire_on_restart))
     .typed();
 
 pub(crate) static BOUNDED: Settings = section(
     "bounded",
     &[
-        SKEW.key,
-        WAIT.key,
-        MIN_ROSTER.key,
-        FORGET_AFTER.key,
+        CLOCK_SKEW.key,
+        TOKEN_WAIT.key,
+        MIN_ROSTER_SIZE.key,
+        FORGET_MEMBER_AFTER.key,
         STRICT_START.key,
-        WHEN_WITHOUT_SHARE.key,
+        NO_SHARE_POLICY.key,
         ALLOW_LONG_WINDOWS.key,
         RETIRE_ON_RESTART.key,
     ],
@@ -131,7 +131,7 @@ pub(crate) fn read(
     report: &ErrorCollector,
 ) -> BoundedConfig {
     let mut section = root.section("bounded");
-    let skew = section.find(&SKEW);
+    let skew = section.optional_spanned(&CLOCK_SKEW);
     if let Some(found) = skew.as_ref().filter(|found| found.value > sync.max_clock_skew) {
         let problem = format!(
             "`{}` exceeds `sync.max_clock_skew` ({}), beyond which counter updates are rejected",
@@ -140,17 +140,17 @@ pub(crate) fn read(
         );
         report.error(&found.at, problem, "lower it, or raise `sync.max_clock_skew`");
     }
-    let wait = section.read(&WAIT);
-    let min_roster = section.find(&MIN_ROSTER);
+    let wait = section.read(&TOKEN_WAIT);
+    let min_roster = section.optional_spanned(&MIN_ROSTER_SIZE);
     let bounded = BoundedConfig {
         skew: skew.map_or(DEFAULT_SKEW.min(sync.max_clock_skew), |found| found.value),
-        wait: wait.unwrap_or(WAIT_BASE),
+        wait: wait.unwrap_or(TOKEN_WAIT_BASE),
         wait_follows_round_trip: wait.is_none(),
         min_roster_by_dns: min_roster.is_none() && !cluster.dns.is_empty(),
         min_roster: min_roster.map_or_else(|| seed_majority(cluster), |found| found.value),
-        forget_after: section.read(&FORGET_AFTER),
+        forget_after: section.read(&FORGET_MEMBER_AFTER),
         strict_start: section.read(&STRICT_START),
-        when_without_share: section.read(&WHEN_WITHOUT_SHARE),
+        when_without_share: section.read(&NO_SHARE_POLICY),
         allow_long_windows: section.read(&ALLOW_LONG_WINDOWS),
         retire_on_restart: section.read(&RETIRE_ON_RESTART),
     };
@@ -167,19 +167,19 @@ fn seed_majority(cluster: &ClusterConfig) -> u32 {
 }
 
 /// The allowed values of the policy for a node without a share of tokens, both globally and per rule.
-pub(crate) const WITHOUT_SHARE_VALUES: &[&str] = &["deny", "gossip", "local"];
+pub(crate) const NO_SHARE_POLICIES: &[&str] = &["deny", "gossip", "local"];
 
 /// Parses the policy for a node without a share of tokens.
-pub(crate) fn without_share(text: &str) -> Result<NoSharePolicy, BadValue> {
+pub(crate) fn parse_no_share_policy(text: &str) -> Result<NoSharePolicy, BadValue> {
     let known = [NoSharePolicy::Deny, NoSharePolicy::Gossip, NoSharePolicy::Local];
     let known = known.into_iter().find(|known| known.to_string() == text);
     known.map_or_else(
         || {
             let problem = format!(
                 "invalid value `{}`: expected `deny`, `gossip` or `local`",
-                shown(text)
+                sanitize_for_message(text)
             );
-            fail(problem, did_you_mean(text, WITHOUT_SHARE_VALUES.iter().copied()))
+            fail(problem, did_you_mean(text, NO_SHARE_POLICIES.iter().copied()))
         },
         Ok,
     )

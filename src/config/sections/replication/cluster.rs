@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::diagnostics::error::{ErrorCollector, Origin};
 use crate::model::replication::ClusterConfig;
 use crate::model::surroundings::HostInfo;
-use crate::schema::forms::{ADDRESS, CLUSTER_ID, FILE, PEER_ADDRESS, SECRET, SEED, SERVICE};
+use crate::schema::forms::{ADDRESS, CLUSTER_ID, FILE_PATH, PEER_ADDRESS, SECRET, SEED, DISCOVERY_NAME};
 use crate::schema::section_reader::{Section, Spanned};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{Boolean, Duration as Between, List, Text};
@@ -23,10 +23,10 @@ static ID: Setting<String> = key("id", Text(&CLUSTER_ID))
     .default("weir")
     .flag("--cluster-id", "ID")
     .help("Cluster ID, 1 to 64 bytes; nodes with a different ID are rejected")
-    .value(|config| json!(config.cluster.id))
+    .to_json(|config| json!(config.cluster.id))
     .parse_with(cluster_id);
 
-static GOSSIP: Setting<SocketAddr> = key("gossip", Text(&ADDRESS))
+static GOSSIP_ADDRESS: Setting<SocketAddr> = key("gossip", Text(&ADDRESS))
     .doc(
         "UDP address for membership and counters. Requires a gossip key or `insecure_gossip` unless \
          loopback.",
@@ -35,10 +35,10 @@ static GOSSIP: Setting<SocketAddr> = key("gossip", Text(&ADDRESS))
     .default("127.0.0.1:7946")
     .flag("--gossip", "ADDR:PORT")
     .help("UDP address for gossip; requires a gossip key unless it is a loopback address")
-    .value(|config| json!(config.cluster.gossip))
+    .to_json(|config| json!(config.cluster.gossip))
     .parse_with(socket_addr);
 
-static ADVERTISE: Setting<SocketAddr> = key("advertise", Text(&PEER_ADDRESS))
+static ADVERTISE_ADDRESS: Setting<SocketAddr> = key("advertise", Text(&PEER_ADDRESS))
     .doc(
         "Gossip address announced to peers. Required if `gossip` is `0.0.0.0` or `[::]` without `POD_IP`, \
          `seeds` or `dns`.",
@@ -49,7 +49,7 @@ static ADVERTISE: Setting<SocketAddr> = key("advertise", Text(&PEER_ADDRESS))
         "Gossip address announced to peers [default: --gossip; for a wildcard address, POD_IP or the \
          address of the interface that routes to peers]",
     )
-    .value(|config| json!(config.cluster.advertise))
+    .to_json(|config| json!(config.cluster.advertise))
     .parse_with(peer_addr);
 
 static SEEDS: Setting<String> = key("seeds", List(&Text(&SEED)))
@@ -62,10 +62,10 @@ static SEEDS: Setting<String> = key("seeds", List(&Text(&SEED)))
         "Gossip address of a node to join; repeatable. One reachable seed is enough, but list all nodes \
          on every node (its own address is allowed)",
     )
-    .value(|config| json!(config.cluster.seeds))
+    .to_json(|config| json!(config.cluster.seeds))
     .parse_with(seed);
 
-static DNS: Setting<String> = key("dns", List(&Text(&SERVICE)))
+static DNS: Setting<String> = key("dns", List(&Text(&DISCOVERY_NAME)))
     .doc(
         "DNS names for [peer discovery](operations.md#peer-discovery), such as a headless Service; \
          combinable with `seeds`. Uses SRV records, otherwise A and AAAA with `PORT`.",
@@ -75,24 +75,24 @@ static DNS: Setting<String> = key("dns", List(&Text(&SERVICE)))
         "DNS name for peer discovery, such as a Kubernetes headless Service; repeatable. Ports in SRV \
          records override PORT",
     )
-    .value(|config| json!(config.cluster.dns))
+    .to_json(|config| json!(config.cluster.dns))
     .parse_with(discovery_name);
 
-static KEY_FILE: Setting<PathBuf> = key("key_file", Text(&FILE))
+static KEY_FILE: Setting<PathBuf> = key("key_file", Text(&FILE_PATH))
     .doc("Gossip encryption keys from `weir keygen`. Without keys, gossip is unencrypted.")
     .flag("--gossip-key-file", "FILE")
     .help(
         "File with gossip encryption keys from `weir keygen`; alternatively, put the keys in \
          WEIR_GOSSIP_KEY [default: none, gossip is unencrypted]",
     )
-    .value(|config| json!(config.cluster.key_file))
+    .to_json(|config| json!(config.cluster.key_file))
     .parse_with(path);
 
-static KEY: Setting<String> = key("key", Text(&SECRET))
+static GOSSIP_KEY: Setting<String> = key("key", Text(&SECRET))
     .doc("Gossip keys, in the key file format.")
     .env_var("WEIR_GOSSIP_KEY")
     .env_only()
-    .value(|config| json!(config.cluster.key))
+    .to_json(|config| json!(config.cluster.key))
     .parse_with(multiline_secret);
 
 static INSECURE_GOSSIP: Setting<bool> = key("insecure_gossip", Boolean)
@@ -100,7 +100,7 @@ static INSECURE_GOSSIP: Setting<bool> = key("insecure_gossip", Boolean)
     .default("false")
     .flag("--insecure-gossip", "BOOL")
     .help("Allow unencrypted gossip on a non-loopback address")
-    .value(|config| json!(config.cluster.insecure_gossip))
+    .to_json(|config| json!(config.cluster.insecure_gossip))
     .typed();
 
 static IDENTITY_SECRET: Setting<String> = key("identity_secret", Text(&SECRET))
@@ -109,7 +109,7 @@ static IDENTITY_SECRET: Setting<String> = key("identity_secret", Text(&SECRET))
          it, anyone who knows `cluster.id` can compute the hashes.",
     )
     .env_var("WEIR_IDENTITY_SECRET")
-    .value(|config| json!(config.cluster.identity_secret))
+    .to_json(|config| json!(config.cluster.identity_secret))
     .parse_with(secret);
 
 static GOSSIP_INTERVAL: Setting<Duration> = key("gossip_interval", Between("10ms", "1m"))
@@ -118,7 +118,7 @@ static GOSSIP_INTERVAL: Setting<Duration> = key("gossip_interval", Between("10ms
     .default("100ms")
     .flag("--gossip-interval", "DURATION")
     .help("Interval between membership gossip rounds")
-    .value(|config| text(config.cluster.gossip_interval).into())
+    .to_json(|config| text(config.cluster.gossip_interval).into())
     .typed();
 
 static JOIN_GRACE: Setting<Duration> = key("join_grace", Between("0s", "5m"))
@@ -130,19 +130,19 @@ static JOIN_GRACE: Setting<Duration> = key("join_grace", Between("0s", "5m"))
     .default("3s")
     .flag("--join-grace", "DURATION")
     .help("Time to wait for a peer at startup before counting alone")
-    .value(|config| text(config.cluster.join_grace).into())
+    .to_json(|config| text(config.cluster.join_grace).into())
     .typed();
 
 pub(crate) static CLUSTER: Settings = section(
     "cluster",
     &[
         ID.key,
-        GOSSIP.key,
-        ADVERTISE.key,
+        GOSSIP_ADDRESS.key,
+        ADVERTISE_ADDRESS.key,
         SEEDS.key,
         DNS.key,
         KEY_FILE.key,
-        KEY.key,
+        GOSSIP_KEY.key,
         INSECURE_GOSSIP.key,
         IDENTITY_SECRET.key,
         GOSSIP_INTERVAL.key,
@@ -154,18 +154,18 @@ pub(crate) static CLUSTER: Settings = section(
 pub(crate) fn read(root: &mut Section<'_>, host: &HostInfo, report: &ErrorCollector) -> ClusterConfig {
     let mut section = root.section("cluster");
     let id = section.read(&ID);
-    let gossip = section.find(&GOSSIP);
-    let advertise = section.find(&ADVERTISE);
+    let gossip = section.optional_spanned(&GOSSIP_ADDRESS);
+    let advertise = section.optional_spanned(&ADVERTISE_ADDRESS);
     let seeds = section.list(&SEEDS);
     let dns = section.list(&DNS);
-    let key_file = section.find(&KEY_FILE);
-    let key = section.find(&KEY);
+    let key_file = section.optional_spanned(&KEY_FILE);
+    let key = section.optional_spanned(&GOSSIP_KEY);
     let insecure_gossip = section.read(&INSECURE_GOSSIP);
-    let identity_secret = section.find(&IDENTITY_SECRET);
+    let identity_secret = section.optional_spanned(&IDENTITY_SECRET);
     let gossip_interval = section.read(&GOSSIP_INTERVAL);
     let join_grace = section.read(&JOIN_GRACE);
     if let Some(key) = &key {
-        check_key(key, key_file.as_ref(), report);
+        check_gossip_key(key, key_file.as_ref(), report);
     }
     if let Some(gossip) = &gossip
         && !gossip.value.ip().is_loopback()
@@ -185,7 +185,7 @@ pub(crate) fn read(root: &mut Section<'_>, host: &HostInfo, report: &ErrorCollec
     }
     let address = gossip
         .as_ref()
-        .map_or_else(|| GOSSIP.default(), |found| found.value);
+        .map_or_else(|| GOSSIP_ADDRESS.default(), |found| found.value);
     let pod = host.pod_ip.map(|ip| SocketAddr::new(ip, address.port()));
     let advertise = advertise.map(|found| found.value);
     let advertise = advertise.or(pod.filter(|_| address.ip().is_unspecified()));
@@ -221,7 +221,7 @@ pub(crate) fn read(root: &mut Section<'_>, host: &HostInfo, report: &ErrorCollec
     }
 }
 
-fn check_key(key: &Spanned<String>, key_file: Option<&Spanned<PathBuf>>, report: &ErrorCollector) {
+fn check_gossip_key(key: &Spanned<String>, key_file: Option<&Spanned<PathBuf>>, report: &ErrorCollector) {
     if matches!(key.at.origin, Origin::File { .. }) {
         let problem = "gossip keys are not allowed in the configuration file";
         report.error(&key.at, problem, "use `cluster.key_file` or WEIR_GOSSIP_KEY");

@@ -14,9 +14,9 @@ use crate::sections::syntax::sync_mode;
 use crate::text::format::text;
 
 /// The names of the sync modes.
-pub(crate) const MODES: &[&str] = &["local", "gossip", "bounded"];
+pub(crate) const SYNC_MODES: &[&str] = &["local", "gossip", "bounded"];
 
-static MODE: Setting<SyncMode> = key("mode", Enum(MODES))
+static MODE: Setting<SyncMode> = key("mode", Enum(SYNC_MODES))
     .doc(
         "`local`: each node counts separately, so N nodes admit N times the limit. `gossip`: one limit \
          for the cluster. `bounded`: [never exceeds the limit](#bounded-mode). Change it at run time with \
@@ -28,20 +28,20 @@ static MODE: Setting<SyncMode> = key("mode", Enum(MODES))
         "Sync mode: `local` (limit per node), `gossip` (limit per cluster) or `bounded` (never exceeds \
          the limit; configured in the `bounded` section of the file)",
     )
-    .value(|config| json!(config.sync.mode))
+    .to_json(|config| json!(config.sync.mode))
     .parse_with(sync_mode);
 
-static TICK: Setting<Duration> = key("tick", Between("5ms", "10s"))
+static TICK_INTERVAL: Setting<Duration> = key("tick", Between("5ms", "10s"))
     .doc("Gossip interval for non-urgent counter updates. Updates near a limit are sent immediately.")
     // Bounds the staleness of nonurgent counts. A shorter tick only costs datagrams, because counts near their limit are sent
     // at once.
     .default("100ms")
     .flag("--tick", "DURATION")
     .help("Gossip interval for non-urgent counter updates")
-    .value(|config| text(config.sync.tick).into())
+    .to_json(|config| text(config.sync.tick).into())
     .typed();
 
-static ALPHA: Setting<u32> = key("alpha", Fraction(1, 999))
+static URGENT_FRACTION: Setting<u32> = key("alpha", Fraction(1, 999))
     .doc(
         "An update is urgent when unsent hits reach this fraction of the remaining limit, divided by the \
          node count. Lower values send more often.",
@@ -50,10 +50,10 @@ static ALPHA: Setting<u32> = key("alpha", Fraction(1, 999))
     .default("0.2")
     .flag("--alpha", "SHARE")
     .help("Fraction of the remaining limit, per replica, at which an update is urgent; 0.001 to 0.999")
-    .value(|config| fraction(config.sync.significance.alpha_permille).into())
+    .to_json(|config| fraction(config.sync.significance.alpha_permille).into())
     .typed();
 
-static EPSILON: Setting<u32> = key("epsilon", Fraction(0, 500))
+static SUPPRESSED_FRACTION: Setting<u32> = key("epsilon", Fraction(0, 500))
     .doc(
         "Counts below this fraction of the limit, divided by the node count, are not sent while far from \
          the limit. 0 sends all.",
@@ -62,7 +62,7 @@ static EPSILON: Setting<u32> = key("epsilon", Fraction(0, 500))
     .default("0.01")
     .flag("--epsilon", "SHARE")
     .help("Fraction of the limit, per replica, below which counts far from the limit are not sent; 0 to 0.5")
-    .value(|config| fraction(config.sync.significance.epsilon_permille).into())
+    .to_json(|config| fraction(config.sync.significance.epsilon_permille).into())
     .typed();
 
 static MIN_REPLICAS: Setting<u32> = key("min_replicas", Integer(1, 10_000))
@@ -74,7 +74,7 @@ static MIN_REPLICAS: Setting<u32> = key("min_replicas", Integer(1, 10_000))
     .default("1")
     .flag("--min-replicas", "N")
     .help("Minimum number of replicas assumed when deciding how early to send updates")
-    .value(|config| json!(config.sync.min_replicas))
+    .to_json(|config| json!(config.sync.min_replicas))
     .typed();
 
 static DATAGRAM_BYTES: Setting<usize> = key("datagram_bytes", Bytes(512, 65_000))
@@ -86,7 +86,7 @@ static DATAGRAM_BYTES: Setting<usize> = key("datagram_bytes", Bytes(512, 65_000)
     .default("1200")
     .flag("--datagram-bytes", "BYTES")
     .help("Maximum gossip datagram size in bytes, 512 to 65000")
-    .value(|config| json!(config.sync.datagram_bytes))
+    .to_json(|config| json!(config.sync.datagram_bytes))
     .typed();
 
 static FRAME_VERSION: Setting<u8> = key(
@@ -100,7 +100,7 @@ static FRAME_VERSION: Setting<u8> = key(
 .default("5")
 .flag("--frame-version", "VERSION")
 .help("Highest gossip frame version to use if every peer supports it, 1 to 5")
-.value(|config| json!(config.sync.frame_version))
+.to_json(|config| json!(config.sync.frame_version))
 .typed();
 
 static MAX_CLOCK_SKEW: Setting<Duration> = key("max_clock_skew", Between("1ms", "1h"))
@@ -109,19 +109,19 @@ static MAX_CLOCK_SKEW: Setting<Duration> = key("max_clock_skew", Between("1ms", 
     .default("10s")
     .flag("--max-clock-skew", "DURATION")
     .help("Reject counter updates for windows further than this in the past or future")
-    .value(|config| text(config.sync.max_clock_skew).into())
+    .to_json(|config| text(config.sync.max_clock_skew).into())
     .typed();
 
-static AUDIT: Setting<bool> = key("audit", Boolean)
+static AUDIT_LOCAL_MODE: Setting<bool> = key("audit", Boolean)
     .doc(
         "Replicate counters in `local` mode, only so that `/v1/audit` can report over-admission. \
          Generates as much traffic as `gossip` mode.",
     )
     .default("false")
-    .value(|config| json!(config.sync.audit))
+    .to_json(|config| json!(config.sync.audit))
     .typed();
 
-static CONFIRMATION_WAIT: Setting<Duration> = key("confirmation_wait", Between("0s", "10s"))
+static LEASE_WAIT_MAX: Setting<Duration> = key("confirmation_wait", Between("0s", "10s"))
     .doc(
         "Burst protection in `gossip` mode: upper bound on the wait for a lease. Below it, the timeout \
          follows the measured round-trip time. `0s` disables waiting (pure eventual consistency).",
@@ -130,22 +130,22 @@ static CONFIRMATION_WAIT: Setting<Duration> = key("confirmation_wait", Between("
     .default("2s")
     .flag("--confirmation-wait", "DURATION")
     .help("Maximum time a request waits for a lease in gossip mode; 0s disables waiting")
-    .value(|config| text(config.sync.confirmation_wait).into())
+    .to_json(|config| text(config.sync.confirmation_wait).into())
     .typed();
 
 pub(crate) static SYNC: Settings = section(
     "sync",
     &[
         MODE.key,
-        TICK.key,
-        ALPHA.key,
-        EPSILON.key,
+        TICK_INTERVAL.key,
+        URGENT_FRACTION.key,
+        SUPPRESSED_FRACTION.key,
         MIN_REPLICAS.key,
         DATAGRAM_BYTES.key,
         FRAME_VERSION.key,
         MAX_CLOCK_SKEW.key,
-        AUDIT.key,
-        CONFIRMATION_WAIT.key,
+        AUDIT_LOCAL_MODE.key,
+        LEASE_WAIT_MAX.key,
     ],
 );
 
@@ -153,18 +153,18 @@ pub(crate) static SYNC: Settings = section(
 pub(crate) fn read(root: &mut Section<'_>) -> SyncConfig {
     let mut section = root.section("sync");
     let sync = SyncConfig {
-        audit: section.read(&AUDIT),
+        audit: section.read(&AUDIT_LOCAL_MODE),
         mode: section.read(&MODE),
-        tick: section.read(&TICK),
+        tick: section.read(&TICK_INTERVAL),
         significance: SendThresholds {
-            alpha_permille: section.read(&ALPHA),
-            epsilon_permille: section.read(&EPSILON),
+            alpha_permille: section.read(&URGENT_FRACTION),
+            epsilon_permille: section.read(&SUPPRESSED_FRACTION),
         },
         min_replicas: section.read(&MIN_REPLICAS),
         datagram_bytes: section.read(&DATAGRAM_BYTES),
         frame_version: section.read(&FRAME_VERSION),
         max_clock_skew: section.read(&MAX_CLOCK_SKEW),
-        confirmation_wait: section.read(&CONFIRMATION_WAIT),
+        confirmation_wait: section.read(&LEASE_WAIT_MAX),
     };
     section.finish();
     sync

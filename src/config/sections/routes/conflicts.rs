@@ -55,7 +55,7 @@ pub(crate) fn report_ambiguous<'n>(
     if pairs > maxima::HOST_MATCHES || triples > maxima::LISTENER_MATCHES {
         return;
     }
-    let mut seen: HashMap<_, MatchOwners<'_>> = HashMap::new();
+    let mut seen: HashMap<_, RoutesWithMatch<'_>> = HashMap::new();
     for route in routes {
         let any = ["any host".to_owned()];
         let hosts: Vec<String> = route.hosts.iter().map(|host| format!("`{host}`")).collect();
@@ -81,14 +81,14 @@ pub(crate) fn report_ambiguous<'n>(
 
 /// The routes that have the same match for the same host.
 #[derive(Default)]
-struct MatchOwners<'r> {
+struct RoutesWithMatch<'r> {
     /// The route that has the match on all listeners.
     all_listeners: Option<&'r str>,
     /// The routes that have the match on specific listeners, by listener name.
     by_listener: BTreeMap<&'r str, &'r str>,
 }
 
-impl<'r> MatchOwners<'r> {
+impl<'r> RoutesWithMatch<'r> {
     /// Records `route`. Returns a route, possibly the same one, that already had the match on one of its listeners.
     fn record(&mut self, route: &'r RouteConfig) -> Option<&'r str> {
         if route.listeners.is_empty() {

@@ -7,10 +7,10 @@ use super::policy_settings::EXTERNAL_AUTH_TIMEOUT;
 use super::values::{method, mutable_header};
 use crate::model::routes::external_auth::ExternalAuth;
 use crate::schema::section_reader::{Section, Spanned};
-use crate::text::scalars::{BadValue, fail, valid_name};
+use crate::text::scalars::{BadValue, fail, parse_name};
 
 /// The placeholders of [`ExternalAuth::sign_in`].
-const PLACEHOLDERS: [&str; 4] = ["{method}", "{scheme}", "{host}", "{uri}"];
+const SIGN_IN_PLACEHOLDERS: [&str; 4] = ["{method}", "{scheme}", "{host}", "{uri}"];
 
 /// The maximum length of a URL. Browsers and proxies accept at least this many bytes.
 const URL_BYTES_MAX: usize = 2048;
@@ -19,7 +19,7 @@ impl ExternalAuth {
     /// Reads the section `external_auth`, and adds its upstream to the references in `upstreams`.
     pub(crate) fn read(section: &mut Section<'_>, upstreams: &mut Vec<Spanned<String>>) -> Option<Self> {
         section.require("upstream", "name the upstream of the authentication service");
-        let upstream = section.value("upstream", valid_name);
+        let upstream = section.value("upstream", parse_name);
         upstreams.extend(upstream.clone());
         section.reject_null(&["copy_headers"]);
         let copied = section.values("copy_headers", mutable_header);
@@ -32,7 +32,7 @@ impl ExternalAuth {
                 .flat_map(|list| list.value)
                 .map(|found| found.value)
                 .collect(),
-            sign_in: section.optional_value("sign_in", sign_in),
+            sign_in: section.optional_value("sign_in", parse_sign_in_url),
             upstream: upstream?.value,
         })
     }
@@ -49,8 +49,8 @@ pub(crate) fn path(text: &str) -> Result<PathAndQuery, BadValue> {
     }
 }
 
-pub(crate) fn sign_in(text: &str) -> Result<String, BadValue> {
-    let rest = PLACEHOLDERS
+pub(crate) fn parse_sign_in_url(text: &str) -> Result<String, BadValue> {
+    let rest = SIGN_IN_PLACEHOLDERS
         .iter()
         .fold(text.to_owned(), |rest, placeholder| rest.replace(placeholder, ""));
     let is_url = ["/", "http://", "https://", "{scheme}://"]

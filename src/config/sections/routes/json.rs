@@ -42,7 +42,7 @@ impl RouteConfig {
                 json["upstream"] = forward.upstream.as_str().into();
             }
             RouteAction::Forward(forward) => json["upstreams"] = json!([forward_json(1, forward)]),
-            RouteAction::Split(parts) => json["upstreams"] = parts.iter().map(part_json).collect(),
+            RouteAction::Split(parts) => json["upstreams"] = parts.iter().map(split_entry_json).collect(),
             RouteAction::Redirect(to) => json["redirect"] = redirect_json(to),
             RouteAction::Respond(response) => json["respond"] = response_json(response),
         }
@@ -91,7 +91,7 @@ fn conditions_json<'c>(conditions: impl Iterator<Item = (&'c str, &'c ValueMatch
         .into()
 }
 
-fn part_json(part: &WeightedAction) -> Value {
+fn split_entry_json(part: &WeightedAction) -> Value {
     match &part.action {
         SplitAction::Forward(forward) => forward_json(part.weight, forward),
         SplitAction::Refuse(status) => json!({ "weight": part.weight, "status": status.as_u16() }),

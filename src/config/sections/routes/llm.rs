@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::settings::INCLUDE_USAGE;
+use super::settings::LLM_INCLUDE_USAGE;
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::routes::llm::{LlmConfig, check_model_pattern};
 use crate::model::routes::route::{Forward, RouteAction, SplitAction, WeightedAction};
 use crate::schema::section_reader::{Section, Spanned};
-use crate::text::scalars::{BadValue, fail, on_off, shown, valid_name};
+use crate::text::scalars::{BadValue, fail, bool_to_on_off, sanitize_for_message, parse_name};
 
 /// The maximum number of model patterns, which are searched linearly.
 const MODELS_MAX: usize = 1000;
@@ -22,7 +22,7 @@ impl LlmConfig {
         let mut section = match route.is_section("llm") {
             true => route.section("llm"),
             false => route
-                .value("llm", is_on)?
+                .value("llm", parse_on_off)?
                 .value
                 .then(|| route.empty_section("llm"))?,
         };
@@ -39,7 +39,7 @@ impl LlmConfig {
             if let Err(BadValue { problem, remedy }) = check_model_pattern(pattern) {
                 listed.reject(pattern, problem, remedy);
             }
-            let upstream = listed.value(pattern, valid_name);
+            let upstream = listed.value(pattern, parse_name);
             models.extend(
                 upstream
                     .as_ref()
@@ -48,7 +48,7 @@ impl LlmConfig {
             upstreams.extend(upstream);
         }
         listed.finish();
-        let include_usage = section.read(&INCLUDE_USAGE);
+        let include_usage = section.read(&LLM_INCLUDE_USAGE);
         section.finish();
         Some(Self {
             include_usage,
@@ -85,14 +85,14 @@ impl LlmConfig {
     }
 }
 
-fn is_on(text: &str) -> Result<bool, BadValue> {
-    match on_off(text) {
+fn parse_on_off(text: &str) -> Result<bool, BadValue> {
+    match bool_to_on_off(text) {
         "on" => Ok(true),
         "off" => Ok(false),
         _ => fail(
             format!(
                 "invalid value `{}`: expected `on`, `off` or a mapping",
-                shown(text)
+                sanitize_for_message(text)
             ),
             "",
         ),

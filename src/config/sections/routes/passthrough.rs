@@ -16,7 +16,7 @@ pub(crate) fn check_passthrough(route: &RouteConfig, at: &Location, report: &Err
     if !matches!(route.action, RouteAction::Forward(_)) {
         report.error(at, "TLS passthrough needs a single `upstream`", "");
     }
-    if !route.matches.iter().any(matches_root) {
+    if !route.matches.iter().any(matches_root_path) {
         let problem = "passthrough connections can only be matched by host";
         report.error(at, problem, "remove the route's other conditions");
     }
@@ -34,7 +34,7 @@ impl RouteConfig {
 }
 
 /// Returns whether the match accepts `GET /` without headers, which is how a passthrough connection is routed.
-fn matches_root(one: &RouteMatch) -> bool {
+fn matches_root_path(one: &RouteMatch) -> bool {
     let has_path = match &one.path {
         PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Start(path) => path == "/",
         PathMatch::Regex(pattern) => pattern.matches(b"/"),

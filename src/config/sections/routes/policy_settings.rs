@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::schema::forms::{
-    COOKIE_ATTRIBUTES, FIELD_NAME, HEADER_NAME, HTPASSWD_LINE, METHOD, NAME_REF, NETWORK, ORIGIN,
-    PATH_AND_QUERY, PATTERN, SIGN_IN_URL, SINGLE_LINE, VALUE,
+    COOKIE_ATTRIBUTES, FIELD_NAME, HEADER_NAME, HTPASSWD_LINE, METHOD, NAME_REF, NETWORK, CORS_ORIGIN,
+    PATH_AND_QUERY, PATTERN, SIGN_IN_URL, SINGLE_LINE, REDACTED_VALUE,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
@@ -35,18 +35,18 @@ pub(crate) static POLICIES: Settings = section(
             AnyOf(&[Enum(&["off"]), Object(&SESSION_COOKIE)]),
         )
         .doc("Issue a cookie for [session affinity](upstreams.md#session-affinity)."),
-        key("request_headers", AnyOf(&[Enum(&["off"]), Object(&CHANGES)]))
+        key("request_headers", AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]))
             .doc("Request [header changes](routing.md#modify-headers-and-query-parameters).")
-            .sent_to_upstreams(),
-        key("request_query", AnyOf(&[Enum(&["off"]), Object(&CHANGES)]))
+            .mark_forwarded(),
+        key("request_query", AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]))
             .doc("Query parameter changes.")
-            .sent_to_upstreams(),
+            .mark_forwarded(),
         key(
             "response_headers",
             AnyOf(&[Enum(&["off"]), Object(&RESPONSE_CHANGES)]),
         )
         .doc("Response header changes.")
-        .sent_to_clients(),
+        .mark_client_visible(),
         key("cors", AnyOf(&[Enum(&["off"]), Object(&CORS)])).doc("[CORS](plugins.md#cors) policy."),
         key(
             "ip_restriction",
@@ -94,7 +94,7 @@ static BASIC_AUTH: Settings = section(
     &[
         key("users", List(&Text(&HTPASSWD_LINE)))
             .doc("Lines of an htpasswd file.")
-            .one_per_line()
+            .split_secret_lines()
             .required(),
         key("realm", Text(&SINGLE_LINE))
             .doc("Realm of the challenge.")
@@ -114,24 +114,24 @@ static SESSION_COOKIE: Settings = section(
     ],
 );
 
-pub(crate) static CHANGES: Settings = section(
+pub(crate) static FIELD_CHANGES: Settings = section(
     "changes",
     &[
         key("remove", List(&Text(&FIELD_NAME))).doc("Names to remove."),
         key("rename", MapOf(&Text(&FIELD_NAME))).doc("Old name to new name."),
-        key("replace", MapOf(&Text(&VALUE))).doc("Set if present."),
-        key("default", MapOf(&Text(&VALUE))).doc("Set if absent."),
-        key("set", MapOf(&Text(&VALUE))).doc("Set unconditionally."),
-        key("add", MapOf(&List(&Text(&VALUE)))).doc("Append values."),
+        key("replace", MapOf(&Text(&REDACTED_VALUE))).doc("Set if present."),
+        key("default", MapOf(&Text(&REDACTED_VALUE))).doc("Set if absent."),
+        key("set", MapOf(&Text(&REDACTED_VALUE))).doc("Set unconditionally."),
+        key("add", MapOf(&List(&Text(&REDACTED_VALUE)))).doc("Append values."),
     ],
 );
 
-pub(crate) static MODIFY_ALWAYS: Setting<bool> = key("always", Boolean)
+pub(crate) static MODIFY_ERROR_RESPONSES: Setting<bool> = key("always", Boolean)
     .doc("Also modify Weir's own error responses.")
     .default("false")
     .typed();
 
-static RESPONSE_CHANGES: Settings = section("response_changes", &[MODIFY_ALWAYS.key]).with(&[&CHANGES]);
+static RESPONSE_CHANGES: Settings = section("response_changes", &[MODIFY_ERROR_RESPONSES.key]).with(&[&FIELD_CHANGES]);
 
 pub(crate) static CORS_CREDENTIALS: Setting<bool> = key("credentials", Boolean)
     .doc("Allow credentials. Requires explicit `origins`.")
@@ -144,7 +144,7 @@ pub(crate) static CORS_MAX_AGE: Setting<Duration> = key("max_age", Between("0s",
     .default_doc("browser default")
     .typed();
 
-pub(crate) static PRIVATE_NETWORK: Setting<bool> = key("private_network", Boolean)
+pub(crate) static CORS_PRIVATE_NETWORK: Setting<bool> = key("private_network", Boolean)
     .doc("Allow Private Network Access.")
     .default("false")
     .typed();
@@ -157,7 +157,7 @@ pub(crate) static PREFLIGHT_CONTINUE: Setting<bool> = key("preflight_continue", 
 static CORS: Settings = section(
     "cors",
     &[
-        key("origins", List(&AnyOf(&[Text(&ORIGIN), Object(&ORIGIN_PATTERN)])))
+        key("origins", List(&AnyOf(&[Text(&CORS_ORIGIN), Object(&ORIGIN_PATTERN)])))
             .doc("Allowed origins.")
             .default("*"),
         key("methods", List(&Text(&METHOD)))
@@ -169,7 +169,7 @@ static CORS: Settings = section(
         key("exposed_headers", List(&Text(&HEADER_NAME))).doc("Response headers exposed to scripts."),
         CORS_CREDENTIALS.key,
         CORS_MAX_AGE.key,
-        PRIVATE_NETWORK.key,
+        CORS_PRIVATE_NETWORK.key,
         PREFLIGHT_CONTINUE.key,
     ],
 );
@@ -212,7 +212,7 @@ static USER_AGENTS: Settings = section(
     ],
 );
 
-pub(crate) static ECHO_ID: Setting<bool> = key("echo", Boolean)
+pub(crate) static ECHO_CORRELATION_ID: Setting<bool> = key("echo", Boolean)
     .doc("Also return the ID to the client.")
     .default("false")
     .typed();
@@ -226,6 +226,6 @@ static CORRELATION_ID: Settings = section(
         key("generator", Enum(&["uuid", "counter"]))
             .doc("Generator for requests without an ID.")
             .default("uuid"),
-        ECHO_ID.key,
+        ECHO_CORRELATION_ID.key,
     ],
 );

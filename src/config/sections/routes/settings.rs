@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::policy_settings::{CHANGES, POLICIES};
+use super::policy_settings::{FIELD_CHANGES, POLICIES};
 use crate::schema::forms::{
-    CONTENT_TYPE, HOST, HOST_AND_PORT, HOST_NAME, LISTENER_REF, METHOD, NAME, NAME_REF, PATH, PATTERN,
-    REPLACEMENT, VALUE, VALUE_PATTERN,
+    CONTENT_TYPE, HOST_PATTERN, HOST_AND_PORT, HOST_NAME, LISTENER_REF, METHOD, NAME, NAME_REF, PATH, PATTERN,
+    PATH_REPLACEMENT, REDACTED_VALUE, VALUE_PATTERN,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
@@ -61,7 +61,7 @@ pub(crate) static ROUTE: Settings = section(
     "route",
     &[
         key("name", Text(&NAME)).doc("Unique name.").required(),
-        key("hosts", List(&Text(&HOST)))
+        key("hosts", List(&Text(&HOST_PATTERN)))
             .doc("Hostnames without port, case-insensitive.")
             .default_doc("any"),
         key("listeners", List(&Text(&LISTENER_REF)))
@@ -94,12 +94,12 @@ pub(crate) static ROUTE: Settings = section(
         key("redirect", Object(&REDIRECT)).doc("HTTP redirect. Accepts the path keys of `rewrite`."),
         key("respond", Object(&RESPOND))
             .doc("Fixed response.")
-            .sent_to_clients(),
+            .mark_client_visible(),
     ],
 )
 .with(&[&MATCH, &POLICIES]);
 
-pub(crate) static INCLUDE_USAGE: Setting<bool> = key("include_usage", Boolean)
+pub(crate) static LLM_INCLUDE_USAGE: Setting<bool> = key("include_usage", Boolean)
     .doc("Add `stream_options.include_usage` to metered chat streams.")
     .default("true")
     .typed();
@@ -107,7 +107,7 @@ pub(crate) static INCLUDE_USAGE: Setting<bool> = key("include_usage", Boolean)
 static LLM: Settings = section(
     "llm",
     &[
-        INCLUDE_USAGE.key,
+        LLM_INCLUDE_USAGE.key,
         key("models", MapOf(&Text(&NAME_REF)))
             .doc("The [allowed models](llm.md#models), each with its upstream. A name can end in `*`.")
             .default_doc("all"),
@@ -127,13 +127,13 @@ static SPLIT_ENTRY: Settings = section(
         key("name", Text(&NAME_REF)).doc("Upstream name. Set this or `status`."),
         SPLIT_WEIGHT.key,
         key("status", Integer(400, 599)).doc("Return this status instead of forwarding."),
-        key("request_headers", AnyOf(&[Enum(&["off"]), Object(&CHANGES)]))
+        key("request_headers", AnyOf(&[Enum(&["off"]), Object(&FIELD_CHANGES)]))
             .doc("Header changes, applied after the route's.")
-            .sent_to_upstreams(),
+            .mark_forwarded(),
     ],
 );
 
-pub(crate) static MIRROR_SHARE: Setting<u32> = key("share", Fraction(0, 1000))
+pub(crate) static MIRROR_FRACTION: Setting<u32> = key("share", Fraction(0, 1000))
     .doc("Fraction of requests mirrored.")
     .default("1")
     .typed();
@@ -144,7 +144,7 @@ static MIRROR: Settings = section(
         key("upstream", Text(&NAME_REF))
             .doc("Mirror destination.")
             .required(),
-        MIRROR_SHARE.key,
+        MIRROR_FRACTION.key,
     ],
 );
 
@@ -166,9 +166,9 @@ static MATCH: Settings = section(
         key("methods", List(&Text(&METHOD)))
             .doc("HTTP methods.")
             .default_doc("any"),
-        key("headers", MapOf(&AnyOf(&[Text(&VALUE), Object(&CONDITION)])))
+        key("headers", MapOf(&AnyOf(&[Text(&REDACTED_VALUE), Object(&CONDITION)])))
             .doc("Up to 16 required header values or conditions."),
-        key("query", MapOf(&AnyOf(&[Text(&VALUE), Object(&CONDITION)])))
+        key("query", MapOf(&AnyOf(&[Text(&REDACTED_VALUE), Object(&CONDITION)])))
             .doc("Like `headers`, for query parameters."),
         key("scheme", Enum(&["http", "https"]))
             .doc("Request scheme.")
@@ -180,7 +180,7 @@ static MATCH: Settings = section(
 static CONDITION: Settings = section(
     "condition",
     &[
-        key("exact", Text(&VALUE)).doc("Exact value."),
+        key("exact", Text(&REDACTED_VALUE)).doc("Exact value."),
         key("regex", Text(&VALUE_PATTERN)).doc("Must match the entire value."),
         key("present", Enum(&["true"])).doc("Match any value."),
     ],
@@ -193,7 +193,7 @@ static PATH_CHANGE: Settings = section(
         key("prefix", Text(&PATH)).doc("Replaces the matched prefix. Excludes `path` and `regex`."),
         key("path", Text(&PATH)).doc("Replaces the entire path."),
         key("regex", Text(&PATTERN)).doc("Pattern to replace."),
-        key("replacement", Text(&REPLACEMENT)).doc("Required with `regex`."),
+        key("replacement", Text(&PATH_REPLACEMENT)).doc("Required with `regex`."),
     ],
 );
 
@@ -225,7 +225,7 @@ static REDIRECT: Settings = section(
 )
 .with(&[&PATH_CHANGE]);
 
-pub(crate) static QUOTA: Setting<bool> = key("quota", Boolean)
+pub(crate) static RESPOND_WITH_QUOTA: Setting<bool> = key("quota", Boolean)
     .doc("Respond with the caller's [limits and usage](customers.md#let-customers-read-their-quota) as JSON, and charge nothing.")
     .default("false")
     .typed();
@@ -236,12 +236,12 @@ static RESPOND: Settings = section(
         key("status", Integer(200, 599))
             .doc("Response status.")
             .default("200"),
-        key("body", Text(&VALUE))
+        key("body", Text(&REDACTED_VALUE))
             .doc("Body, up to 64 KiB.")
             .default_doc("empty"),
         key("content_type", Text(&CONTENT_TYPE))
             .doc("`Content-Type` header.")
             .default("text/plain; charset=utf-8"),
-        QUOTA.key,
+        RESPOND_WITH_QUOTA.key,
     ],
 );

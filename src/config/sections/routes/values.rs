@@ -10,8 +10,8 @@ use crate::model::routes::pattern::Pattern;
 use crate::model::routes::route::{HostMatch, UrlScheme};
 use crate::model::routes::template::Template;
 use crate::request::path::{EscapedSlashes, PathError, normalize};
-use crate::sections::syntax::{is_host_name, plain_path};
-use crate::text::scalars::{BadValue, fail, integer, invalid, shown};
+use crate::sections::syntax::{is_host_name, parse_url_path};
+use crate::text::scalars::{BadValue, fail, integer, invalid, sanitize_for_message};
 
 /// The maximum length of the name or value of a header or query parameter, in bytes.
 const VALUE_BYTES_MAX: usize = 4096;
@@ -44,7 +44,7 @@ const RESERVED_HEADERS: [&str; 10] = [
     "x-real-ip",
     "x-request-id",
 ];
-const RESERVED_PREFIXES: [&str; 3] = ["ratelimit-", "x-ratelimit-", "x-weir-"];
+const RESERVED_HEADER_PREFIXES: [&str; 3] = ["ratelimit-", "x-ratelimit-", "x-weir-"];
 
 /// Parses a host pattern of a route and lowercases it, because host names are case-insensitive (RFC 9110 §4.2.3).
 pub(crate) fn host_match(text: &str) -> Result<HostMatch, BadValue> {
@@ -76,20 +76,20 @@ pub(crate) fn host_match(text: &str) -> Result<HostMatch, BadValue> {
 /// Returns a parser that normalizes a path in the same way as request paths.
 pub(crate) fn exact_path(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, BadValue> {
     move |text| {
-        plain_path(text).or_else(|why| fail(why, "use an absolute path, such as `/api`"))?;
-        normal_path(text, slashes)
+        parse_url_path(text).or_else(|why| fail(why, "use an absolute path, such as `/api`"))?;
+        normalize_path(text, slashes)
     }
 }
 
 /// Returns a parser for a route's path prefix, which removes a trailing slash unless the prefix is `/`.
 pub(crate) fn path_prefix(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, BadValue> {
     move |text| {
-        let path = plain_path(text).or_else(|why| fail(why, "use an absolute path, such as `/api`"))?;
-        normal_path(if path.is_empty() { "/" } else { &path }, slashes)
+        let path = parse_url_path(text).or_else(|why| fail(why, "use an absolute path, such as `/api`"))?;
+        normalize_path(if path.is_empty() { "/" } else { &path }, slashes)
     }
 }
 
-fn normal_path(path: &str, slashes: EscapedSlashes) -> Result<String, BadValue> {
+fn normalize_path(path: &str, slashes: EscapedSlashes) -> Result<String, BadValue> {
     // If encoded slashes are checked, no request can reach a route whose path contains one.
     let slashes = match slashes {
         EscapedSlashes::Check | EscapedSlashes::Refuse => EscapedSlashes::Refuse,
@@ -100,27 +100,27 @@ fn normal_path(path: &str, slashes: EscapedSlashes) -> Result<String, BadValue> 
         Err(PathError::EscapedSlash) => fail(
             format!(
                 "path `{}` can never match because it contains an encoded slash",
-                shown(path)
+                sanitize_for_message(path)
             ),
             "set `routing.escaped_slashes: pass`, or change the path",
         ),
-        Err(error) => fail(format!("invalid path `{}`: {error}", shown(path)), ""),
+        Err(error) => fail(format!("invalid path `{}`: {error}", sanitize_for_message(path)), ""),
     }
 }
 
 /// Reads a regular expression.
 pub(crate) fn pattern(text: &str) -> Result<Pattern, BadValue> {
     Pattern::try_new(text).or_else(|error| {
-        let problem = format!("invalid regular expression `{}`: {error}", shown(text));
+        let problem = format!("invalid regular expression `{}`: {error}", sanitize_for_message(text));
         fail(problem, "")
     })
 }
 
 /// Parses an HTTP method. Methods are case-sensitive (RFC 9110 §9.1).
 pub(crate) fn method(text: &str) -> Result<Method, BadValue> {
-    let problem = || format!("invalid HTTP method `{}`", shown(text));
+    let problem = || format!("invalid HTTP method `{}`", sanitize_for_message(text));
     if text.bytes().any(|b| b.is_ascii_lowercase()) {
-        return fail(problem(), format!("use `{}`", shown(&text.to_ascii_uppercase())));
+        return fail(problem(), format!("use `{}`", sanitize_for_message(&text.to_ascii_uppercase())));
     }
     match Method::from_bytes(text.as_bytes()) {
         Ok(Method::CONNECT | Method::TRACE) => {
@@ -148,7 +148,7 @@ pub(crate) fn mutable_header(text: &str) -> Result<HeaderName, BadValue> {
         let problem = format!("`{text}` is a hop-by-hop or framing header and cannot be modified");
         return fail(problem, "remove it, Weir sets it for each connection");
     }
-    if RESERVED_HEADERS.contains(&text) || RESERVED_PREFIXES.iter().any(|prefix| text.starts_with(prefix)) {
+    if RESERVED_HEADERS.contains(&text) || RESERVED_HEADER_PREFIXES.iter().any(|prefix| text.starts_with(prefix)) {
         let problem = format!("header `{text}` is reserved by Weir");
         return fail(problem, "remove it, or choose a different name");
     }
@@ -215,7 +215,7 @@ pub(crate) fn query_template(text: &str) -> Result<String, BadValue> {
         let problem = "JWT claims can only be used in headers";
         return fail(problem, "move it to `request_headers`");
     }
-    field_text(text)
+    parse_field_text(text)
 }
 
 fn check_template(text: &str) -> Result<Option<Template>, BadValue> {
@@ -229,7 +229,7 @@ fn check_template(text: &str) -> Result<Option<Template>, BadValue> {
 }
 
 /// Parses a header value, or the name or value of a query parameter. Errors never include it.
-pub(crate) fn field_text(text: &str) -> Result<String, BadValue> {
+pub(crate) fn parse_field_text(text: &str) -> Result<String, BadValue> {
     if text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
         return fail("the text is too long or contains control characters", "");
     }
@@ -257,7 +257,7 @@ pub(crate) fn error_status(text: &str) -> Result<StatusCode, BadValue> {
 }
 
 /// Parses a single-line message for clients.
-pub(crate) fn one_line(text: &str) -> Result<String, BadValue> {
+pub(crate) fn single_line_message(text: &str) -> Result<String, BadValue> {
     if text.is_empty() || text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
         let problem = "the message is empty, too long or contains control characters";
         return fail(problem, "use a single line of text");
@@ -268,7 +268,7 @@ pub(crate) fn one_line(text: &str) -> Result<String, BadValue> {
 /// Parses an origin as browsers send it: `scheme://host[:port]` or `null`. Returns `None` for the wildcard `*`.
 pub(crate) fn origin(text: &str) -> Result<Option<String>, BadValue> {
     const REMEDY: &str = "use `https://example.com`, `*` or `regex: …`";
-    let problem = || format!("invalid origin `{}`", shown(text));
+    let problem = || format!("invalid origin `{}`", sanitize_for_message(text));
     let lower = text.to_ascii_lowercase();
     if matches!(text, "*" | "null") {
         return Ok(Some(lower).filter(|origin| origin != "*"));
@@ -299,7 +299,7 @@ pub(crate) fn scheme(text: &str) -> Result<UrlScheme, BadValue> {
         "https" => Ok(UrlScheme::Https),
         _ => {
             let remedy = did_you_mean(text, ["http", "https"]);
-            let problem = format!("invalid scheme `{}`: expected `http` or `https`", shown(text));
+            let problem = format!("invalid scheme `{}`: expected `http` or `https`", sanitize_for_message(text));
             fail(problem, remedy)
         }
     }
@@ -317,7 +317,7 @@ pub(crate) fn redirect_host(text: &str) -> Result<String, BadValue> {
     }
 }
 
-/// Parses the `Host` header to send upstream: `HOST` or `HOST:PORT`.
+/// Parses the `Host` header to send upstream: `HOST_PATTERN` or `HOST:PORT`.
 pub(crate) fn upstream_host(text: &str) -> Result<HeaderValue, BadValue> {
     let authority = text.parse::<Authority>().ok();
     let plain = |authority: &Authority| {
@@ -353,7 +353,7 @@ pub(crate) fn escaped_slashes(text: &str) -> Result<EscapedSlashes, BadValue> {
             let remedy = did_you_mean(text, ["check", "refuse", "pass"]);
             let problem = format!(
                 "invalid value `{}`: expected `check`, `refuse` or `pass`",
-                shown(text)
+                sanitize_for_message(text)
             );
             fail(problem, remedy)
         }

@@ -24,14 +24,14 @@ pub(crate) fn check_windows(
     }
     let long = |found: &&Spanned<WindowLimit>| found.value.period.nominal() > LONG_WINDOW;
     for found in windows.iter().filter(long) {
-        report.error(&found.at, too_long_message(found.value), LONG_WINDOW_REMEDY);
+        report.error(&found.at, long_window_message(found.value), LONG_WINDOW_REMEDY);
     }
 }
 
 const LONG_WINDOW_REMEDY: &str =
     "use windows of at most one hour, set `bounded.allow_long_windows: true`, or change the rule's `mode`";
 
-fn too_long_message(window: WindowLimit) -> String {
+fn long_window_message(window: WindowLimit) -> String {
     format!(
         "window {window} is too long for bounded mode: a crashed node's tokens are lost until the window \
          ends"
@@ -70,7 +70,7 @@ impl Config {
             format!(
                 "rule `{}`: {}; {LONG_WINDOW_REMEDY}",
                 rule.name,
-                too_long_message(*window)
+                long_window_message(*window)
             )
         })
     }

@@ -6,7 +6,7 @@ use super::settings as keys;
 use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::schema::section_reader::Section;
 use crate::sections::syntax::count_by;
-use crate::text::scalars::{BadValue, invalid, shown};
+use crate::text::scalars::{BadValue, invalid, sanitize_for_message};
 use crate::tree::Node;
 
 /// The settings that define the rate limit key of a rule.
@@ -19,24 +19,24 @@ pub(crate) struct KeyOptions {
 
 /// Reads the settings that define the rate limit key.
 pub(crate) fn read(section: &mut Section<'_>, report: &ErrorCollector) -> KeyOptions {
-    let count_by = match join_listed_parts(section) {
+    let count_by = match join_key_parts(section) {
         Some(joined) => {
             section.allow_key("by");
-            let remedy = format!("join the parts with `+`: `by: {}`", shown(&joined));
+            let remedy = format!("join the parts with `+`: `by: {}`", sanitize_for_message(&joined));
             section.reject("by", "expected a single value, found a list", remedy);
             count_by(&joined).unwrap_or(CountBy::Ip)
         }
         None => section.value_or("by", count_by, CountBy::Ip),
     };
-    let found = section.value("missing", parse_missing);
+    let found = section.value("missing", parse_missing_policy);
     if let Some(found) = &found
         && !count_by.may_be_missing()
     {
         let problem = format!("has no effect because `{count_by}` is never missing from a request");
         report.error(&found.at, problem, "remove the key");
     }
-    let ipv4_prefix = section.find(&keys::IPV4_PREFIX);
-    let ipv6_prefix = section.find(&keys::IPV6_PREFIX);
+    let ipv4_prefix = section.optional_spanned(&keys::IPV4_PREFIX);
+    let ipv6_prefix = section.optional_spanned(&keys::IPV6_PREFIX);
     let missing = found.map_or(MissingPolicy::Ip, |found| found.value);
     let by_address = count_by.parts().contains(&CountBy::Ip);
     let may_be_address = by_address || (count_by.may_be_missing() && missing == MissingPolicy::Ip);
@@ -55,7 +55,7 @@ pub(crate) fn read(section: &mut Section<'_>, report: &ErrorCollector) -> KeyOpt
 }
 
 /// Returns `ip+path` for `by: [ip, path]`.
-fn join_listed_parts(section: &Section<'_>) -> Option<String> {
+fn join_key_parts(section: &Section<'_>) -> Option<String> {
     let list = section
         .peek("by")
         .filter(|node| node.as_text().is_none() && !node.is_empty())?;
@@ -63,7 +63,7 @@ fn join_listed_parts(section: &Section<'_>) -> Option<String> {
     Some(parts?.join("+"))
 }
 
-fn parse_missing(text: &str) -> Result<MissingPolicy, BadValue> {
+fn parse_missing_policy(text: &str) -> Result<MissingPolicy, BadValue> {
     match text {
         "ip" => Ok(MissingPolicy::Ip),
         "skip" => Ok(MissingPolicy::Skip),

@@ -12,17 +12,17 @@ use crate::diagnostics::error::{ErrorCollector, Location};
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
 use crate::sections::routes::values::{matched_header, method};
-use crate::sections::syntax::{hits, parse_rule};
+use crate::sections::syntax::{hits, parse_rule_value};
 use crate::text::scalars::BadValue;
 
 /// The parsed key `hits` of a rule, which sets the cost of its requests.
 pub(crate) struct HitsConfig {
     /// The cost of a request unless another source sets it.
     pub(crate) default_cost: Hits,
-    pub(crate) sources: RequestHits,
-    pub(crate) usage: Option<Arc<TokenCost>>,
+    pub(crate) cost_sources: RequestHits,
+    pub(crate) token_cost: Option<Arc<TokenCost>>,
     /// The location of `hold: false`, if set.
-    pub(crate) no_hold_at: Option<Location>,
+    pub(crate) hold_false_at: Option<Location>,
     /// Every configured cost, for checking against the limits.
     costs: Vec<Spanned<Hits>>,
     by_route: Vec<(String, Spanned<Hits>)>,
@@ -30,7 +30,7 @@ pub(crate) struct HitsConfig {
 
 /// Reads the default cost of a request and the other sources of its cost.
 pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &ErrorCollector) -> HitsConfig {
-    let hits = token_costs::with_dollars(counts_money, hits);
+    let hits = token_costs::allow_dollar_amounts(counts_money, hits);
     if !section.is_section("hits") {
         return HitsConfig::new(section.value("hits", hits), RequestHits::default());
     }
@@ -40,7 +40,7 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
     let by_route = by_route(section.section("by_route"), hits);
     let remedy = "add at least one status, or remove the key to count all responses";
     section.reject_empty_list("statuses", remedy);
-    let statuses = section.values("statuses", parse_rule);
+    let statuses = section.values("statuses", parse_rule_value);
     let mut sources = RequestHits {
         by_method: by_method
             .iter()
@@ -59,7 +59,7 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
     if usage.is_some() {
         sources.statuses = vec![StatusRange::ALL];
     }
-    let hold = section.find(&keys::HOLD);
+    let hold = section.optional_spanned(&keys::HOLD_COST);
     let no_hold_at = hold.filter(|found| !found.value).map(|found| found.at);
     if let Some(at) = no_hold_at
         .as_ref()
@@ -70,8 +70,8 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Error
     }
     section.finish();
     let mut config = HitsConfig::new(all, sources);
-    config.no_hold_at = no_hold_at;
-    config.usage = usage;
+    config.hold_false_at = no_hold_at;
+    config.token_cost = usage;
     config.costs.extend(by_method.into_iter().map(|(_, found)| found));
     config
         .costs
@@ -84,9 +84,9 @@ impl HitsConfig {
     fn new(all: Option<Spanned<Hits>>, sources: RequestHits) -> Self {
         Self {
             default_cost: all.as_ref().map_or(Hits::ONE, |found| found.value),
-            sources,
-            usage: None,
-            no_hold_at: None,
+            cost_sources: sources,
+            token_cost: None,
+            hold_false_at: None,
             costs: all.into_iter().collect(),
             by_route: Vec::new(),
         }
@@ -123,7 +123,7 @@ impl HitsConfig {
                 LimitKind::Bucket { .. } | LimitKind::Concurrency
             )
         };
-        if let Some(at) = self.no_hold_at.as_ref().filter(|_| windows.iter().any(is_pool)) {
+        if let Some(at) = self.hold_false_at.as_ref().filter(|_| windows.iter().any(is_pool)) {
             let problem = "cannot be combined with `rate` or `concurrent`";
             report.error(at, problem, "use `windows`, or remove this key");
         }
@@ -132,7 +132,7 @@ impl HitsConfig {
         };
         let exceeds_limit = |hits: &&Spanned<Hits>| u64::from(hits.value.get()) > limit;
         for hits in self.costs.iter().filter(exceeds_limit) {
-            let [cost, limit] = [hits.value.get().into(), limit].map(|hits| match self.usage.as_deref() {
+            let [cost, limit] = [hits.value.get().into(), limit].map(|hits| match self.token_cost.as_deref() {
                 Some(TokenCost::Priced(_)) => Money(hits).to_string(),
                 _ => hits.to_string(),
             });
@@ -190,6 +190,6 @@ pub(crate) fn to_json(all: Hits, sources: &RequestHits) -> Value {
         "request_header": name(&sources.request_header),
         "response_header": name(&sources.response_header),
         "hide_response_header": sources.hides_response_header,
-        "statuses": sources.selects_statuses().then_some(statuses),
+        "statuses": sources.has_status_filter().then_some(statuses),
     })
 }

@@ -9,7 +9,7 @@ use crate::model::rules::selector::RuleSelector;
 use crate::text::format::period_text;
 
 /// Serializes `rules` in the format of the file.
-pub(crate) fn all_to_json(rules: &[RuleDefinition]) -> Value {
+pub(crate) fn rules_to_json(rules: &[RuleDefinition]) -> Value {
     // Tiers precede their rule.
     let families = rules.split_inclusive(|rule| rule.overrides.is_none());
     let families = families.filter_map(<[_]>::split_last);
@@ -20,7 +20,7 @@ pub(crate) fn all_to_json(rules: &[RuleDefinition]) -> Value {
         if !tiers.is_empty() {
             json["overrides"] = tiers.iter().map(override_to_json).collect();
         }
-        if let Some(usage) = &rule.usage {
+        if let Some(usage) = &rule.token_cost {
             (json["hits"]["usage"], json["hits"]["prices"]) = token_costs::to_json(usage);
         }
         add_extended_settings(rule, &mut json);
@@ -72,7 +72,7 @@ pub(crate) fn digest_texts(rules: &[RuleDefinition], describe: impl Fn(&Selector
     let mut by_name: Vec<_> = rules.iter().collect();
     by_name.sort_unstable_by_key(|rule| &rule.name);
     for rule in &by_name {
-        let usage = rule.usage.as_deref().map(token_costs::to_json);
+        let usage = rule.token_cost.as_deref().map(token_costs::to_json);
         texts.extend(usage.map(|usage| json!([rule.name, usage]).to_string()));
     }
     for rule in by_name {

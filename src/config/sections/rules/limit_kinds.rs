@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use weir_rules::{Limit, LimitKind, RuleError, WindowLimit};
 
 use super::settings as keys;
-use super::token_costs::with_dollars;
+use super::token_costs::allow_dollar_amounts;
 use crate::diagnostics::error::{ErrorCollector, Location};
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::syntax::window_limit;
@@ -14,9 +14,9 @@ use crate::text::format::{period_text, text};
 use crate::text::scalars::{duration, integer};
 
 /// The keys that this module reads and writes.
-pub(crate) const KEYS: [&str; 5] = ["rate", "burst", "concurrent", "queue", "ban"];
+pub(crate) const SETTING_KEYS: [&str; 5] = ["rate", "burst", "concurrent", "queue", "ban"];
 
-const BAN_DURATIONS: std::ops::RangeInclusive<Duration> =
+const BAN_DURATION_RANGE: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(31 * 86_400);
 
 /// Reads the token bucket, concurrency limit, queue and ban in `section`.
@@ -39,8 +39,8 @@ fn bucket(
     counts_money: bool,
     report: &ErrorCollector,
 ) -> Option<Spanned<WindowLimit>> {
-    let rate = section.value("rate", with_dollars(counts_money, window_limit));
-    let burst = section.value("burst", with_dollars(counts_money, &integer(1..=keys::BURST_MAX)));
+    let rate = section.value("rate", allow_dollar_amounts(counts_money, window_limit));
+    let burst = section.value("burst", allow_dollar_amounts(counts_money, &integer(1..=keys::BURST_MAX)));
     if section.has("burst") && !section.has("rate") {
         let remedy = "set `rate`, such as `10/second`, or remove this key";
         section.reject("burst", "requires `rate`", remedy);
@@ -65,7 +65,7 @@ fn queue(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned<Wi
         section.require("wait", "set the longest wait, such as `1s`");
     }
     let (wait, requests_max) = (
-        section.find(&keys::QUEUE_WAIT),
+        section.optional_spanned(&keys::QUEUE_WAIT),
         section.read(&keys::QUEUE_REQUESTS_MAX),
     );
     section.finish();
@@ -83,7 +83,7 @@ fn ban(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned<Wind
     }
     let (after, length) = (
         section.value("after", window_limit),
-        section.value("for", duration(BAN_DURATIONS)),
+        section.value("for", duration(BAN_DURATION_RANGE)),
     );
     section.finish();
     let (after, length) = after.zip(length)?;
@@ -108,7 +108,7 @@ pub(crate) fn is_quota(limit: WindowLimit) -> bool {
 }
 
 /// Adds the queue and the ban in `inherited` to `limits`, unless `limits` already has one of that kind.
-pub(crate) fn inherit(limits: &mut Vec<WindowLimit>, inherited: &[WindowLimit]) {
+pub(crate) fn inherit_queue_and_ban(limits: &mut Vec<WindowLimit>, inherited: &[WindowLimit]) {
     for other in inherited.iter().filter(|other| !is_quota(**other)) {
         if !limits.iter().any(|limit| limit.replaces(*other)) {
             limits.push(*other);

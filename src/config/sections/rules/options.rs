@@ -6,8 +6,8 @@ use weir_rules::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, Sy
 use super::{denied, hits, settings as keys};
 use crate::diagnostics::suggestions;
 use crate::schema::section_reader::{Section, Spanned};
-use crate::sections::replication::bounded::without_share;
-use crate::sections::syntax::{overflow, parse_rule};
+use crate::sections::replication::bounded::parse_no_share_policy;
+use crate::sections::syntax::{overflow, parse_rule_value};
 use crate::text::scalars::BadValue;
 
 /// Reads the options of a rule whose effective sync mode is `mode`.
@@ -15,12 +15,12 @@ pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestHits)
     let options = RuleOptions {
         algorithm: section.value_or("algorithm", algorithm, Algorithm::Fixed),
         hits,
-        shadow: section.read(&keys::SHADOW),
+        shadow: section.read(&keys::SHADOW_MODE),
         denied: denied::read(section).into(),
-        headers: section.optional_value("headers", parse_rule),
+        headers: section.optional_value("headers", parse_rule_value),
         fails: FailPolicy {
             overflow: section.optional_value("overflow", overflow),
-            without_share: section.optional_value("when_without_share", without_share),
+            without_share: section.optional_value("when_without_share", parse_no_share_policy),
         },
     };
     if let Some((key, conflict)) = options.objection_to(mode) {
@@ -30,8 +30,8 @@ pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestHits)
 }
 
 fn algorithm(text: &str) -> Result<Algorithm, BadValue> {
-    parse_rule(text).map_err(|wrong| BadValue {
-        remedy: suggestions::algorithm(text).to_owned(),
+    parse_rule_value(text).map_err(|wrong| BadValue {
+        remedy: suggestions::algorithm_hint(text).to_owned(),
         ..wrong
     })
 }

@@ -19,7 +19,7 @@ use crate::text::scalars::{BadValue, invalid};
 /// An entry of `overrides`: a tier that replaces the limits of its rule for some clients.
 pub(crate) struct TierConfig {
     name: String,
-    only: Vec<RuleSelector>,
+    selectors: Vec<RuleSelector>,
     shares_counters: bool,
     windows: Vec<Spanned<WindowLimit>>,
     locations: RuleLocations,
@@ -37,10 +37,10 @@ impl TierConfig {
             report.error(&at, problem, "use the rule's periods, or remove this key");
         }
         let mut limits = self.windows.into_iter().map(|found| found.value).collect();
-        limit_kinds::inherit(&mut limits, &rule.windows);
+        limit_kinds::inherit_queue_and_ban(&mut limits, &rule.windows);
         let released = Rule {
             name: format!("{}/{}", rule.name, self.name),
-            only: selectors::basic_selectors(&self.only),
+            only: selectors::basic_selectors(&self.selectors),
             within: selectors::basic_selectors(&rule.only),
             overrides: Some(rule.name.clone()),
             windows: limits.into(),
@@ -49,7 +49,7 @@ impl TierConfig {
         ParsedRule {
             rule: RuleDefinition {
                 rule: released,
-                only: self.only,
+                only: self.selectors,
                 within: rule.only.clone(),
                 shares_counters: self.shares_counters,
                 ..rule.clone()
@@ -72,20 +72,20 @@ pub(crate) fn read(
         let name = unique_name(&mut section, &mut known, report);
         section.require("for", "list the clients to match, such as `group:paid`");
         let (only, selectors) = selectors::read_list(&mut section, "for", report);
-        let shares_counters = section.value_or("counters", parse_counters, false);
+        let shares_counters = section.value_or("counters", parse_shares_counters, false);
         if shares_counters && modes.0 == SyncMode::Bounded {
             let remedy = "set `mode: gossip` on the rule";
             section.reject("counters", SHARED_COUNTERS_ERROR, remedy);
         }
         names.add_refs(only.iter());
-        let counts_money = hits.usage.as_deref().is_some_and(TokenCost::is_money);
+        let counts_money = hits.token_cost.as_deref().is_some_and(TokenCost::is_money);
         let windows = windows::read(&mut section, modes, counts_money, report);
         hits.check(windows.as_deref().unwrap_or_default(), report);
         let locations = RuleLocations::new(&section);
         section.finish();
         Some(TierConfig {
             name: name?,
-            only: selectors::concat(only, selectors),
+            selectors: selectors::concat(only, selectors),
             shares_counters,
             windows: windows?,
             locations,
@@ -95,7 +95,7 @@ pub(crate) fn read(
 }
 
 /// Parses `shared` as true and `separate` as false.
-fn parse_counters(text: &str) -> Result<bool, BadValue> {
+fn parse_shares_counters(text: &str) -> Result<bool, BadValue> {
     match text {
         "shared" => Ok(true),
         "separate" => Ok(false),

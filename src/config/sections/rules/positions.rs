@@ -28,7 +28,7 @@ impl RuleLocations {
     /// Returns the location of `key`, or that of the rule if it is absent.
     pub(super) fn locate(&self, key: &str) -> Location {
         let wanted = self.rule.child(key);
-        let found = self.keys.iter().find(|at| at.key == wanted.key);
+        let found = self.keys.iter().find(|at| at.path == wanted.path);
         found.cloned().unwrap_or(wanted)
     }
 }

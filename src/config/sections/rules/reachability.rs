@@ -17,10 +17,10 @@ use crate::schema::section_reader::Spanned;
 
 /// The routes and global settings that determine which requests can reach a rule.
 #[derive(Clone, Copy)]
-struct ReachContext<'c> {
+struct ReachabilityContext<'c> {
     routes: &'c [RouteConfig],
     extensions: &'c Extensions,
-    global: &'c GlobalSelectors,
+    global_selectors: &'c GlobalSelectors,
     /// Whether `/v1/check` is enabled, whose callers can name a consumer.
     has_check_api: bool,
 }
@@ -33,10 +33,10 @@ pub(crate) fn check_reachable(
     has_check_api: bool,
     report: &ErrorCollector,
 ) {
-    let reach = ReachContext {
+    let reach = ReachabilityContext {
         routes,
         extensions,
-        global,
+        global_selectors: global,
         has_check_api,
     };
     for found in global.exempt.iter().chain(&global.deny) {
@@ -49,10 +49,10 @@ pub(crate) fn check_reachable(
     check_precedence(parsed, report);
 }
 
-impl ReachContext<'_> {
+impl ReachabilityContext<'_> {
     fn check_rule(self, parsed: &ParsedRule, report: &ErrorCollector) {
         let rule = &parsed.rule;
-        for (key, list) in rule.declared_lists() {
+        for (key, list) in rule.declared_selector_lists() {
             let at = parsed.locations.locate(key);
             let selectors = list.iter().filter_map(RuleSelector::as_basic);
             self.check_has_auth(&at, selectors, &rule.scope, report);
@@ -94,7 +94,7 @@ impl ReachContext<'_> {
             let is_within = |who: &Selector| named.iter().any(|found| found.value.covers(who));
             !rule.only.is_empty() && rule.only.iter().all(is_within)
         };
-        let (exempt, deny) = (&self.global.exempt, &self.global.deny);
+        let (exempt, deny) = (&self.global_selectors.exempt, &self.global_selectors.deny);
         for (key, named) in [("limits.exempt", exempt), ("limits.deny", deny)] {
             if covers_all(named) {
                 let problem = format!("can never apply: `{key}` covers all of its clients");

@@ -10,8 +10,8 @@ use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
 use crate::sections::names::{NameRegistry, unique_name};
-use crate::sections::syntax::{parse_rule, sync_mode};
-use crate::text::scalars::{BadValue, boolean, valid_name};
+use crate::sections::syntax::{parse_rule_value, sync_mode};
+use crate::text::scalars::{BadValue, boolean, parse_name};
 
 /// Reads one rule, and returns its tiers followed by the rule. The rule uses the cluster's sync mode unless it sets its own.
 pub(crate) fn read(
@@ -30,10 +30,10 @@ pub(crate) fn read(
     let counts_money = token_costs::counts_money(&section);
     let windows = windows::read(&mut section, modes, counts_money, report);
     let hits = hits::read(&mut section, counts_money, report);
-    let (reports, report_period) = section.value_or("report", parse_report, (false, None));
+    let (reports, report_period) = section.value_or("report", parse_usage_report, (false, None));
     let limits = windows.as_deref().unwrap_or_default();
     hits.check(limits, report);
-    let options = options::read(&mut section, modes.0, hits.sources.clone());
+    let options = options::read(&mut section, modes.0, hits.cost_sources.clone());
     options::check_limits(&section, (&options, hits.default_cost), limits);
 
     let overrides = overrides::read(&mut section, names, (modes, &hits), report);
@@ -45,10 +45,10 @@ pub(crate) fn read(
     let hits_by_route = hits.route_costs(&scope, names, report);
     let rule = Rule {
         scope,
-        only: selectors::basic_selectors(&lists.only),
+        only: selectors::basic_selectors(&lists.applies_to),
         exempt: selectors::basic_selectors(&lists.exempt),
         deny: selectors::basic_selectors(&lists.deny),
-        one_of: lists.one_of,
+        one_of: lists.exclusive_group,
         count_by: by.count_by,
         missing: by.missing,
         ipv4_prefix: by.ipv4_prefix,
@@ -61,12 +61,12 @@ pub(crate) fn read(
         ..Rule::new(name, windows.into_iter().map(|found| found.value))
     };
     let rule = RuleDefinition {
-        only: lists.only,
+        only: lists.applies_to,
         exempt: lists.exempt,
         deny: lists.deny,
         hits_by_route,
-        holds_hits: hits.no_hold_at.is_none(),
-        usage: hits.usage,
+        holds_hits: hits.hold_false_at.is_none(),
+        token_cost: hits.token_cost,
         reports_usage: reports,
         report_period,
         ..rule.into()
@@ -90,11 +90,11 @@ pub(crate) fn read(
 }
 
 /// Returns whether usage is reported, and the period if `text` names one.
-fn parse_report(text: &str) -> Result<(bool, Option<Period>), BadValue> {
+fn parse_usage_report(text: &str) -> Result<(bool, Option<Period>), BadValue> {
     if let Ok(reports) = boolean(text) {
         return Ok((reports, None));
     }
-    let period = parse_rule(text).map_err(|wrong| BadValue {
+    let period = parse_rule_value(text).map_err(|wrong| BadValue {
         remedy: "use `true`, `false` or a period, such as `month`".to_owned(),
         ..wrong
     });
@@ -103,8 +103,8 @@ fn parse_report(text: &str) -> Result<(bool, Option<Period>), BadValue> {
 
 /// Reads the scope of a rule from `route` or `upstream`.
 fn read_scope(section: &mut Section<'_>, names: &mut NameRegistry, report: &ErrorCollector) -> RuleScope {
-    let routes = section.values_up_to("route", maxima::ROUTES, valid_name);
-    let upstream = section.value("upstream", valid_name);
+    let routes = section.values_up_to("route", maxima::ROUTES, parse_name);
+    let upstream = section.value("upstream", parse_name);
     if let (Some(_), Some(upstream)) = (&routes, &upstream) {
         let problem = "`route` and `upstream` are mutually exclusive";
         report.error(&upstream.at, problem, "remove one of them");

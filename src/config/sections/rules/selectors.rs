@@ -1,4 +1,4 @@
-//! The keys `for`, `exempt`, `deny` and `one_of` of a rule, and the global `exempt` and `deny` lists.
+//! The keys `for`, `exempt`, `deny` and `exclusive_group` of a rule, and the global `exempt` and `deny` lists.
 
 use weir_rules::{RuleError, Selector};
 
@@ -8,17 +8,17 @@ use crate::request::path::EscapedSlashes;
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
 use crate::sections::routes::values::exact_path;
-use crate::text::scalars::{BadValue, fail, shown, valid_name};
+use crate::text::scalars::{BadValue, fail, sanitize_for_message, parse_name};
 
 /// The maximum length of a selector in bytes. A header value in one may be a token.
 const SELECTOR_BYTES_MAX: usize = 1024;
 
-/// The selector lists and the `one_of` group of a rule.
+/// The selector lists and the `exclusive_group` group of a rule.
 pub(crate) struct SelectorLists {
-    pub(crate) only: Vec<RuleSelector>,
+    pub(crate) applies_to: Vec<RuleSelector>,
     pub(crate) exempt: Vec<RuleSelector>,
     pub(crate) deny: Vec<RuleSelector>,
-    pub(crate) one_of: Option<String>,
+    pub(crate) exclusive_group: Option<String>,
 }
 
 /// The selectors in `limits.exempt` and `limits.deny`, which apply to all rules.
@@ -28,7 +28,7 @@ pub(crate) struct GlobalSelectors {
     pub(crate) deny: Vec<Spanned<Selector>>,
 }
 
-/// Reads the selector lists and the `one_of` group of a rule.
+/// Reads the selector lists and the `exclusive_group` group of a rule.
 pub(crate) fn read(
     section: &mut Section<'_>,
     names: &mut NameRegistry,
@@ -36,17 +36,17 @@ pub(crate) fn read(
 ) -> SelectorLists {
     let [(only, more_only), (exempt, more_exempt), (deny, more_deny)] =
         ["for", "exempt", "deny"].map(|key| read_list(section, key, report));
-    check_contradiction(&exempt, &deny, report);
+    check_exempt_not_denied(&exempt, &deny, report);
     if more_only.is_empty() {
-        check_can_apply(&only, [("exempt", &exempt), ("deny", &deny)], report);
+        check_rule_can_apply(&only, [("exempt", &exempt), ("deny", &deny)], report);
     }
-    let one_of = section.value("one_of", valid_name);
+    let one_of = section.value("one_of", parse_name);
     names.add_refs(only.iter().chain(&exempt).chain(&deny));
     SelectorLists {
-        only: concat(only, more_only),
+        applies_to: concat(only, more_only),
         exempt: concat(exempt, more_exempt),
         deny: concat(deny, more_deny),
-        one_of: one_of.map(|found| found.value),
+        exclusive_group: one_of.map(|found| found.value),
     }
 }
 
@@ -55,12 +55,12 @@ pub(crate) fn read_global(section: &mut Section<'_>, report: &ErrorCollector) ->
     let [exempt, deny] = ["exempt", "deny"].map(|key| {
         let (basic, selectors) = read_list(section, key, report);
         if let Some(selector) = selectors.first() {
-            let problem = format!("`{}` is valid only in a rule", shown(&selector.to_string()));
+            let problem = format!("`{}` is valid only in a rule", sanitize_for_message(&selector.to_string()));
             section.reject(key, problem, format!("move it to the `{key}` of each rule"));
         }
         basic
     });
-    check_contradiction(&exempt, &deny, report);
+    check_exempt_not_denied(&exempt, &deny, report);
     GlobalSelectors { exempt, deny }
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn read_list(
     for (at, found) in basic.iter().enumerate() {
         let earlier = basic.iter().take(at);
         if let Some(first) = earlier.into_iter().find(|other| other.value.covers(&found.value)) {
-            let problem = format!("already covered by {}", first.at.key);
+            let problem = format!("already covered by {}", first.at.path);
             report.error(&found.at, problem, "remove one of them");
         }
     }
@@ -89,17 +89,17 @@ pub(crate) fn read_list(
 }
 
 /// Reports exemptions that a denylist entry also covers.
-fn check_contradiction(exempt: &[Spanned<Selector>], deny: &[Spanned<Selector>], report: &ErrorCollector) {
+fn check_exempt_not_denied(exempt: &[Spanned<Selector>], deny: &[Spanned<Selector>], report: &ErrorCollector) {
     for exempted in exempt {
         if let Some(denied) = deny.iter().find(|denied| denied.value.covers(&exempted.value)) {
-            let problem = format!("these clients are also denied by {}", denied.at.key);
+            let problem = format!("these clients are also denied by {}", denied.at.path);
             report.error(&exempted.at, problem, "remove one of them");
         }
     }
 }
 
 /// Reports a rule whose `exempt` or `deny` list covers all of its clients.
-fn check_can_apply(
+fn check_rule_can_apply(
     only: &[Spanned<Selector>],
     lists: [(&str, &[Spanned<Selector>]); 2],
     report: &ErrorCollector,
@@ -139,7 +139,7 @@ fn parse_selector(text: &str) -> Result<RuleSelector, BadValue> {
         let beginning: String = text.chars().take(8).collect();
         let problem = format!(
             "`{}…` is too long or contains control characters",
-            shown(&beginning)
+            sanitize_for_message(&beginning)
         );
         return fail(problem, "");
     }

@@ -6,14 +6,14 @@ use weir_rules::Hits;
 
 use crate::schema::forms::{
     COUNT_BY, COUNTED_STATUSES, DOLLARS, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, NAME_REF, PERIOD,
-    SELECTOR, VALUE, WINDOW,
+    SELECTOR, REDACTED_VALUE, WINDOW_LIMIT,
 };
 use crate::schema::setting::{Key, Setting, Settings, key, section};
 use crate::schema::values::ValueType::{
     self, AnyOf, Boolean, Enum, Fraction, Integer, List, MapOf, Object, ObjectList, Text,
 };
-use crate::sections::replication::bounded::WITHOUT_SHARE_VALUES;
-use crate::sections::replication::sync::MODES;
+use crate::sections::replication::bounded::NO_SHARE_POLICIES;
+use crate::sections::replication::sync::SYNC_MODES;
 
 pub(crate) static IPV4_PREFIX: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
     .doc("IPv4 prefix length override.")
@@ -25,7 +25,7 @@ pub(crate) static IPV6_PREFIX: Setting<u8> = key("ipv6_prefix", Integer(1, 128))
     .default_doc("as in `limits`")
     .typed();
 
-pub(crate) static SHADOW: Setting<bool> = key("shadow", Boolean)
+pub(crate) static SHADOW_MODE: Setting<bool> = key("shadow", Boolean)
     .doc("[Shadow mode](limits.md#shadow-mode) (dry run): count without denying.")
     .default("false")
     .typed();
@@ -36,7 +36,7 @@ pub(crate) const BURST_MAX: u64 = 2 * COST_MAX;
 /// The maximum concurrency limit, which exceeds the number of connections of any cluster.
 pub(crate) const CONCURRENT_MAX: u64 = 100_000_000;
 
-const RATE: Key = key("rate", Text(&WINDOW))
+const RATE: Key = key("rate", Text(&WINDOW_LIMIT))
     .doc("Refill rate of a [token bucket](algorithms.md#token-bucket). Not in bounded mode.");
 
 const BURST_SIZE: ValueType = AnyOf(&[Integer(1, BURST_MAX), Text(&DOLLARS)]);
@@ -63,7 +63,7 @@ static QUEUE: Settings = section("queue", &[QUEUE_WAIT.key, QUEUE_REQUESTS_MAX.k
 static BAN: Settings = section(
     "ban",
     &[
-        key("after", Text(&WINDOW))
+        key("after", Text(&WINDOW_LIMIT))
             .doc("Denials by this rule, on all nodes together, that ban a key.")
             .required(),
         key("for", ValueType::Duration("1s", "31d"))
@@ -107,7 +107,7 @@ pub(crate) static RULE: Settings = section(
             .default("ip"),
         IPV4_PREFIX.key,
         IPV6_PREFIX.key,
-        key("windows", List(&Text(&WINDOW)))
+        key("windows", List(&Text(&WINDOW_LIMIT)))
             .doc(
                 "1 to 12 limits. Periods: `second`, `minute`, `hour`, `day`, `week`, `month`, `year`, or a \
                  duration such as `10s`. Periods are in UTC unless written like `day@Asia/Tokyo` or \
@@ -128,20 +128,20 @@ pub(crate) static RULE: Settings = section(
         key("hits", AnyOf(&[Integer(1, COST_MAX), Object(&HITS)]))
             .doc("[Request cost](limits.md#request-cost), at most the smallest limit.")
             .default("1"),
-        SHADOW.key,
+        SHADOW_MODE.key,
         key("report", AnyOf(&[Boolean, Text(&PERIOD)]))
             .doc("Keep [usage reports](customers.md#usage-reports): for the periods of the rule's and its tiers' windows, or for this period.")
             .default("false"),
         key("denied", Object(&DENIED))
             .doc("[Custom 429 response](limits.md#customize-the-429-response).")
-            .sent_to_clients(),
+            .mark_client_visible(),
         key("headers", Enum(&["kong", "ietf", "both", "none"]))
             .doc("Rate limit header style override.")
             .default_doc("`limits.headers`"),
-        key("mode", Enum(MODES))
+        key("mode", Enum(SYNC_MODES))
             .doc("Sync mode override.")
             .default_doc("`sync.mode`"),
-        key("when_without_share", Enum(WITHOUT_SHARE_VALUES))
+        key("when_without_share", Enum(NO_SHARE_POLICIES))
             .doc("Per-rule override.")
             .default_doc("`bounded.when_without_share`"),
         key("overflow", Enum(&["deny", "allow"]))
@@ -171,7 +171,7 @@ pub(crate) static HIDE_RESPONSE_HEADER: Setting<bool> = key("hide_response_heade
     .default("false")
     .typed();
 
-pub(crate) static HOLD: Setting<bool> = key("hold", Boolean)
+pub(crate) static HOLD_COST: Setting<bool> = key("hold", Boolean)
     .doc("Hold the cost until the response. With `false`, parallel requests can exceed the limit.")
     .default("true")
     .typed();
@@ -191,7 +191,7 @@ static HITS: Settings = section(
         key("statuses", List(&Text(&COUNTED_STATUSES)))
             .doc("Count only these response statuses.")
             .default_doc("all"),
-        HOLD.key,
+        HOLD_COST.key,
         key("usage", Enum(&["tokens", "cost"]))
             .doc("Charge the [LLM tokens](llm.md) of the response, or their price, with limits such as `$200/month`. Requires `all`, which is held until then."),
         key("prices", MapOf(&Object(&PRICES)))
@@ -227,7 +227,7 @@ static DENIED: Settings = section(
         key("status", Integer(400, 599))
             .doc("Response status.")
             .default("429"),
-        key("message", Text(&VALUE))
+        key("message", Text(&REDACTED_VALUE))
             .doc("Error message, up to 4,096 bytes.")
             .default("API rate limit exceeded"),
         key("content_type", Text(&MEDIA_TYPE))
@@ -246,7 +246,7 @@ static OVERRIDE: Settings = section(
         key("for", List(&Text(&SELECTOR)))
             .doc("Matching clients.")
             .required(),
-        key("windows", List(&Text(&WINDOW)))
+        key("windows", List(&Text(&WINDOW_LIMIT)))
             .doc("Limits, as in rules.")
             .default_doc("required without `rate` or `concurrent`"),
         RATE,

@@ -10,7 +10,7 @@ use super::settings::PRICE_MAX;
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::routes::llm::check_model_pattern;
 use crate::schema::section_reader::Section;
-use crate::text::scalars::{BadValue, fail, invalid, on_off, shown};
+use crate::text::scalars::{BadValue, fail, invalid, bool_to_on_off, sanitize_for_message};
 
 /// The maximum number of models with prices, more than the largest providers offer.
 const MODELS_MAX: usize = 10_000;
@@ -24,7 +24,7 @@ pub(crate) fn counts_money(rule: &Section<'_>) -> bool {
 }
 
 /// Wraps the parser `read` so that it also accepts amounts in dollars if `counts_money` is set.
-pub(crate) fn with_dollars<T>(
+pub(crate) fn allow_dollar_amounts<T>(
     counts_money: bool,
     read: impl Fn(&str) -> Result<T, BadValue> + Copy,
 ) -> impl Fn(&str) -> Result<T, BadValue> + Copy {
@@ -56,16 +56,16 @@ pub(crate) fn read(hits: &mut Section<'_>, report: &ErrorCollector) -> Option<Ar
     Some(Arc::new(if is_priced {
         TokenCost::Priced(prices)
     } else {
-        TokenCost::Count
+        TokenCost::PerToken
     }))
 }
 
 fn is_priced(text: &str) -> Result<bool, BadValue> {
-    match on_off(text) {
+    match bool_to_on_off(text) {
         "tokens" => Ok(false),
         "cost" => Ok(true),
         _ => fail(
-            format!("unknown usage `{}`", shown(text)),
+            format!("unknown usage `{}`", sanitize_for_message(text)),
             "use `tokens` or `cost`",
         ),
     }
@@ -158,13 +158,13 @@ mod tests {
         Config::from_yaml("test", &text).map_err(|errors| errors.to_string())
     }
 
-    fn priced(prices: &str) -> String {
+    fn config_with_prices(prices: &str) -> String {
         format!("usage: cost, all: 5, prices: {{{prices}}}")
     }
 
     #[test]
     fn prices_are_exact_apply_to_tiers_and_survive_a_round_trip() {
-        let hits = priced("gpt-4.1: {input: 0.075, cache_read: 0.000001, output: 999999.999999}");
+        let hits = config_with_prices("gpt-4.1: {input: 0.075, cache_read: 0.000001, output: 999999.999999}");
         let config = read(&hits, ", overrides: [{name: t, for: 10.0.0.0/8, windows: 9/day}]").unwrap();
         let million = LlmTokens {
             input: 1_000_000,
@@ -174,10 +174,10 @@ mod tests {
         };
         for rule in &config.limits.rules {
             assert_eq!(
-                rule.usage.as_ref().unwrap().hits(&[(String::new(), million)]).0,
+                rule.token_cost.as_ref().unwrap().hits(&[(String::new(), million)]).0,
                 1_000_000_150_000
             );
-            assert!(rule.options.hits.is_known_later() && !rule.options.hits.selects_statuses());
+            assert!(rule.options.hits.is_known_later() && !rule.options.hits.has_status_filter());
         }
         assert_eq!(
             Config::from_yaml("json", &config.to_json().to_string()).unwrap(),
@@ -219,8 +219,8 @@ mod tests {
     fn nodes_with_different_costs_have_different_digests() {
         let all = [
             "usage: tokens, all: 5".to_owned(),
-            priced("a: {input: 1, output: 1}"),
-            priced("a: {input: 1, output: 2}"),
+            config_with_prices("a: {input: 1, output: 1}"),
+            config_with_prices("a: {input: 1, output: 2}"),
         ];
         let [a, b, c] = all.map(|hits| read(&hits, "").unwrap().digest());
         assert!(a != b && b != c && a != c);
@@ -251,7 +251,7 @@ mod tests {
                 "hits.usage: unknown usage `money`",
             ),
             ("usage: cost, all: 1".to_owned(), "hits.prices: missing"),
-            (priced(""), "hits.prices: must not be empty"),
+            (config_with_prices(""), "hits.prices: must not be empty"),
             (
                 "usage: tokens, all: 1, prices: {}".to_owned(),
                 "hits.prices: requires `usage: cost`",
@@ -264,18 +264,18 @@ mod tests {
                 "usage: tokens, all: 1, response_header: a".to_owned(),
                 "hits.response_header: cannot be combined",
             ),
-            (priced("a: {input: 1}"), "hits.prices.a.output: missing"),
-            (priced("'a-*-b': {input: 1, output: 1}"), "invalid model prefix"),
+            (config_with_prices("a: {input: 1}"), "hits.prices.a.output: missing"),
+            (config_with_prices("'a-*-b': {input: 1, output: 1}"), "invalid model prefix"),
             (
-                priced("a: {input: 2$, output: 1}"),
+                config_with_prices("a: {input: 2$, output: 1}"),
                 "hits.prices.a.input: invalid price",
             ),
             (
-                priced("a: {input: 1.5e-7, output: 1}"),
+                config_with_prices("a: {input: 1.5e-7, output: 1}"),
                 "hits.prices.a.input: invalid price",
             ),
             (
-                priced("a: {input: NaN, output: 1}"),
+                config_with_prices("a: {input: NaN, output: 1}"),
                 "hits.prices.a.input: invalid price",
             ),
         ] {

@@ -2,12 +2,12 @@
 
 use weir_rules::{SyncMode, WindowLimit};
 
-use super::token_costs::with_dollars;
+use super::token_costs::allow_dollar_amounts;
 use super::{bounded_mode, limit_kinds};
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::{Section, Spanned};
-use crate::sections::syntax::parse_rule;
+use crate::sections::syntax::parse_rule_value;
 
 /// The maximum number of windows per rule: the six calendar periods, and six of other lengths.
 const WINDOWS_MAX: usize = 12;
@@ -21,10 +21,10 @@ pub(crate) fn read(
 ) -> Option<Vec<Spanned<WindowLimit>>> {
     let has_other_quota = ["rate", "burst", "concurrent"].iter().any(|key| section.has(key));
     if section.has("windows") || !has_other_quota {
-        section.require_elements("windows", QUOTA_REMEDY);
+        section.require_elements("windows", NO_LIMIT_REMEDY);
     }
     // The text forms of the other kinds come from `--limit` and `weir limits set`.
-    let listed = section.values("windows", with_dollars(counts_money, parse_rule::<WindowLimit>));
+    let listed = section.values("windows", allow_dollar_amounts(counts_money, parse_rule_value::<WindowLimit>));
     let others = limit_kinds::read(section, counts_money, report);
     let Spanned { value: listed, at } = listed.or_else(|| {
         let at = section.locate("windows");
@@ -37,10 +37,10 @@ pub(crate) fn read(
         listed.into_iter().partition(|found| found.value.is_window());
     let lists_no_quota = windows.is_empty() && limits.iter().all(|found| !limit_kinds::is_quota(found.value));
     if lists_no_quota && !limits.is_empty() && !has_other_quota {
-        report.error(&at, "a queue or a ban is not a limit by itself", QUOTA_REMEDY);
+        report.error(&at, "a queue or a ban is not a limit by itself", NO_LIMIT_REMEDY);
     }
     limits.extend(others);
-    check_kinds(&limits, mode, report);
+    check_limit_kinds(&limits, mode, report);
     let mut windows = Spanned { value: windows, at };
     check_windows(&windows, report);
     bounded_mode::check_windows(mode, &windows.value, bounded, report);
@@ -48,16 +48,16 @@ pub(crate) fn read(
     Some(windows.value)
 }
 
-const QUOTA_REMEDY: &str = "add at least one window, such as `5/minute`, or set `rate` or `concurrent`";
+const NO_LIMIT_REMEDY: &str = "add at least one window, such as `5/minute`, or set `rate` or `concurrent`";
 
 /// Reports two limits of the same kind, and limits that `mode` does not support.
-fn check_kinds(limits: &[Spanned<WindowLimit>], mode: SyncMode, report: &ErrorCollector) {
+fn check_limit_kinds(limits: &[Spanned<WindowLimit>], mode: SyncMode, report: &ErrorCollector) {
     for (at, found) in limits.iter().enumerate() {
         if let Some(earlier) = limits[..at]
             .iter()
             .find(|earlier| earlier.value.replaces(found.value))
         {
-            let problem = format!("same kind of limit as {}", earlier.at.key);
+            let problem = format!("same kind of limit as {}", earlier.at.path);
             let remedy = "remove one of them, or use a separate rule for each";
             report.error(&found.at, problem, remedy);
         }
@@ -80,7 +80,7 @@ pub(crate) fn check_windows(windows: &Spanned<Vec<Spanned<WindowLimit>>>, report
         let [shorter, longer] = pair else { continue };
         let (short, long) = (shorter.value, longer.value);
         if short.period == long.period {
-            let problem = format!("same period as {}", shorter.at.key);
+            let problem = format!("same period as {}", shorter.at.path);
             report.error(&longer.at, problem, "remove one of them");
         } else if short.period.unqualified() == long.period.unqualified() {
             let problem = format!(
@@ -94,7 +94,7 @@ pub(crate) fn check_windows(windows: &Spanned<Vec<Spanned<WindowLimit>>>, report
                 "the limit of {} in this longer window makes the limit of {} in {} unreachable",
                 long.limit.hits(),
                 short.limit.hits(),
-                shorter.at.key
+                shorter.at.path
             );
             report.error(&longer.at, problem, "raise this limit or lower the other");
         }

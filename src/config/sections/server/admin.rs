@@ -19,7 +19,7 @@ static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .default("127.0.0.1:8001")
     .flag("--admin", "ADDR:PORT")
     .help("Admin API address; requires --admin-token unless it is a loopback address")
-    .value(|config| json!(config.admin.listen))
+    .to_json(|config| json!(config.admin.listen))
     .parse_with(socket_addr);
 
 static TOKEN: Setting<String> = key("token", Text(&SECRET))
@@ -29,7 +29,7 @@ static TOKEN: Setting<String> = key("token", Text(&SECRET))
         "Bearer token for the admin API. Prefer the environment variable: other users can read process \
          arguments",
     )
-    .value(|config| json!(config.admin.token))
+    .to_json(|config| json!(config.admin.token))
     .parse_with(secret);
 
 pub(crate) static ADMIN: Settings = section("admin", &[LISTEN.key, TOKEN.key]);
@@ -41,8 +41,8 @@ pub(crate) fn read(
     report: &ErrorCollector,
 ) -> AdminConfig {
     let mut section = root.section("admin");
-    let address = section.find(&LISTEN);
-    let token = section.find(&TOKEN);
+    let address = section.optional_spanned(&LISTEN);
+    let token = section.optional_spanned(&TOKEN);
     if let Some(address) = &address
         && !address.value.ip().is_loopback()
         && !section.has("token")

@@ -27,27 +27,27 @@ impl DnsConfig {
 static SERVERS: Setting<SocketAddr> = key("servers", List(&Text(&ADDRESS)))
     .doc("DNS servers.")
     .default_doc("system resolvers")
-    .value(|config| json!(config.dns.servers))
+    .to_json(|config| json!(config.dns.servers))
     .parse_with(socket_addr);
 
 static TTL_MIN: Setting<Duration> = key("ttl_min", Between("100ms", "1day"))
     .doc("Minimum DNS refresh interval.")
     // Limits the load on DNS servers when a record has a TTL of 0.
     .default("5s")
-    .value(|config| text(config.dns.ttl_min).into())
+    .to_json(|config| text(config.dns.ttl_min).into())
     .typed();
 
 static TTL_MAX: Setting<Duration> = key("ttl_max", Between("100ms", "1day"))
     .doc("Maximum DNS refresh interval.")
     // A long TTL must not keep the old address of a moved server in use for a day.
     .default("5m")
-    .value(|config| text(config.dns.ttl_max).into())
+    .to_json(|config| text(config.dns.ttl_max).into())
     .typed();
 
 static SRV: Setting<bool> = key("srv", Boolean)
     .doc("Use addresses and ports from SRV records, if present.")
     .default("false")
-    .value(|config| json!(config.dns.srv))
+    .to_json(|config| json!(config.dns.srv))
     .typed();
 
 pub(crate) static DNS: Settings = section("dns", &[SERVERS.key, TTL_MIN.key, TTL_MAX.key, SRV.key]);

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::model::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
 use crate::schema::forms::{
-    ANNOTATION, CONTROLLER, FILE, KEY_PATTERN, LABEL, LABEL_KEY, NAMESPACE, NETWORK, OBJECT_REF, SHARED_HOST,
+    ANNOTATION_VALUE, CONTROLLER, FILE_PATH, LABEL_KEY_PATTERN, LABEL_VALUE, LABEL_KEY, NAMESPACE, NETWORK, OBJECT_REF, SHARED_HOST,
 };
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
@@ -30,120 +30,120 @@ static ENABLED: Setting<bool> = key("enabled", Boolean)
         "Load Gateway API and Ingress resources from the Kubernetes cluster (in-cluster configuration or \
          KUBECONFIG)",
     )
-    .value(|config| json!(config.kubernetes.enabled))
+    .to_json(|config| json!(config.kubernetes.enabled))
     .typed();
 
 static CONTROLLER_NAME: Setting<String> = key("controller", Text(&CONTROLLER))
     .doc("GatewayClass `controllerName` to handle.")
     .default("weir-gateway.github.io/gateway")
-    .value(|config| json!(config.kubernetes.controller))
+    .to_json(|config| json!(config.kubernetes.controller))
     .parse_with(controller_name);
 
-static TAKE_OVER: Setting<String> = key("take_over", List(&Enum(&["kong", "nginx"])))
+static TAKE_OVER_CONTROLLERS: Setting<String> = key("take_over", List(&Enum(&["kong", "nginx"])))
     .doc(
         "Also handle Kong's Gateways, Ingresses and consumers, or ingress-nginx's Ingresses. Stop that \
          controller, enable `trial` or disable `writes`.",
     )
     .flag("--kubernetes-take-over", "CONTROLLER")
     .help("Also handle the resources of another controller: kong, nginx; repeatable")
-    .value(|config| json!(config.kubernetes.take_over))
+    .to_json(|config| json!(config.kubernetes.take_over))
     .parse_with(|text| one_of(text, &["kong", "nginx"]));
 
-static INSTANCE: Setting<String> = key("instance", Text(&LABEL))
+static INSTANCE_NAME: Setting<String> = key("instance", Text(&LABEL_VALUE))
     .doc(
         "Installation name, unique per namespace. Labels created resources and names the leader election \
          Lease.",
     )
     .default("weir")
-    .value(|config| json!(config.kubernetes.instance))
+    .to_json(|config| json!(config.kubernetes.instance))
     .parse_with(label_value);
 
 static NAMESPACES: Setting<String> = key("namespaces", List(&Text(&NAMESPACE)))
     .doc("Namespaces to watch. Others need no RBAC permissions.")
     .default_doc("all")
-    .value(|config| json!(config.kubernetes.namespaces))
+    .to_json(|config| json!(config.kubernetes.namespaces))
     .parse_with(namespace);
 
-static WRITES: Setting<bool> = key("writes", Boolean)
+static WRITES_ENABLED: Setting<bool> = key("writes", Boolean)
     .doc(
         "Write resource status, Events and Gateway Services. If disabled, the pod writes nothing to Kubernetes.",
     )
     .default("true")
-    .value(|config| json!(config.kubernetes.writes))
+    .to_json(|config| json!(config.kubernetes.writes))
     .typed();
 
-static TRIAL: Setting<bool> = key("trial", Boolean)
+static TRIAL_MODE: Setting<bool> = key("trial", Boolean)
     .doc("Evaluate Weir alongside another controller: create Services (by default load balancers) and Events, but write no status. Requires `writes`.")
     .default("false")
-    .value(|config| json!(config.kubernetes.trial))
+    .to_json(|config| json!(config.kubernetes.trial))
     .typed();
 
 static NGINX_CONFIG_MAP: Setting<String> = key("nginx_config_map", Text(&OBJECT_REF))
     .doc("[ConfigMap of ingress-nginx](from-ingress-nginx.md#controller-configmap). If set but missing, its Ingresses return 503.")
     .default_doc("`ingress-nginx/ingress-nginx-controller`, if present")
-    .value(|config| json!(config.kubernetes.nginx_config_map))
+    .to_json(|config| json!(config.kubernetes.nginx_config_map))
     .parse_with(object_ref);
 
 static DEFAULT_CERTIFICATE: Setting<String> = key("default_certificate", Text(&OBJECT_REF))
     .doc("TLS Secret for Ingress hosts without their own, like `--default-ssl-certificate`.")
-    .value(|config| json!(config.kubernetes.default_certificate))
+    .to_json(|config| json!(config.kubernetes.default_certificate))
     .parse_with(object_ref);
 
-static EXTERNAL_NAMES: Setting<bool> = key("external_names", Boolean)
+static ALLOW_EXTERNAL_NAMES: Setting<bool> = key("external_names", Boolean)
     .doc("Allow ExternalName Services as backends. Anyone who can create a Service and a route can then reach any host that Weir can, including its admin API.")
     .default("false")
-    .value(|config| json!(config.kubernetes.external_names))
+    .to_json(|config| json!(config.kubernetes.external_names))
     .typed();
 
 static EXCLUSIVE_HOSTS: Setting<bool> = key("exclusive_hosts", Boolean)
     .doc("Reserve each host for the namespace with its oldest Ingress or route; see [tenants](tenants.md#hosts).")
     .default("false")
-    .value(|config| json!(config.tenancy.exclusive_hosts))
+    .to_json(|config| json!(config.tenancy.exclusive_hosts))
     .typed();
 
 static SHARED_HOSTS: Setting<String> = key("shared_hosts", List(&Text(&SHARED_HOST)))
     .doc("Hosts on which namespaces trust each other, so that their Ingresses merge as in ingress-nginx.")
-    .value(|config| json!(config.tenancy.shared_hosts))
+    .to_json(|config| json!(config.tenancy.shared_hosts))
     .parse_with(shared_host);
 
-static GATEWAY_KEYS: Setting<String> = key("gateway_keys", List(&Text(&KEY_PATTERN)))
+static GATEWAY_METADATA_KEYS: Setting<String> = key("gateway_keys", List(&Text(&LABEL_KEY_PATTERN)))
     .doc("The only annotations and labels that a Gateway may set on its Service. These also override `annotations`.")
     .default_doc("all but those in `annotations`")
-    .value(|config| json!(Some(&config.tenancy.gateway_keys).filter(|keys| !keys.is_empty())))
-    .parse_with(key_pattern);
+    .to_json(|config| json!(Some(&config.tenancy.gateway_keys).filter(|keys| !keys.is_empty())))
+    .parse_with(label_key_pattern);
 
-static CACHE_FILE: Setting<PathBuf> = key("copy", Text(&FILE))
+static CACHE_FILE: Setting<PathBuf> = key("copy", Text(&FILE_PATH))
     .doc(
         "Resource cache for starting during an API server outage. Contains Secrets: use a memory-backed \
          volume.",
     )
     .flag("--kubernetes-copy", "FILE")
     .help("Resource cache file for starting while the Kubernetes API server is unavailable; contains Secrets")
-    .value(|config| json!(config.kubernetes.copy))
+    .to_json(|config| json!(config.kubernetes.copy))
     .parse_with(path);
 
 static SERVICE_TYPE: Setting<String> = key("type", Enum(&["LoadBalancer", "NodePort", "ClusterIP"]))
     .doc("Service type.")
     .default("LoadBalancer")
-    .value(|config| json!(config.kubernetes.service.kind))
+    .to_json(|config| json!(config.kubernetes.service.kind))
     .parse_with(|text| one_of(text, &["LoadBalancer", "NodePort", "ClusterIP"]));
 
 static EXTERNAL_TRAFFIC_POLICY: Setting<String> = key("external_traffic_policy", Enum(&["Local", "Cluster"]))
     .doc("`Local` preserves client IP addresses for rate limiting.")
     .default("Local")
-    .value(|config| json!(config.kubernetes.service.external_traffic_policy))
+    .to_json(|config| json!(config.kubernetes.service.external_traffic_policy))
     .parse_with(|text| one_of(text, &["Local", "Cluster"]));
 
 static LOAD_BALANCER_CLASS: Setting<String> = key("load_balancer_class", Text(&LABEL_KEY))
     .doc("`loadBalancerClass`.")
     .default_doc("cluster default")
-    .value(|config| json!(config.kubernetes.service.load_balancer_class))
+    .to_json(|config| json!(config.kubernetes.service.load_balancer_class))
     .parse_with(label_key);
 
 static SOURCE_RANGES: Setting<IpNet> = key("source_ranges", List(&Text(&NETWORK)))
     .doc("`loadBalancerSourceRanges`.")
     .default_doc("all")
-    .value(|config| json!(config.kubernetes.service.source_ranges))
+    .to_json(|config| json!(config.kubernetes.service.source_ranges))
     .parse_with(network);
 
 static SERVICE: Settings = section(
@@ -153,10 +153,10 @@ static SERVICE: Settings = section(
         EXTERNAL_TRAFFIC_POLICY.key,
         LOAD_BALANCER_CLASS.key,
         SOURCE_RANGES.key,
-        GATEWAY_KEYS.key,
-        key("annotations", MapOf(&Text(&ANNOTATION)))
+        GATEWAY_METADATA_KEYS.key,
+        key("annotations", MapOf(&Text(&ANNOTATION_VALUE)))
             .doc("Service annotations.")
-            .value(|config| json!(config.kubernetes.service.annotations)),
+            .to_json(|config| json!(config.kubernetes.service.annotations)),
     ],
 );
 
@@ -165,21 +165,21 @@ pub(crate) static KUBERNETES: Settings = section(
     &[
         ENABLED.key,
         CONTROLLER_NAME.key,
-        TAKE_OVER.key,
-        INSTANCE.key,
+        TAKE_OVER_CONTROLLERS.key,
+        INSTANCE_NAME.key,
         NAMESPACES.key,
-        WRITES.key,
-        TRIAL.key,
-        EXTERNAL_NAMES.key,
+        WRITES_ENABLED.key,
+        TRIAL_MODE.key,
+        ALLOW_EXTERNAL_NAMES.key,
         EXCLUSIVE_HOSTS.key,
         SHARED_HOSTS.key,
         NGINX_CONFIG_MAP.key,
         DEFAULT_CERTIFICATE.key,
         CACHE_FILE.key,
-        key("pod_labels", MapOf(&Text(&LABEL)))
+        key("pod_labels", MapOf(&Text(&LABEL_VALUE)))
             .doc("Selector of Gateway Services. Must match only this installation's pods.")
             .default_doc("`app.kubernetes.io/name: weir`")
-            .value(|config| json!(config.kubernetes.pod_labels)),
+            .to_json(|config| json!(config.kubernetes.pod_labels)),
         key("service", Object(&SERVICE)).doc("Services created for Gateways."),
     ],
 );
@@ -195,12 +195,12 @@ pub(crate) fn read(root: &mut Section<'_>, report: &ErrorCollector) -> (Kubernet
     let config = KubernetesConfig {
         enabled: section.read(&ENABLED),
         controller: section.read(&CONTROLLER_NAME),
-        take_over: section.list(&TAKE_OVER),
-        instance: section.read(&INSTANCE),
+        take_over: section.list(&TAKE_OVER_CONTROLLERS),
+        instance: section.read(&INSTANCE_NAME),
         namespaces: section.list(&NAMESPACES),
-        writes: section.read(&WRITES),
-        trial: section.read(&TRIAL),
-        external_names: section.read(&EXTERNAL_NAMES),
+        writes: section.read(&WRITES_ENABLED),
+        trial: section.read(&TRIAL_MODE),
+        external_names: section.read(&ALLOW_EXTERNAL_NAMES),
         nginx_config_map: section.optional(&NGINX_CONFIG_MAP),
         default_certificate: section.optional(&DEFAULT_CERTIFICATE),
         copy: section.optional(&CACHE_FILE),
@@ -216,7 +216,7 @@ pub(crate) fn read(root: &mut Section<'_>, report: &ErrorCollector) -> (Kubernet
     let tenancy = TenancyConfig {
         exclusive_hosts: section.read(&EXCLUSIVE_HOSTS),
         shared_hosts: section.list(&SHARED_HOSTS),
-        gateway_keys: service.list(&GATEWAY_KEYS),
+        gateway_keys: service.list(&GATEWAY_METADATA_KEYS),
     };
     if config.enabled {
         // The Helm chart writes `namespaces: []` for all namespaces.
@@ -293,7 +293,7 @@ fn label_key(text: &str) -> Result<String, BadValue> {
 }
 
 /// Parses a label or annotation key, or a key prefix followed by `*`.
-fn key_pattern(text: &str) -> Result<String, BadValue> {
+fn label_key_pattern(text: &str) -> Result<String, BadValue> {
     let example = text
         .strip_suffix('*')
         .map_or(text.to_owned(), |start| format!("{start}a"));

@@ -9,13 +9,13 @@ use crate::model::listeners::{
     addresses_conflict,
 };
 use crate::model::proxy::ProxyConfig;
-use crate::schema::forms::{ADDRESS, LISTENER_NAME, PEM, SERVED_HOST};
+use crate::schema::forms::{ADDRESS, LISTENER_NAME, PEM, CERTIFICATE_HOST};
 use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::ValueType::{AnyOf, Boolean, Enum, List, Object, ObjectList, Text};
 use crate::sections::names::register_name;
 use crate::sections::syntax::{is_host_name, pem};
-use crate::text::scalars::{BadValue, fail, invalid, shown, socket_addr};
+use crate::text::scalars::{BadValue, fail, invalid, sanitize_for_message, socket_addr};
 
 /// The maximum length of a listener name. It equals that of a hostname, so that names can be derived from hostnames.
 const NAME_BYTES_MAX: usize = 253;
@@ -29,8 +29,8 @@ pub(crate) static LISTEN: Setting<SocketAddr> = key(
 .default("127.0.0.1:8000")
 .flag("--listen", "ADDR:PORT")
 .help("Address to accept client connections on; repeatable")
-.value(|config| {
-    let is_auth = |index| config.downstream.forward_auth.contains(&index);
+.to_json(|config| {
+    let is_auth = |index| config.downstream.forward_auth_listeners.contains(&index);
     let listeners = config.listen.iter().enumerate();
     listeners
         .map(|(index, one)| one.to_json(is_auth(index)))
@@ -93,14 +93,14 @@ static CERTIFICATE: Settings = section(
             .doc("Certificate chain, up to 1 MiB and 16 certificates.")
             .required(),
         key("key", Text(&PEM)).doc("Private key.").required(),
-        key("hosts", List(&Text(&SERVED_HOST)))
+        key("hosts", List(&Text(&CERTIFICATE_HOST)))
             .doc("SNI names; `*.` matches one label.")
             .default_doc("certificate's DNS names"),
     ],
 );
 
 /// Reads `listen`, a list of addresses or listener sections, and adds the listener names to `names`. Returns the listeners, and
-/// the indices of those with `forward_auth`. The list may be empty only if a program generated it, so that its [`Origin`] is
+/// the indices of those with `forward_auth_listeners`. The list may be empty only if a program generated it, so that its [`Origin`] is
 /// `Nowhere`.
 pub(crate) fn read(
     root: &mut Section<'_>,
@@ -110,7 +110,7 @@ pub(crate) fn read(
     let Some(elements) = root.values_or_sections(LISTEN.key.name, |text| LISTEN.parse(text)) else {
         let at = Location {
             origin: Origin::Nowhere,
-            key: "listen".into(),
+            path: "listen".into(),
         };
         let value = LISTEN.default().into();
         return (vec![Spanned { value, at }], Vec::new());
@@ -149,7 +149,7 @@ pub(crate) fn read(
 }
 
 /// Reports listeners that use the PROXY protocol or forward auth without any trusted proxy, or that combine the two.
-pub(crate) fn check_trust(
+pub(crate) fn check_proxy_trust(
     listeners: &[Spanned<ListenerConfig>],
     forward_auth: &[usize],
     proxy: &ProxyConfig,
@@ -227,7 +227,7 @@ pub(crate) fn tls(mut section: Section<'_>, report: &ErrorCollector) -> Option<T
     let min_version = section.value_or("min_version", tls_version, TlsVersion::Tls12);
     let ca = section.value("client_ca", pem);
     let mode = section.value("client_auth", client_auth);
-    let forward = section.find(&FORWARD_CLIENT_CERT);
+    let forward = section.optional_spanned(&FORWARD_CLIENT_CERT);
     if ca.is_none() && !section.has("client_ca") {
         let problem = "client certificates cannot be verified without `client_ca`";
         let locations = [
@@ -282,7 +282,7 @@ fn tls_version(text: &str) -> Result<TlsVersion, BadValue> {
         "1.2" => Ok(TlsVersion::Tls12),
         "1.3" => Ok(TlsVersion::Tls13),
         _ => fail(
-            format!("unsupported TLS version `{}`", shown(text)),
+            format!("unsupported TLS version `{}`", sanitize_for_message(text)),
             "use `1.2` or `1.3`",
         ),
     }

@@ -9,14 +9,14 @@ use crate::schema::forms::NODE_NAME;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, key};
 use crate::schema::values::ValueType::Text;
-use crate::text::scalars::{BadValue, fail, shown};
+use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 pub(crate) static NODE_ID: Setting<NodeId> = key("node_id", Text(&NODE_NAME))
     .doc("Unique node ID. Keep it stable across restarts.")
     .default_doc("`POD_NAME` or hostname")
     .flag("--node-id", "NAME")
     .help("Node ID, unique in the cluster: 1 to 64 letters, digits, `-`, `_`, `.`")
-    .value(|config| json!(config.node_id.as_str()))
+    .to_json(|config| json!(config.node_id.as_str()))
     .needs_restart()
     .parse_with(node_id);
 
@@ -43,12 +43,12 @@ pub(crate) fn read(
     NODE_ID
         .parse(text)
         .map_err(|BadValue { problem, .. }| {
-            report.error(&Location { origin, key }, problem, "set a node ID with --node-id");
+            report.error(&Location { origin, path: key }, problem, "set a node ID with --node-id");
         })
         .ok()
 }
 
 fn node_id(text: &str) -> Result<NodeId, BadValue> {
     text.parse()
-        .or_else(|error| fail(format!("`{}`: {error}", shown(text)), ""))
+        .or_else(|error| fail(format!("`{}`: {error}", sanitize_for_message(text)), ""))
 }

@@ -18,14 +18,14 @@ use crate::schema::values::ValueType::{
 use crate::sections::routes::values::header_name;
 use crate::sections::syntax::network;
 use crate::text::format::text;
-use crate::text::scalars::{BadValue, fail, shown};
+use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 pub(crate) fn header_case(text: &str) -> Result<HeaderCase, BadValue> {
     let all = [HeaderCase::Lower, HeaderCase::Title];
     if let Some(case) = all.into_iter().find(|case| case.name() == text) {
         return Ok(case);
     }
-    let problem = format!("invalid value `{}`: expected `lower` or `title`", shown(text));
+    let problem = format!("invalid value `{}`: expected `lower` or `title`", sanitize_for_message(text));
     fail(problem, did_you_mean(text, all.map(HeaderCase::name)))
 }
 
@@ -34,7 +34,7 @@ static WORKERS: Setting<usize> = key("workers", Integer(1, 256))
     .default_doc("one per CPU")
     .flag("--workers", "N")
     .help("Number of worker threads, 1 to 256")
-    .value(|config| json!(config.proxy.workers))
+    .to_json(|config| json!(config.proxy.workers))
     .needs_restart()
     .typed();
 
@@ -42,7 +42,7 @@ static TRUSTED_PROXIES: Setting<IpNet> = key("trusted_proxies", List(&Text(&NETW
     .doc("Proxies trusted to report the [client IP](client-ip.md) in forwarding headers or PROXY protocol.")
     .flag("--trusted-proxy", "CIDR")
     .help("CIDR range or IP address of a proxy whose X-Forwarded-For header is trusted; repeatable")
-    .value(|config| json!(config.proxy.trusted_proxies))
+    .to_json(|config| json!(config.proxy.trusted_proxies))
     .parse_with(network);
 
 static CLIENT_IP_HEADER: Setting<HeaderName> = key("client_ip_header", Text(&HEADER_NAME))
@@ -51,7 +51,7 @@ static CLIENT_IP_HEADER: Setting<HeaderName> = key("client_ip_header", Text(&HEA
          `cf-connecting-ip`.",
     )
     .default("x-forwarded-for")
-    .value(|config| config.client_ip_header().into())
+    .to_json(|config| config.client_ip_header().into())
     .parse_with(header_name);
 
 static CONNECTIONS_MAX: Setting<usize> = key("connections_max", Integer(1, 1_000_000))
@@ -60,14 +60,14 @@ static CONNECTIONS_MAX: Setting<usize> = key("connections_max", Integer(1, 1_000
     .default("10000")
     .flag("--connections-max", "N")
     .help("Maximum number of concurrent client connections")
-    .value(|config| json!(config.proxy.connections_max))
+    .to_json(|config| json!(config.proxy.connections_max))
     .needs_restart()
     .typed();
 
 static MEMORY_BYTES_MAX: Setting<u64> = key("memory_bytes_max", Bytes(16 << 20, 1 << 40))
     .doc("[Memory budget](http.md#memory-budget) of the process. New requests get 503 near it.")
     .default_doc("85% of the cgroup limit or RAM")
-    .value(|config| json!(config.proxy.memory_bytes_max))
+    .to_json(|config| json!(config.proxy.memory_bytes_max))
     .typed();
 
 static DRAIN_DELAY: Setting<Duration> = key("drain_delay", Between("0s", "1h"))
@@ -79,7 +79,7 @@ static DRAIN_DELAY: Setting<Duration> = key("drain_delay", Between("0s", "1h"))
     .default("5s")
     .flag("--drain-delay", "DURATION")
     .help("Graceful shutdown: time to keep serving after SIGTERM while reporting not ready")
-    .value(|config| text(config.proxy.drain_delay).into())
+    .to_json(|config| text(config.proxy.drain_delay).into())
     .typed();
 
 static DRAIN_TIMEOUT: Setting<Duration> = key("drain_timeout", Between("0s", "1h"))
@@ -88,20 +88,20 @@ static DRAIN_TIMEOUT: Setting<Duration> = key("drain_timeout", Between("0s", "1h
     .default("10s")
     .flag("--drain-timeout", "DURATION")
     .help("Graceful shutdown: maximum time to wait for in-flight requests")
-    .value(|config| text(config.proxy.drain_timeout).into())
+    .to_json(|config| text(config.proxy.drain_timeout).into())
     .typed();
 
 static HEADER_CASE: Setting<HeaderCase> = key("header_case", Enum(&["lower", "title"]))
     .doc("Case of HTTP/1 response header names. `title` matches nginx and Kong.")
     .default("lower")
-    .value(|config| config.proxy.header_case.name().into())
+    .to_json(|config| config.proxy.header_case.name().into())
     .parse_with(header_case);
 
-static REQUEST_VIA: Setting<bool> = key("request_via", Boolean)
+static ADD_VIA_HEADER: Setting<bool> = key("request_via", Boolean)
     .doc("Add `Via` to requests (RFC 9110 §7.6.3). By default, nginx and IIS then disable compression.")
     // The default of HAProxy, nginx, Envoy and Traefik.
     .default("false")
-    .value(|config| json!(config.proxy.request_via))
+    .to_json(|config| json!(config.proxy.request_via))
     .typed();
 
 static DEBUG_HEADERS: Setting<bool> = key("debug_headers", Boolean)
@@ -109,7 +109,7 @@ static DEBUG_HEADERS: Setting<bool> = key("debug_headers", Boolean)
     .default("false")
     .flag("--debug-headers", "BOOL")
     .help("Add X-Weir-Node and X-Weir-Window to responses, for testing")
-    .value(|config| json!(config.proxy.debug_headers))
+    .to_json(|config| json!(config.proxy.debug_headers))
     .typed();
 
 static CONNECTIONS_PER_CLIENT_MAX: Setting<Option<usize>> = key(
@@ -118,7 +118,7 @@ static CONNECTIONS_PER_CLIENT_MAX: Setting<Option<usize>> = key(
 )
 .doc("Maximum connections per IPv4 address or IPv6 /64; more are closed. Trusted proxies are exempt.")
 .default("unlimited")
-.value(|config| json!(config.proxy.connections_per_client_max))
+.to_json(|config| json!(config.proxy.connections_per_client_max))
 .needs_restart()
 .typed();
 
@@ -126,28 +126,28 @@ static REQUEST_LINE_BYTES_MAX: Setting<usize> = key("request_line_bytes_max", By
     .doc("Maximum request line length (414).")
     // Fits single sign-on URLs. RFC 9112 §3 recommends at least 8,000; nginx allows 8,192.
     .default("16384")
-    .value(|config| json!(config.proxy.request_line_bytes_max))
+    .to_json(|config| json!(config.proxy.request_line_bytes_max))
     .typed();
 
 static HEADER_BYTES_MAX: Setting<usize> = key("header_bytes_max", Bytes(8192, 1_048_576))
     .doc("Maximum total size of request headers.")
     // Fits large cookies and tokens, and bounds the memory that a client can make a connection use.
     .default("65536")
-    .value(|config| json!(config.proxy.header_bytes_max))
+    .to_json(|config| json!(config.proxy.header_bytes_max))
     .typed();
 
 static HEADERS_MAX: Setting<usize> = key("headers_max", Integer(8, 1000))
     .doc("Maximum request header count.")
     // Browsers send about twenty; hyper's own default.
     .default("100")
-    .value(|config| json!(config.proxy.headers_max))
+    .to_json(|config| json!(config.proxy.headers_max))
     .typed();
 
 static HEADER_READ_TIMEOUT: Setting<Duration> = key("header_read_timeout", Between("100ms", "5m"))
     .doc("Timeout for receiving request headers.")
     // Headers usually arrive in one packet. Ten seconds tolerate poor mobile links, but not Slowloris.
     .default("10s")
-    .value(|config| text(config.proxy.header_read_timeout).into())
+    .to_json(|config| text(config.proxy.header_read_timeout).into())
     .typed();
 
 static BODY_BYTES_MAX: Setting<Option<u64>> = key(
@@ -156,56 +156,56 @@ static BODY_BYTES_MAX: Setting<Option<u64>> = key(
 )
 .doc("Maximum request body size (413).")
 .default("unlimited")
-.value(|config| json!(config.proxy.body_bytes_max))
+.to_json(|config| json!(config.proxy.body_bytes_max))
 .typed();
 
 static BODY_TIMEOUT: Setting<Duration> = key("body_timeout", Between("100ms", "1h"))
     .doc("Request body idle timeout before the response starts (408). Also the interval for `body_rate_min`.")
     // Half of nginx's default. The upload must also reach `body_rate_min` over this interval.
     .default("30s")
-    .value(|config| text(config.proxy.body_timeout).into())
+    .to_json(|config| text(config.proxy.body_timeout).into())
     .typed();
 
 static BODY_RATE_MIN: Setting<u32> = key("body_rate_min", Bytes(0, 1_048_576))
     .doc("Minimum upload rate in bytes/s; 0 disables.")
     // Kestrel's default in bytes per second: slower than a 2400 baud modem, but far faster than a slow-body attack.
     .default("240")
-    .value(|config| json!(config.proxy.body_rate_min))
+    .to_json(|config| json!(config.proxy.body_rate_min))
     .typed();
 
-static DISCARD_TIMEOUT: Setting<Duration> = key("discard_timeout", Between("100ms", "1h"))
+static BODY_DISCARD_TIMEOUT: Setting<Duration> = key("discard_timeout", Between("100ms", "1h"))
     .doc("Time to drain a rejected request's body. Slower clients may miss the response.")
     // nginx's `lingering_time`: 100 MB at 30 Mbit/s.
     .default("30s")
-    .value(|config| text(config.proxy.discard_timeout).into())
+    .to_json(|config| text(config.proxy.discard_timeout).into())
     .typed();
 
 static SEND_TIMEOUT: Setting<Duration> = key("send_timeout", Between("100ms", "1h"))
     .doc("Client write timeout; resets the connection or HTTP/2 stream. Also the interval for `send_rate_min`.")
     // nginx's default for a client that stops reading its response.
     .default("1m")
-    .value(|config| text(config.proxy.send_timeout).into())
+    .to_json(|config| text(config.proxy.send_timeout).into())
     .typed();
 
 static SEND_RATE_MIN: Setting<u32> = key("send_rate_min", Bytes(0, 1_048_576))
     .doc("Minimum download rate in bytes/s; 0 disables.")
     // The default of Kestrel and IIS for responses, in bytes per second. It equals the minimum upload rate.
     .default("240")
-    .value(|config| json!(config.proxy.send_rate_min))
+    .to_json(|config| json!(config.proxy.send_rate_min))
     .typed();
 
 static KEEP_ALIVE_TIMEOUT: Setting<Duration> = key("keep_alive_timeout", Between("100ms", "1h"))
     .doc("Keep-alive idle timeout; at least `header_read_timeout`.")
     // nginx's default.
     .default("75s")
-    .value(|config| text(config.proxy.keep_alive_timeout).into())
+    .to_json(|config| text(config.proxy.keep_alive_timeout).into())
     .typed();
 
 static TUNNEL_TIMEOUT: Setting<Duration> = key("tunnel_timeout", Between("100ms", "1day"))
     .doc("Idle timeout for WebSockets and other tunnels.")
     // The value in HAProxy's manual. A tunnel may be idle for long, and neither end can be probed.
     .default("1h")
-    .value(|config| text(config.proxy.tunnel_timeout).into())
+    .to_json(|config| text(config.proxy.tunnel_timeout).into())
     .typed();
 
 pub(crate) static PROXY: Settings = section(
@@ -219,7 +219,7 @@ pub(crate) static PROXY: Settings = section(
         DRAIN_DELAY.key,
         DRAIN_TIMEOUT.key,
         HEADER_CASE.key,
-        REQUEST_VIA.key,
+        ADD_VIA_HEADER.key,
         DEBUG_HEADERS.key,
         CONNECTIONS_PER_CLIENT_MAX.key,
         REQUEST_LINE_BYTES_MAX.key,
@@ -229,7 +229,7 @@ pub(crate) static PROXY: Settings = section(
         BODY_BYTES_MAX.key,
         BODY_TIMEOUT.key,
         BODY_RATE_MIN.key,
-        DISCARD_TIMEOUT.key,
+        BODY_DISCARD_TIMEOUT.key,
         SEND_TIMEOUT.key,
         SEND_RATE_MIN.key,
         KEEP_ALIVE_TIMEOUT.key,
@@ -246,7 +246,7 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &HostInfo) -> (ProxyCon
     let list = ClientIpHeader::ALL.into_iter().find(|list| header == list.name());
     let proxy = ProxyConfig {
         trusted_proxies,
-        workers: section.find(&WORKERS).map_or(processors, |found| found.value),
+        workers: section.optional_spanned(&WORKERS).map_or(processors, |found| found.value),
         request_line_bytes_max: section.read(&REQUEST_LINE_BYTES_MAX),
         header_bytes_max: section.read(&HEADER_BYTES_MAX),
         headers_max: section.read(&HEADERS_MAX),
@@ -254,7 +254,7 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &HostInfo) -> (ProxyCon
         header_read_timeout: section.read(&HEADER_READ_TIMEOUT),
         body_timeout: section.read(&BODY_TIMEOUT),
         body_rate_min: section.read(&BODY_RATE_MIN),
-        discard_timeout: section.read(&DISCARD_TIMEOUT),
+        discard_timeout: section.read(&BODY_DISCARD_TIMEOUT),
         send_timeout: section.read(&SEND_TIMEOUT),
         send_rate_min: section.read(&SEND_RATE_MIN),
         keep_alive_timeout: section.read(&KEEP_ALIVE_TIMEOUT),
@@ -266,7 +266,7 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &HostInfo) -> (ProxyCon
         drain_delay: section.read(&DRAIN_DELAY),
         drain_timeout: section.read(&DRAIN_TIMEOUT),
         header_case: section.read(&HEADER_CASE),
-        request_via: section.read(&REQUEST_VIA),
+        request_via: section.read(&ADD_VIA_HEADER),
         debug_headers: section.read(&DEBUG_HEADERS),
     };
     section.finish();

@@ -55,13 +55,13 @@ pub(crate) static CONNECTIONS_MAX: Setting<u32> = key("connections_max", Integer
     .default("1024")
     .typed();
 
-pub(crate) static PENDING_MAX: Setting<u32> = key("pending_max", Integer(0, 1_000_000))
+pub(crate) static PENDING_REQUESTS_MAX: Setting<u32> = key("pending_max", Integer(0, 1_000_000))
     .doc("Maximum requests queued for a connection, per worker.")
     // Equal to the default `connections_max`. Requests in a longer queue would only time out.
     .default("1024")
     .typed();
 
-pub(crate) static PENDING_TIMEOUT: Setting<Duration> = key("pending_timeout", Between("1ms", "5m"))
+pub(crate) static PENDING_REQUEST_TIMEOUT: Setting<Duration> = key("pending_timeout", Between("1ms", "5m"))
     .doc("Queue timeout.")
     // After a second without a connection, failing the request is better than waiting.
     .default("1s")
@@ -98,8 +98,8 @@ pub(crate) static UPSTREAM: Settings = section(
         IDLE_CONNECTIONS.key,
         IDLE_CONNECTION_TIMEOUT.key,
         CONNECTIONS_MAX.key,
-        PENDING_MAX.key,
-        PENDING_TIMEOUT.key,
+        PENDING_REQUESTS_MAX.key,
+        PENDING_REQUEST_TIMEOUT.key,
         SLOW_START.key,
         key("retries", Object(&RETRIES)).doc("Retry policy."),
         key("ejection", Object(&EJECTION)).doc("Outlier detection (passive health checks)."),
@@ -124,13 +124,13 @@ static TARGET: Settings = section(
     ],
 );
 
-pub(crate) static TRIES: Setting<u32> = key("tries", Integer(1, 10))
+pub(crate) static ATTEMPTS_MAX: Setting<u32> = key("tries", Integer(1, 10))
     .doc("Maximum attempts, including the first.")
     // Two retries can skip two failed servers. Further ones mostly add load.
     .default("3")
     .typed();
 
-pub(crate) static REPLAY_BYTES_MAX: Setting<usize> = key("body_bytes_max", Bytes(0, 16_777_216))
+pub(crate) static RETRY_BODY_BYTES_MAX: Setting<usize> = key("body_bytes_max", Bytes(0, 16_777_216))
     .doc("Maximum body buffered for retries.")
     // Fits most API request bodies, and is small compared with the buffers of a connection.
     .default("65536")
@@ -151,11 +151,11 @@ pub(crate) static RETRY_BUDGET_MIN: Setting<u32> = key("budget_min", Integer(0, 
 static RETRIES: Settings = section(
     "retries",
     &[
-        TRIES.key,
+        ATTEMPTS_MAX.key,
         key("on", List(&AnyOf(&[Enum(&["reset"]), FAILURE_STATUS])))
             .doc("Retry conditions for idempotent requests. `[]` retries only connect failures.")
             .default("[reset]"),
-        REPLAY_BYTES_MAX.key,
+        RETRY_BODY_BYTES_MAX.key,
         RETRY_BUDGET.key,
         RETRY_BUDGET_MIN.key,
     ],
@@ -179,7 +179,7 @@ pub(crate) static EJECTION_TIME_MAX: Setting<Duration> = key("max_time", Between
     .default("5m")
     .typed();
 
-pub(crate) static EJECTION_SHARE_MAX: Setting<u32> = key("share_max", Fraction(0, 1000))
+pub(crate) static EJECTED_FRACTION_MAX: Setting<u32> = key("share_max", Fraction(0, 1000))
     .doc("Maximum fraction of endpoints ejected, rounded down.")
     // The remaining endpoints carry the whole load, so ejecting more than half would overload them.
     .default("0.5")
@@ -194,7 +194,7 @@ static EJECTION: Settings = section(
             .default("[502, 503, 504]"),
         EJECTION_TIME.key,
         EJECTION_TIME_MAX.key,
-        EJECTION_SHARE_MAX.key,
+        EJECTED_FRACTION_MAX.key,
     ],
 );
 
@@ -210,13 +210,13 @@ pub(crate) static HEALTH_TIMEOUT: Setting<Duration> = key("timeout", Between("1m
     .default("2s")
     .typed();
 
-pub(crate) static HEALTHY_AFTER: Setting<u32> = key("healthy_after", Integer(1, 100))
+pub(crate) static HEALTHY_THRESHOLD: Setting<u32> = key("healthy_after", Integer(1, 100))
     .doc("Consecutive successes to become healthy.")
     // One success may be luck.
     .default("2")
     .typed();
 
-pub(crate) static UNHEALTHY_AFTER: Setting<u32> = key("unhealthy_after", Integer(1, 100))
+pub(crate) static UNHEALTHY_THRESHOLD: Setting<u32> = key("unhealthy_after", Integer(1, 100))
     .doc("Consecutive failures to become unhealthy.")
     // One lost packet or garbage collection pause must not mark a server unhealthy.
     .default("3")
@@ -237,8 +237,8 @@ static HEALTH: Settings = section(
         .default("[200-299]"),
         HEALTH_INTERVAL.key,
         HEALTH_TIMEOUT.key,
-        HEALTHY_AFTER.key,
-        UNHEALTHY_AFTER.key,
+        HEALTHY_THRESHOLD.key,
+        UNHEALTHY_THRESHOLD.key,
     ],
 );
 

@@ -43,7 +43,7 @@ impl UpstreamTimeouts {
 
 /// Sets a route's missing `response_timeout` to its `total_timeout`, if only default timeouts of its upstreams are shorter.
 /// Returns the `idle_timeout` that the route needs by the same rule.
-pub(crate) fn override_defaults(
+pub(crate) fn extend_default_timeouts(
     action: &mut RouteAction,
     upstreams: &HashMap<String, UpstreamTimeouts>,
 ) -> Option<Duration> {
@@ -83,8 +83,8 @@ mod tests {
 
     use crate::Config;
 
-    const DEFAULT: u64 = 60;
-    const NEVER: u64 = u64::MAX;
+    const DEFAULT_SECONDS: u64 = 60;
+    const NO_TIMEOUT: u64 = u64::MAX;
 
     /// Generates optional response, idle and total timeouts in seconds.
     fn any_timeouts(values: &'static [u64]) -> impl Strategy<Value = [Option<u64>; 3]> {
@@ -126,11 +126,11 @@ mod tests {
                 response.unwrap_or(upstream.response_timeout),
                 config.extensions.idle_timeout(route).unwrap_or(upstream.idle_timeout),
             ];
-            let bound = |seconds| if seconds == 0 { NEVER } else { seconds };
+            let bound = |seconds| if seconds == 0 { NO_TIMEOUT } else { seconds };
             let [response, idle, total] = [0, 1, 2].map(|index| of_route[index].or(of_upstream[index]).map(bound));
             for (any_timeouts, actual) in [response, idle].into_iter().zip(actual) {
-                let expected = any_timeouts.into_iter().chain(total).min().unwrap_or(DEFAULT);
-                prop_assert_eq!(bound(actual.as_secs()).min(total.unwrap_or(NEVER)), expected, "{}", file);
+                let expected = any_timeouts.into_iter().chain(total).min().unwrap_or(DEFAULT_SECONDS);
+                prop_assert_eq!(bound(actual.as_secs()).min(total.unwrap_or(NO_TIMEOUT)), expected, "{}", file);
             }
             prop_assert_eq!(Config::from_yaml("w.yaml", &config.to_json().to_string()).unwrap(), config);
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::settings as keys;
 use super::timeouts::UpstreamTimeouts;
 use super::values::{
-    RetryCause, balance, failure_status, gateway_errors, protocol, retry_cause, status_range,
+    RetryCause, balance, failure_status, gateway_error_statuses, protocol, retry_cause, status_range,
 };
 use crate::diagnostics::error::ErrorCollector;
 use crate::model::surroundings::HostInfo;
@@ -43,7 +43,7 @@ pub(crate) fn upstream(
         .collect();
     let protocol = section.value("protocol", protocol);
     let balance = section.value("balance", balance);
-    let slow_start = section.find(&keys::SLOW_START);
+    let slow_start = section.optional_spanned(&keys::SLOW_START);
     let tls = tls(&mut section, &targets, report);
     check_protocol(protocol.as_ref(), &targets, report);
     check_slow_start(slow_start.as_ref(), balance.as_ref(), report);
@@ -59,8 +59,8 @@ pub(crate) fn upstream(
         idle_connections: section.read(&keys::IDLE_CONNECTIONS),
         idle_connection_timeout: section.optional(&keys::IDLE_CONNECTION_TIMEOUT),
         connections_max: section.read(&keys::CONNECTIONS_MAX),
-        pending_max: section.read(&keys::PENDING_MAX),
-        pending_timeout: section.read(&keys::PENDING_TIMEOUT),
+        pending_max: section.read(&keys::PENDING_REQUESTS_MAX),
+        pending_timeout: section.read(&keys::PENDING_REQUEST_TIMEOUT),
         slow_start: slow_start.map_or(Duration::ZERO, |found| found.value),
         retries: retries(&mut section),
         ejection: ejection(&mut section),
@@ -98,10 +98,10 @@ fn retries(section: &mut Section<'_>) -> RetryConfig {
         RetryCause::Status(status) => Some(*status),
     };
     let retries = RetryConfig {
-        tries: section.read(&keys::TRIES),
+        tries: section.read(&keys::ATTEMPTS_MAX),
         on_reset: on.contains(&RetryCause::Reset),
         on_statuses: on.iter().filter_map(status).collect(),
-        body_bytes_max: section.read(&keys::REPLAY_BYTES_MAX),
+        body_bytes_max: section.read(&keys::RETRY_BODY_BYTES_MAX),
         budget_permille: section.read(&keys::RETRY_BUDGET),
         budget_min: section.read(&keys::RETRY_BUDGET_MIN),
     };
@@ -114,10 +114,10 @@ fn ejection(section: &mut Section<'_>) -> EjectionConfig {
     let statuses = section.values("statuses", failure_status);
     let ejection = EjectionConfig {
         failures: section.read(&keys::EJECTION_FAILURES),
-        statuses: statuses.map_or_else(gateway_errors, Spanned::into_values),
+        statuses: statuses.map_or_else(gateway_error_statuses, Spanned::into_values),
         base_time: section.read(&keys::EJECTION_TIME),
         max_time: section.read(&keys::EJECTION_TIME_MAX),
-        share_max_permille: section.read(&keys::EJECTION_SHARE_MAX),
+        share_max_permille: section.read(&keys::EJECTED_FRACTION_MAX),
     };
     section.finish();
     ejection
@@ -146,8 +146,8 @@ fn health(section: &mut Section<'_>) -> Option<HealthConfig> {
         ),
         interval: section.read(&keys::HEALTH_INTERVAL),
         timeout: section.read(&keys::HEALTH_TIMEOUT),
-        healthy_after: section.read(&keys::HEALTHY_AFTER),
-        unhealthy_after: section.read(&keys::UNHEALTHY_AFTER),
+        healthy_after: section.read(&keys::HEALTHY_THRESHOLD),
+        unhealthy_after: section.read(&keys::UNHEALTHY_THRESHOLD),
     };
     section.finish();
     Some(HealthConfig {

@@ -5,7 +5,7 @@ use http::StatusCode;
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::load_balancing::{Balance, InvalidBalance};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
-use crate::text::scalars::{BadValue, fail, invalid, shown};
+use crate::text::scalars::{BadValue, fail, invalid, sanitize_for_message};
 
 pub(crate) const PROTOCOLS: [(&str, UpstreamProtocol); 3] = [
     ("http1", UpstreamProtocol::Http1),
@@ -40,7 +40,7 @@ pub(crate) fn failure_status(text: &str) -> Result<StatusCode, BadValue> {
     let status = status.and_then(|status| StatusCode::from_u16(status).ok());
     status.map_or_else(
         || {
-            let problem = format!("invalid failure status `{}`", shown(text));
+            let problem = format!("invalid failure status `{}`", sanitize_for_message(text));
             fail(problem, "use 429 or 500 to 599")
         },
         Ok,
@@ -66,7 +66,7 @@ pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, BadValue> {
         || {
             let problem = format!(
                 "invalid protocol `{}`: expected `http1`, `h2` or `auto`",
-                shown(text)
+                sanitize_for_message(text)
             );
             let remedy = did_you_mean(text, PROTOCOLS.iter().map(|(name, _)| *name));
             fail(problem, remedy)
@@ -77,7 +77,7 @@ pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, BadValue> {
 
 pub(crate) fn balance(text: &str) -> Result<Balance, BadValue> {
     text.parse().or_else(|InvalidBalance| {
-        let problem = format!("invalid load balancing algorithm `{}`", shown(text));
+        let problem = format!("invalid load balancing algorithm `{}`", sanitize_for_message(text));
         let words = ["round_robin", "least_request", "hash:ip"];
         let remedy = match did_you_mean(text, words) {
             near if near.is_empty() => {
@@ -92,7 +92,7 @@ pub(crate) fn balance(text: &str) -> Result<Balance, BadValue> {
 }
 
 /// Returns the gateway error statuses: 502, 503 and 504.
-pub(crate) fn gateway_errors() -> Vec<StatusCode> {
+pub(crate) fn gateway_error_statuses() -> Vec<StatusCode> {
     vec![
         StatusCode::BAD_GATEWAY,
         StatusCode::SERVICE_UNAVAILABLE,

@@ -123,12 +123,12 @@ impl MemberTable {
 
     /// Returns the sync mode that `member` has announced for windows that start at `start`, if known.
     pub(super) fn mode_of(&self, member: &ReplicaId, start: UnixMillis) -> Option<SyncMode> {
-        self.modes.get(member).and_then(|modes| modes.at(start))
+        self.modes.get(member).and_then(|modes| modes.mode_at(start))
     }
 
     /// Returns the replicas that have a newer incarnation at the same address. They have stopped, because two processes cannot
     /// share a socket.
-    pub(super) fn superseded(&self) -> impl Iterator<Item = &ReplicaId> {
+    pub(super) fn superseded_replicas(&self) -> impl Iterator<Item = &ReplicaId> {
         let newest: BTreeMap<_, _> = self
             .addresses
             .iter()
@@ -142,7 +142,7 @@ impl MemberTable {
     }
 
     /// Returns the peers that have accepted a handoff since the last call.
-    pub(super) fn take_successors(&mut self) -> Vec<ReplicaId> {
+    pub(super) fn take_new_successors(&mut self) -> Vec<ReplicaId> {
         let mut successors = Vec::new();
         for info in self.members.iter().filter(|info| info.replica != self.me) {
             let count = info.estate.as_ref().map_or(0, |record| record.executed.len());
@@ -163,9 +163,9 @@ impl MemberTable {
 
     /// Chooses a successor other than `except`. Prefers members that have taken a share, and falls back to new ones, as after a
     /// rolling update that replaces all other nodes within one window.
-    pub(super) fn successor(&self, except: Option<&ReplicaId>) -> Option<ReplicaId> {
+    pub(super) fn choose_successor(&self, except: Option<&ReplicaId>) -> Option<ReplicaId> {
         let among = |active| {
-            let candidates = self.all().filter(|info| self.is_candidate(info, active));
+            let candidates = self.all().filter(|info| self.is_successor_candidate(info, active));
             let candidates = candidates.map(|info| &info.replica);
             choose_successor(&self.me, candidates.filter(|replica| Some(*replica) != except))
         };
@@ -184,7 +184,7 @@ impl MemberTable {
         staying.any(recently_dead)
     }
 
-    fn is_candidate(&self, info: &MemberInfo, active: bool) -> bool {
+    fn is_successor_candidate(&self, info: &MemberInfo, active: bool) -> bool {
         let record = info.roster.as_ref();
         let is_match = record.is_some_and(|record| record.active == active);
         info.live && is_match && self.is_staying(info)

@@ -33,15 +33,15 @@ pub use modes::AnnouncedMode;
 pub use status::{EscrowStats, EscrowStatus, HandoffStatus, PeriodStatus};
 
 /// The interval for retrying blocked shares or a departure when no new record has arrived.
-const BLOCKED_RETRY: Duration = Duration::from_millis(100);
+const BLOCKED_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for retrying a handoff while the departing node's rows are still being replicated.
-const HANDOFF_RETRY: Duration = Duration::from_millis(5);
+const HANDOFF_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// The time that rows outlive their windows in addition to the maximum clock skew, for late messages.
-const GRACE_MARGIN: Duration = Duration::from_secs(1);
+const ROW_RETENTION_MARGIN: Duration = Duration::from_secs(1);
 /// The interval for reading the bounded periods from the rules. A switch to bounded mode is announced seconds ahead.
-const RULES_INTERVAL: Duration = Duration::from_millis(100);
+const RULES_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for other time-based work, such as forgetting dead members.
-const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The replication progress that a handoff depends on.
 pub trait LogProgress {
@@ -100,27 +100,27 @@ enum Departure {
 pub struct Escrow {
     me: ReplicaId,
     /// How long a share outlives its windows, so that late requests and frames still find it.
-    grace: Duration,
+    share_retention: Duration,
     roster: Roster,
     handoff: HandoffState,
     shares: Arc<ShareTable>,
     /// Whether any rule has used bounded mode since this node started. Until then the roster tracks no members, so that a
     /// cluster without bounded rules does not accumulate dead ones.
-    is_active: bool,
+    has_used_bounded_mode: bool,
     /// The monotonic time at which the rules are next read.
-    rules_deadline: Duration,
+    next_rules_poll: Duration,
     periods: Vec<Period>,
     members: MemberTable,
     /// The sync mode that this node applies. Its `from` may be earlier than the announced one.
     applied_mode: AnnouncedMode,
     /// The start of each current window that has no share, with the reason.
-    blocked: BTreeMap<UnixMillis, NoShareReason>,
+    blocked_windows: BTreeMap<UnixMillis, NoShareReason>,
     departure: Departure,
-    decided_total: u64,
+    shares_decided: u64,
     /// The latest wall-clock time seen.
-    clock: UnixMillis,
+    latest_time: UnixMillis,
     /// When the next window starts.
-    next_window: UnixMillis,
+    next_window_start: UnixMillis,
     advanced_at: UnixMillis,
     /// Whether any input has changed since the last [`Escrow::advance`].
     is_dirty: bool,
@@ -131,7 +131,7 @@ pub struct Escrow {
 /// be able to report its consumption for as long as a successor can spend in the window by its own clock.
 #[must_use]
 pub fn grace(grace: Duration, skew: Duration) -> Duration {
-    grace.max(skew.saturating_add(GRACE_MARGIN))
+    grace.max(skew.saturating_add(ROW_RETENTION_MARGIN))
 }
 
 impl Escrow {
@@ -146,20 +146,20 @@ impl Escrow {
         shares: Arc<ShareTable>,
     ) -> Self {
         Self {
-            grace,
+            share_retention: grace,
             roster: Roster::new(me.clone(), config),
             handoff: HandoffState::new(me.clone()),
             shares,
-            is_active: false,
-            rules_deadline: Duration::ZERO,
+            has_used_bounded_mode: false,
+            next_rules_poll: Duration::ZERO,
             periods: Vec::new(),
             members: MemberTable::new(me.clone(), mode),
             applied_mode: mode,
-            blocked: BTreeMap::new(),
+            blocked_windows: BTreeMap::new(),
             departure: Departure::Staying,
-            decided_total: 0,
-            clock: UnixMillis(0),
-            next_window: UnixMillis(0),
+            shares_decided: 0,
+            latest_time: UnixMillis(0),
+            next_window_start: UnixMillis(0),
             advanced_at: UnixMillis(0),
             is_dirty: false,
             handoff_pending: false,
@@ -169,16 +169,16 @@ impl Escrow {
 
     /// Updates the members. `members` has every replica that membership knows, including this one.
     pub fn handle_members(&mut self, members: Vec<MemberInfo>, now: UnixMillis) {
-        self.clock = now.max(self.clock);
+        self.latest_time = now.max(self.latest_time);
         self.members.replace(members);
-        if self.is_active {
+        if self.has_used_bounded_mode {
             self.update_roster();
         }
     }
 
     /// Updates the periods of the rules that are or will be bounded, and the cluster-wide sync mode that this node applies.
     pub fn handle_rules(&mut self, periods: Vec<Period>, applied_mode: AnnouncedMode, now: UnixMillis) {
-        self.clock = now.max(self.clock);
+        self.latest_time = now.max(self.latest_time);
         if periods == self.periods && applied_mode == self.applied_mode {
             return;
         }
@@ -186,9 +186,9 @@ impl Escrow {
         self.applied_mode = applied_mode;
         self.is_dirty = true;
         // New periods change when the next window starts.
-        self.next_window = UnixMillis(0);
-        if !self.is_active && !self.periods.is_empty() {
-            self.is_active = true;
+        self.next_window_start = UnixMillis(0);
+        if !self.has_used_bounded_mode && !self.periods.is_empty() {
+            self.has_used_bounded_mode = true;
             self.update_roster();
         }
     }
@@ -196,9 +196,9 @@ impl Escrow {
     /// Reads the bounded periods from `limiter` and applies `applied_mode`, if the polling interval has elapsed. Returns
     /// whether it has.
     pub fn look_at_rules(&mut self, limiter: &Limiter, applied_mode: AnnouncedMode, now: Now) -> bool {
-        let is_due = now.monotonic >= self.rules_deadline;
+        let is_due = now.monotonic >= self.next_rules_poll;
         if is_due {
-            self.rules_deadline = now.monotonic + RULES_INTERVAL;
+            self.next_rules_poll = now.monotonic + RULES_POLL_INTERVAL;
             self.handle_rules(limiter.bounded_periods(now.wall), applied_mode, now.wall);
         }
         is_due
@@ -214,46 +214,46 @@ impl Escrow {
     /// requests wait for its share, and sooner while a share or a handoff is pending.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<UnixMillis> {
-        let is_idle = self.blocked.is_empty() && !self.is_leaving();
+        let is_idle = self.blocked_windows.is_empty() && !self.is_leaving();
         let interval = match (self.handoff_pending, is_idle) {
-            (true, _) => HANDOFF_RETRY,
-            (false, false) => BLOCKED_RETRY,
-            (false, true) => IDLE_INTERVAL,
+            (true, _) => HANDOFF_RETRY_INTERVAL,
+            (false, false) => BLOCKED_RETRY_INTERVAL,
+            (false, true) => MAINTENANCE_INTERVAL,
         };
         let next_check = if self.is_dirty {
-            self.clock
+            self.latest_time
         } else {
             self.advanced_at.plus(interval)
         };
-        let deadlines = self.blocked.values().filter_map(|blocked| match blocked {
+        let deadlines = self.blocked_windows.values().filter_map(|blocked| match blocked {
             NoShareReason::Listening { until } => Some(*until),
             _ => None,
         });
-        let deadline = deadlines.fold(next_check.min(self.next_window), UnixMillis::min);
-        self.is_active.then_some(deadline)
+        let deadline = deadlines.fold(next_check.min(self.next_window_start), UnixMillis::min);
+        self.has_used_bounded_mode.then_some(deadline)
     }
 
     /// Takes the available shares, accepts the complete handoffs, and advances this node's departure.
     pub fn advance(&mut self, now: UnixMillis, logs: &impl LogProgress) -> EscrowChanges {
-        self.clock = now.max(self.clock);
+        self.latest_time = now.max(self.latest_time);
         let mut outcome = EscrowChanges::default();
-        if !self.is_active {
+        if !self.has_used_bounded_mode {
             return outcome;
         }
-        self.advanced_at = self.clock;
+        self.advanced_at = self.latest_time;
         self.is_dirty = false;
-        self.roster.handle_tick(self.clock);
-        let is_new_window = self.clock >= self.next_window;
+        self.roster.handle_tick(self.latest_time);
+        let is_new_window = self.latest_time >= self.next_window_start;
         if is_new_window {
             self.rotate_windows(logs);
         }
         self.accept_handoffs(logs, &mut outcome);
-        self.take_shares(&mut outcome);
+        self.acquire_window_shares(&mut outcome);
         if is_new_window || !outcome.inherited.is_empty() || !outcome.decided.is_empty() {
             let held = self.roster.decided().chain(self.handoff.memberships());
             self.shares.replace(held.cloned());
         }
-        outcome.heirs = self.members.take_successors();
+        outcome.heirs = self.members.take_new_successors();
         self.advance_departure(logs);
         outcome
     }
@@ -266,13 +266,13 @@ impl Escrow {
     /// Returns the roster record to publish, once any rule is bounded. Its version increases with every change.
     #[must_use]
     pub fn roster_record(&self) -> Option<&RosterRecord> {
-        self.is_active.then(|| self.roster.record())
+        self.has_used_bounded_mode.then(|| self.roster.record())
     }
 
     /// Returns the handoff record to publish, once any rule is bounded. Its version increases with every change.
     #[must_use]
     pub fn estate_record(&self) -> Option<&HandoffRecord> {
-        self.is_active.then(|| self.handoff.record())
+        self.has_used_bounded_mode.then(|| self.handoff.record())
     }
 
     /// Removes `node` from the roster, on the operator's word that its process has stopped for good. Returns the removed
@@ -281,8 +281,8 @@ impl Escrow {
     /// # Errors
     /// The node is not in the roster or its only incarnation is alive, among other [`ForgetError`]s. The roster is unchanged.
     pub fn forget(&mut self, node: &NodeId, now: UnixMillis) -> Result<Vec<ReplicaId>, ForgetError> {
-        self.clock = now.max(self.clock);
-        if !self.is_active {
+        self.latest_time = now.max(self.latest_time);
+        if !self.has_used_bounded_mode {
             return Err(ForgetError::NotBounded);
         }
         let members = self.roster.members();
@@ -296,7 +296,7 @@ impl Escrow {
             [only] if only.dead_since.is_none() => Err(ForgetError::Alive),
             _ => {
                 self.is_dirty = true;
-                let gone = self.roster.forget(node, self.clock);
+                let gone = self.roster.forget(node, self.latest_time);
                 (!gone.is_empty()).then_some(gone).ok_or(ForgetError::Full)
             }
         }
@@ -304,14 +304,14 @@ impl Escrow {
 
     /// Starts this node's departure: it takes no more shares, and announces that in its roster record.
     pub fn leave(&mut self, now: UnixMillis) {
-        self.clock = now.max(self.clock);
+        self.latest_time = now.max(self.latest_time);
         if self.departure != Departure::Staying {
             return;
         }
         self.is_dirty = true;
         self.departure = Departure::Done;
-        if self.is_active {
-            self.roster.leave(self.clock);
+        if self.has_used_bounded_mode {
+            self.roster.leave(self.latest_time);
             self.departure = Departure::Announced;
         }
     }
@@ -323,8 +323,8 @@ impl Escrow {
             return;
         }
         self.is_dirty = true;
-        let Some(successor) = self.members.successor(None) else {
-            if !self.members.expects_successor(&self.roster, self.clock) {
+        let Some(successor) = self.members.choose_successor(None) else {
+            if !self.members.expects_successor(&self.roster, self.latest_time) {
                 self.departure = Departure::Done;
             }
             return;
@@ -334,7 +334,7 @@ impl Escrow {
         let open = |start: UnixMillis| {
             let windows = self.periods.iter().map(|period| period.window_at(start));
             let mut of_start = windows.filter(|window| window.start == start);
-            of_start.any(|window| window.end.plus(self.grace) > self.clock)
+            of_start.any(|window| window.end.plus(self.share_retention) > self.latest_time)
         };
         let has_rows = |replica: &ReplicaId| logs.has_rows(replica);
         self.departure = match self.handoff.bequeath(&successor, version, &taken, open, has_rows) {
@@ -359,7 +359,7 @@ impl Escrow {
     /// Applies the current members, their records and their liveness to the roster.
     fn update_roster(&mut self) {
         self.is_dirty = true;
-        let now = self.clock;
+        let now = self.latest_time;
         self.members.record_announcements();
         for info in self.members.others() {
             if info.has_left && !info.is_leaving() {
@@ -371,7 +371,7 @@ impl Escrow {
                 self.roster.handle_record(&info.replica, record, now);
             }
         }
-        for replica in self.members.superseded() {
+        for replica in self.members.superseded_replicas() {
             self.roster.handle_goodbye(replica, now);
         }
         let live = self.members.live();
@@ -390,43 +390,43 @@ impl Escrow {
         let mut open = Vec::new();
         let mut next = UnixMillis(u64::MAX);
         for period in &self.periods {
-            let window = period.window_at(self.clock);
+            let window = period.window_at(self.latest_time);
             next = next.min(window.end);
             open.push(window.start);
-            if window.start.0 > 0 && window.start.plus(self.grace) > self.clock {
+            if window.start.0 > 0 && window.start.plus(self.share_retention) > self.latest_time {
                 open.push(period.window_at(UnixMillis(window.start.0 - 1)).start);
             }
         }
-        self.next_window = next;
-        self.roster.retain(&open, self.clock);
+        self.next_window_start = next;
+        self.roster.retain(&open, self.latest_time);
         self.handoff
-            .retain(&open, self.clock, |replica| logs.has_rows(replica));
+            .retain(&open, self.latest_time, |replica| logs.has_rows(replica));
         let members = &self.members;
         self.handoff
             .forget_executed(|leaver| members.get(leaver).is_some());
     }
 
-    fn take_shares(&mut self, outcome: &mut EscrowChanges) {
+    fn acquire_window_shares(&mut self, outcome: &mut EscrowChanges) {
         let periods = self.periods.iter();
-        let starts = BTreeSet::from_iter(periods.map(|period| period.window_at(self.clock).start));
+        let starts = BTreeSet::from_iter(periods.map(|period| period.window_at(self.latest_time).start));
         let decided = BTreeSet::from_iter(self.roster.decided().map(|membership| membership.start()));
-        self.blocked.clear();
+        self.blocked_windows.clear();
         for start in starts.difference(&decided) {
-            match self.take_share(*start) {
+            match self.acquire_window_share(*start) {
                 Ok(()) => {
-                    self.decided_total += 1;
+                    self.shares_decided += 1;
                     outcome.decided.push(*start);
                 }
                 Err(blocked) => {
-                    self.blocked.insert(*start, blocked);
+                    self.blocked_windows.insert(*start, blocked);
                 }
             }
         }
     }
 
-    fn take_share(&mut self, start: UnixMillis) -> Result<(), NoShareReason> {
+    fn acquire_window_share(&mut self, start: UnixMillis) -> Result<(), NoShareReason> {
         self.check_modes(start)?;
-        self.roster.take(start, self.clock).map(|_| ())
+        self.roster.take(start, self.latest_time).map(|_| ())
     }
 
     /// Checks that all members use bounded mode for windows that start at `start`, because a member in another mode admits
@@ -493,7 +493,7 @@ impl Escrow {
             self.departure = Departure::Done;
             return;
         }
-        let other = self.members.successor(Some(&successor));
+        let other = self.members.choose_successor(Some(&successor));
         let revised = match &other {
             Some(other) => self.handoff.revise(&record, other),
             None if record.will.is_some() => Ok(()),

@@ -41,7 +41,7 @@ impl ModeHistory {
     }
 
     /// Returns the node's mode for windows that start at `start`, or `None` if it is unknown.
-    pub(super) fn at(&self, start: UnixMillis) -> Option<SyncMode> {
+    pub(super) fn mode_at(&self, start: UnixMillis) -> Option<SyncMode> {
         let modes = [Some(self.current), self.previous];
         let mut modes = modes.into_iter().flatten();
         modes.find(|mode| mode.from < start).map(|mode| mode.mode)
@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn what_a_node_vouched_for_stays_when_it_says_the_same_mode_again() {
         let mut modes = ModeHistory::new(announced(0, SyncMode::Gossip, 0));
-        let at = |modes: &ModeHistory| [5, 15, 25, 45].map(|start| modes.at(UnixMillis(start)));
+        let at = |modes: &ModeHistory| [5, 15, 25, 45].map(|start| modes.mode_at(UnixMillis(start)));
         let (gossip, bounded) = (Some(SyncMode::Gossip), Some(SyncMode::Bounded));
         for from in [20, 30, 10, 40] {
             modes.record(announced(1, SyncMode::Bounded, from));

@@ -65,7 +65,7 @@ impl Escrow {
     /// Returns the status of the roster, the shares and the handoffs.
     #[must_use]
     pub fn status(&self) -> EscrowStatus {
-        if !self.is_active {
+        if !self.has_used_bounded_mode {
             return EscrowStatus {
                 involved: false,
                 members: Vec::new(),
@@ -87,12 +87,12 @@ impl Escrow {
     /// Returns the statistics for metrics.
     #[must_use]
     pub fn reading(&self) -> EscrowStats {
-        if !self.is_active {
+        if !self.has_used_bounded_mode {
             return EscrowStats::default();
         }
         let mut stats = EscrowStats {
-            shares_decided: self.decided_total,
-            shares_blocked: self.blocked.len() as u64,
+            shares_decided: self.shares_decided,
+            shares_blocked: self.blocked_windows.len() as u64,
             inherited: self.handoff.inherited().count() as u64,
             ..EscrowStats::default()
         };
@@ -105,14 +105,14 @@ impl Escrow {
     }
 
     fn period_status(&self, period: Period) -> PeriodStatus {
-        let window = period.window_at(self.clock);
+        let window = period.window_at(self.latest_time);
         let mut decided = self.roster.decided();
         let taken = decided.find(|membership| membership.start() == window.start);
         PeriodStatus {
             period,
             window,
             divisor: taken.map(|membership| membership.divisor()),
-            blocked: self.blocked.get(&window.start).cloned(),
+            blocked: self.blocked_windows.get(&window.start).cloned(),
         }
     }
 

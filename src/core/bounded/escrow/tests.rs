@@ -9,7 +9,7 @@ use super::*;
 use crate::bounded::MemberStatus;
 use crate::replica::Generation;
 
-const SKEW: u64 = 500;
+const CLOCK_SKEW_MS: u64 = 500;
 const PERIOD_MS: u64 = 10_000;
 const LIMIT: u64 = 120;
 const KEY: KeyHash = KeyHash(7);
@@ -45,12 +45,12 @@ fn config(min_roster: usize, skew: u64) -> RosterConfig {
 }
 
 /// Fake replication progress that is the same for every replica.
-struct FixedLogs {
+struct FixedLogProgress {
     version: u64,
     has_rows: bool,
 }
 
-impl LogProgress for FixedLogs {
+impl LogProgress for FixedLogProgress {
     fn held(&self, _log: &ReplicaId) -> u64 {
         self.version
     }
@@ -60,7 +60,7 @@ impl LogProgress for FixedLogs {
     }
 }
 
-const ALL_RECEIVED: FixedLogs = FixedLogs {
+const ALL_LOGS_RECEIVED: FixedLogProgress = FixedLogProgress {
     version: u64::MAX,
     has_rows: false,
 };
@@ -86,14 +86,14 @@ impl LogProgress for NodeLogs {
 
 struct Node {
     escrow: Escrow,
-    table: Arc<ShareTable>,
+    share_table: Arc<ShareTable>,
     mode: AnnouncedMode,
     live: bool,
     has_left: bool,
     /// The port of its gossip address.
     port: u16,
     /// The offset of its clock, in milliseconds.
-    ahead_ms: u64,
+    clock_offset_ms: u64,
     /// The last received state of each peer, by node index.
     peers: BTreeMap<usize, MemberInfo>,
     storage: NodeLogs,
@@ -101,7 +101,7 @@ struct Node {
 
 impl Node {
     fn new(name: &str, boot: u64, min_roster: usize, mode: AnnouncedMode) -> Self {
-        Self::with_skew(SKEW, name, boot, min_roster, mode)
+        Self::with_skew(CLOCK_SKEW_MS, name, boot, min_roster, mode)
     }
 
     fn with_skew(skew: u64, name: &str, boot: u64, min_roster: usize, mode: AnnouncedMode) -> Self {
@@ -114,26 +114,26 @@ impl Node {
         let escrow = Escrow::new(me, config(min_roster, skew), grace, mode, Arc::clone(&table));
         Self {
             escrow,
-            table,
+            share_table: table,
             mode,
             live: true,
             has_left: false,
             port: u16::try_from(boot).unwrap_or(0),
-            ahead_ms: 0,
+            clock_offset_ms: 0,
             peers: BTreeMap::new(),
             storage: NodeLogs::default(),
         }
     }
 
     /// Enables a bounded rule with a period of ten seconds.
-    fn bounded(mut self, now: u64) -> Self {
+    fn with_bounded_rule(mut self, now: u64) -> Self {
         self.set_rules(now, self.mode);
         self
     }
 
     fn set_rules(&mut self, now: u64, applied: AnnouncedMode) {
         self.escrow
-            .handle_rules(vec![period()], applied, UnixMillis(now + self.ahead_ms));
+            .handle_rules(vec![period()], applied, UnixMillis(now + self.clock_offset_ms));
     }
 
     fn info(&self) -> MemberInfo {
@@ -148,17 +148,17 @@ impl Node {
         }
     }
 
-    fn advance(&mut self, now: u64, logs: &FixedLogs) -> EscrowChanges {
-        self.escrow.advance(UnixMillis(now + self.ahead_ms), logs)
+    fn advance(&mut self, now: u64, logs: &FixedLogProgress) -> EscrowChanges {
+        self.escrow.advance(UnixMillis(now + self.clock_offset_ms), logs)
     }
 
-    fn blocked(&self, start: u64) -> Option<&NoShareReason> {
-        self.escrow.blocked.get(&UnixMillis(start))
+    fn no_share_reason(&self, start: u64) -> Option<&NoShareReason> {
+        self.escrow.blocked_windows.get(&UnixMillis(start))
     }
 
     /// Returns the node's own and inherited share of the window that starts at `start`.
     fn share(&self, start: u64) -> u64 {
-        self.table.share_of(|_| true, LIMIT, KEY, window(start))
+        self.share_table.share_of(|_| true, LIMIT, KEY, window(start))
     }
 }
 
@@ -168,18 +168,18 @@ fn gossip(nodes: &mut [Node], now: u64) {
         let members: Vec<MemberInfo> = nodes.iter().map(Node::info).collect();
         for node in nodes.iter_mut().filter(|node| node.live) {
             node.escrow.handle_members(members.clone(), UnixMillis(now));
-            node.advance(now, &ALL_RECEIVED);
+            node.advance(now, &ALL_LOGS_RECEIVED);
         }
     }
 }
 
 fn three_nodes(boot: u64) -> Vec<Node> {
-    let node = |name: &str| Node::new(name, boot, 2, BOUNDED).bounded(boot);
+    let node = |name: &str| Node::new(name, boot, 2, BOUNDED).with_bounded_rule(boot);
     ["a", "b", "c"].map(node).into_iter().collect()
 }
 
 /// Returns three nodes that share the window that starts at 20 s.
-fn sharing_nodes() -> Vec<Node> {
+fn nodes_with_shares() -> Vec<Node> {
     let mut nodes = three_nodes(12_000);
     gossip(&mut nodes, 13_000);
     gossip(&mut nodes, 20_000);
@@ -195,13 +195,13 @@ fn three_nodes_that_start_together_share_the_first_window_that_begins_after_boot
     let mut nodes = three_nodes(12_000);
     gossip(&mut nodes, 13_000);
     let after = UnixMillis(12_500);
-    assert_eq!(nodes[0].blocked(10_000), Some(&NoShareReason::BootSkew { after }));
+    assert_eq!(nodes[0].no_share_reason(10_000), Some(&NoShareReason::BootSkew { after }));
     // It wakes for the retry, and in the very millisecond in which the next window starts.
     assert_eq!(nodes[0].escrow.poll_timeout(), Some(UnixMillis(13_100)));
-    nodes[0].advance(19_950, &ALL_RECEIVED);
+    nodes[0].advance(19_950, &ALL_LOGS_RECEIVED);
     assert_eq!(nodes[0].escrow.poll_timeout(), Some(UnixMillis(20_000)));
-    assert_eq!(nodes[0].advance(19_999, &ALL_RECEIVED), EscrowChanges::default());
-    let decided = nodes[0].advance(20_000, &ALL_RECEIVED).decided;
+    assert_eq!(nodes[0].advance(19_999, &ALL_LOGS_RECEIVED), EscrowChanges::default());
+    let decided = nodes[0].advance(20_000, &ALL_LOGS_RECEIVED).decided;
     assert_eq!(decided, [UnixMillis(20_000)]);
     assert_eq!((nodes[0].share(20_000), total(&nodes, 20_000)), (40, 40));
     gossip(&mut nodes, 20_001);
@@ -220,13 +220,13 @@ fn three_nodes_that_start_together_share_the_first_window_that_begins_after_boot
 
 #[test]
 fn a_lone_founder_has_a_share_at_once_and_without_bounded_rules_nobody_is_counted() {
-    let mut alone = Node::new("a", 12_000, 1, BOUNDED).bounded(12_000);
-    assert_eq!(alone.advance(12_001, &ALL_RECEIVED).decided, [UnixMillis(10_000)]);
+    let mut alone = Node::new("a", 12_000, 1, BOUNDED).with_bounded_rule(12_000);
+    assert_eq!(alone.advance(12_001, &ALL_LOGS_RECEIVED).decided, [UnixMillis(10_000)]);
     assert_eq!(alone.share(10_000), LIMIT);
     assert_eq!(alone.escrow.poll_timeout(), Some(UnixMillis(13_001)));
     let periods = vec!["200ms".parse().unwrap(), period()];
     alone.escrow.handle_rules(periods, BOUNDED, UnixMillis(12_900));
-    assert_eq!(alone.advance(12_900, &ALL_RECEIVED).decided, [UnixMillis(12_800)]);
+    assert_eq!(alone.advance(12_900, &ALL_LOGS_RECEIVED).decided, [UnixMillis(12_800)]);
     assert_eq!(alone.escrow.poll_timeout(), Some(UnixMillis(13_000)));
 
     let mut nodes = vec![
@@ -273,7 +273,7 @@ fn a_window_has_no_shares_until_every_member_says_that_it_decides_it_as_bounded(
         member: c.clone(),
         mode: Some(SyncMode::Gossip),
     };
-    assert_eq!(nodes[0].blocked(20_000), Some(&gossips));
+    assert_eq!(nodes[0].no_share_reason(20_000), Some(&gossips));
     assert_eq!(
         gossips.to_string(),
         format!("member {c} uses gossip mode for this window")
@@ -282,7 +282,7 @@ fn a_window_has_no_shares_until_every_member_says_that_it_decides_it_as_bounded(
     let late = nodes[2].mode;
     nodes[2].set_rules(22_000, late);
     gossip(&mut nodes, 22_001);
-    assert_eq!(nodes[0].blocked(20_000), Some(&gossips));
+    assert_eq!(nodes[0].no_share_reason(20_000), Some(&gossips));
     gossip(&mut nodes, 30_000);
     assert_eq!(total(&nodes, 30_000), LIMIT);
     // The way back: the windows before the switch stay bounded, and have shares.
@@ -304,7 +304,7 @@ fn a_node_that_joins_after_a_switch_takes_no_share_of_windows_it_cannot_vouch_fo
     let switched = NoShareReason::Switched {
         former: Some(SyncMode::Gossip),
     };
-    assert_eq!(alone.blocked(20_000), Some(&switched));
+    assert_eq!(alone.no_share_reason(20_000), Some(&switched));
     gossip(std::slice::from_mut(&mut alone), 30_000);
     assert_eq!(alone.share(30_000), LIMIT);
 }
@@ -313,29 +313,29 @@ fn a_node_that_joins_after_a_switch_takes_no_share_of_windows_it_cannot_vouch_fo
 fn what_a_node_decided_by_between_two_announcements_that_were_not_heard_is_unknown() {
     let mut modes = ModeHistory::new(announced(1, SyncMode::Bounded, 10));
     assert_eq!(
-        [10, 11].map(|start| modes.at(UnixMillis(start))),
+        [10, 11].map(|start| modes.mode_at(UnixMillis(start))),
         [None, Some(SyncMode::Bounded)]
     );
     modes.record(announced(2, SyncMode::Gossip, 20));
-    let seen = [10, 11, 20, 21].map(|start| modes.at(UnixMillis(start)));
+    let seen = [10, 11, 20, 21].map(|start| modes.mode_at(UnixMillis(start)));
     let (bounded, gossip) = (Some(SyncMode::Bounded), Some(SyncMode::Gossip));
     assert_eq!(seen, [None, bounded, bounded, gossip]);
     modes.record(announced(4, SyncMode::Bounded, 40));
-    let seen = [21, 40, 41].map(|start| modes.at(UnixMillis(start)));
+    let seen = [21, 40, 41].map(|start| modes.mode_at(UnixMillis(start)));
     assert_eq!(seen, [None, None, bounded]);
 }
 
 #[test]
 fn a_leaver_waits_until_its_heir_holds_its_rows_and_owns_its_share() {
-    let mut nodes = sharing_nodes();
+    let mut nodes = nodes_with_shares();
     let leaver = nodes[2].escrow.me.clone();
     nodes[2].escrow.leave(UnixMillis(21_000));
     assert!(nodes[2].escrow.awaits_release() && !nodes[2].escrow.is_settled());
-    nodes[2].escrow.handle_released(9, &ALL_RECEIVED);
+    nodes[2].escrow.handle_released(9, &ALL_LOGS_RECEIVED);
     let members: Vec<MemberInfo> = nodes.iter().map(Node::info).collect();
     let will = members[2].estate.as_ref().unwrap().will.as_ref().unwrap();
     let heir = nodes.iter().position(|node| node.escrow.me == will.heir).unwrap();
-    let mut logs = FixedLogs {
+    let mut logs = FixedLogProgress {
         version: 8,
         has_rows: true,
     };
@@ -373,13 +373,13 @@ fn a_leaver_waits_until_its_heir_holds_its_rows_and_owns_its_share() {
 
 #[test]
 fn an_heir_that_leaves_is_replaced_and_one_that_is_silent_is_not() {
-    let mut nodes = sharing_nodes();
+    let mut nodes = nodes_with_shares();
     for leaver in [1, 2] {
         nodes[leaver].escrow.leave(UnixMillis(21_000));
     }
     // Neither has heard of the other's mark, so each may name the other.
     for leaver in [1, 2] {
-        nodes[leaver].escrow.handle_released(5, &ALL_RECEIVED);
+        nodes[leaver].escrow.handle_released(5, &ALL_LOGS_RECEIVED);
     }
     let heir = |node: &Node| {
         node.escrow
@@ -407,7 +407,7 @@ fn an_heir_that_leaves_is_replaced_and_one_that_is_silent_is_not() {
     // Nobody is left to inherit from the last one.
     nodes[0].escrow.leave(UnixMillis(22_000));
     gossip(&mut nodes, 22_010);
-    nodes[0].escrow.handle_released(5, &ALL_RECEIVED);
+    nodes[0].escrow.handle_released(5, &ALL_LOGS_RECEIVED);
     assert!(nodes[0].escrow.is_settled());
     let mut gossip_only = Node::new("d", 1_000, 1, GOSSIP);
     gossip_only.escrow.leave(UnixMillis(2_000));
@@ -417,13 +417,13 @@ fn an_heir_that_leaves_is_replaced_and_one_that_is_silent_is_not() {
 #[test]
 fn a_leaver_waits_a_moment_for_an_heir_that_nobody_has_called_alive_yet() {
     for comes in [true, false] {
-        let mut nodes = sharing_nodes();
+        let mut nodes = nodes_with_shares();
         (nodes[1].live, nodes[2].live) = (false, false);
         let members: Vec<MemberInfo> = nodes.iter().map(Node::info).collect();
         let leaver = &mut nodes[0].escrow;
         leaver.handle_members(members.clone(), UnixMillis(21_000));
         leaver.leave(UnixMillis(21_000));
-        leaver.handle_released(5, &ALL_RECEIVED);
+        leaver.handle_released(5, &ALL_LOGS_RECEIVED);
         assert!(leaver.awaits_release());
         if comes {
             nodes[1].live = true;
@@ -431,12 +431,12 @@ fn a_leaver_waits_a_moment_for_an_heir_that_nobody_has_called_alive_yet() {
             let heir = nodes[1].escrow.me.clone();
             let leaver = &mut nodes[0].escrow;
             leaver.handle_members(members, UnixMillis(22_999));
-            leaver.handle_released(5, &ALL_RECEIVED);
+            leaver.handle_released(5, &ALL_LOGS_RECEIVED);
             let will = leaver.handoff.record().will.as_ref().unwrap();
             assert_eq!(will.heir, heir);
         } else {
             leaver.handle_members(members, UnixMillis(23_000));
-            leaver.handle_released(5, &ALL_RECEIVED);
+            leaver.handle_released(5, &ALL_LOGS_RECEIVED);
             assert!(leaver.is_settled(), "the dead inherit nothing");
         }
     }
@@ -445,16 +445,16 @@ fn a_leaver_waits_a_moment_for_an_heir_that_nobody_has_called_alive_yet() {
 /// A rolling update replaces every node within one window, so no node that took a share of it remains.
 #[test]
 fn the_limit_of_a_window_outlives_everybody_who_took_a_share_of_it() {
-    let mut nodes = sharing_nodes();
+    let mut nodes = nodes_with_shares();
     for (leaver, name) in ["a", "b", "c"].into_iter().enumerate() {
         let now = 21_000 + 1_000 * leaver as u64;
         nodes[leaver].escrow.leave(UnixMillis(now));
         gossip(&mut nodes, now + 10);
-        nodes[leaver].escrow.handle_released(5, &ALL_RECEIVED);
+        nodes[leaver].escrow.handle_released(5, &ALL_LOGS_RECEIVED);
         gossip(&mut nodes, now + 20);
         assert!(nodes[leaver].escrow.is_settled());
         (nodes[leaver].live, nodes[leaver].has_left) = (false, true);
-        nodes.push(Node::new(name, now + 100, 2, BOUNDED).bounded(now + 100));
+        nodes.push(Node::new(name, now + 100, 2, BOUNDED).with_bounded_rule(now + 100));
         gossip(&mut nodes, now + 110);
         assert_eq!(total(&nodes[leaver + 1..], 20_000), LIMIT, "once {name} has gone");
     }
@@ -480,7 +480,7 @@ fn a_node_that_is_back_at_its_address_takes_its_share_again_though_nobody_says_t
             let name = nodes[former].escrow.me.node.to_string();
             let now = 22_000 + 1_000 * former as u64;
             nodes[former].live = false;
-            let mut next = Node::new(&name, now, 2, BOUNDED).bounded(now);
+            let mut next = Node::new(&name, now, 2, BOUNDED).with_bounded_rule(now);
             next.escrow.roster.set_retire_on_restart(false);
             next.port = if is_back_there {
                 nodes[former].port
@@ -509,7 +509,7 @@ fn a_node_that_returns_after_membership_has_forgotten_it_still_replaces_its_form
     gossip(&mut nodes, 20_000);
     let former = nodes.remove(2);
     gossip(&mut nodes, 3_000_000);
-    let mut next = Node::new("c", 3_001_000, 2, BOUNDED).bounded(3_001_000);
+    let mut next = Node::new("c", 3_001_000, 2, BOUNDED).with_bounded_rule(3_001_000);
     next.escrow.roster.set_retire_on_restart(false);
     next.port = former.port;
     nodes.push(next);
@@ -522,7 +522,7 @@ fn a_node_that_returns_after_membership_has_forgotten_it_still_replaces_its_form
 #[test]
 fn a_node_that_returns_to_others_who_never_met_it_still_replaces_its_former_life() {
     let start = |name: &str, port: u16, now: u64| {
-        let mut node = Node::new(name, now, 2, BOUNDED).bounded(now);
+        let mut node = Node::new(name, now, 2, BOUNDED).with_bounded_rule(now);
         node.escrow.roster.set_retire_on_restart(false);
         node.port = port;
         node
@@ -555,14 +555,14 @@ fn a_node_that_returns_to_others_who_never_met_it_still_replaces_its_former_life
 
 #[test]
 fn a_node_that_is_gone_blocks_joiners_until_it_is_forgotten_and_a_live_one_is_not_forgotten() {
-    let mut nodes = sharing_nodes();
+    let mut nodes = nodes_with_shares();
     nodes[2].live = false;
-    nodes.push(Node::new("d", 22_000, 2, BOUNDED).bounded(22_000));
+    nodes.push(Node::new("d", 22_000, 2, BOUNDED).with_bounded_rule(22_000));
     gossip(&mut nodes, 23_000);
     gossip(&mut nodes, 30_000);
     let shares = |nodes: &[Node], start| nodes.iter().map(|node| node.share(start)).collect::<Vec<_>>();
     assert_eq!(shares(&nodes, 30_000)[3], 0);
-    let missing = nodes[3].blocked(30_000).unwrap().to_string();
+    let missing = nodes[3].no_share_reason(30_000).unwrap().to_string();
     assert!(
         missing.contains("c/") && missing.contains("dead since 1970-01-01T00:00:23Z"),
         "{missing}"
@@ -593,7 +593,7 @@ struct Simulation {
     now: u64,
     name_count: u32,
     handoffs: u64,
-    admitted: BTreeMap<u64, u64>,
+    admitted_by_window: BTreeMap<u64, u64>,
 }
 
 impl Simulation {
@@ -605,7 +605,7 @@ impl Simulation {
             now: 100_000,
             name_count: 0,
             handoffs: 0,
-            admitted: BTreeMap::new(),
+            admitted_by_window: BTreeMap::new(),
         };
         (0..3).for_each(|_| sim.boot(None));
         sim
@@ -613,16 +613,16 @@ impl Simulation {
 
     fn boot(&mut self, name: Option<String>) {
         let ahead_ms = self.rng.random_range(0..self.skew);
-        self.boot_ahead(ahead_ms, name);
+        self.boot_with_clock_offset(ahead_ms, name);
     }
 
-    fn boot_ahead(&mut self, ahead_ms: u64, name: Option<String>) {
+    fn boot_with_clock_offset(&mut self, ahead_ms: u64, name: Option<String>) {
         let name = name.unwrap_or_else(|| {
             self.name_count += 1;
             format!("n{}", self.name_count)
         });
         let mut node = Node::with_skew(self.skew, &name, self.now + ahead_ms, 2, BOUNDED);
-        node.ahead_ms = ahead_ms;
+        node.clock_offset_ms = ahead_ms;
         node.set_rules(self.now, BOUNDED);
         // Whatever it consumes later, its log has begun.
         node.storage.logs.insert(node.escrow.me.clone(), 1);
@@ -661,7 +661,7 @@ impl Simulation {
         }
         members.push(node.info());
         node.escrow
-            .handle_members(members, UnixMillis(now + node.ahead_ms));
+            .handle_members(members, UnixMillis(now + node.clock_offset_ms));
     }
 
     /// Merges the rows and logs of `sender` into those of `receiver`.
@@ -688,8 +688,8 @@ impl Simulation {
             .map(|index| self.nodes[*index].escrow.me.clone())
             .collect();
         let node = &mut self.nodes[index];
-        let clock = UnixMillis(self.now + node.ahead_ms);
-        let grace = node.escrow.grace;
+        let clock = UnixMillis(self.now + node.clock_offset_ms);
+        let grace = node.escrow.share_retention;
         node.storage
             .rows
             .retain(|(_, start), _| window(*start).end.plus(grace) > clock);
@@ -700,7 +700,7 @@ impl Simulation {
     /// Spends a random part of a node's remaining tokens in its current window.
     fn spend(&mut self, index: usize) {
         let node = &mut self.nodes[index];
-        let clock = self.now + node.ahead_ms;
+        let clock = self.now + node.clock_offset_ms;
         let start = clock - clock % PERIOD_MS;
         let consumed = |id: &ReplicaId| node.storage.rows.get(&(id.clone(), start)).copied().unwrap_or(0);
         let by_others: u64 = node.escrow.handoff.inherited().map(consumed).sum();
@@ -712,7 +712,7 @@ impl Simulation {
         let hits = self.rng.random_range(1..=left);
         *node.storage.logs.entry(me.clone()).or_default() += 1;
         *node.storage.rows.entry((me, start)).or_default() += hits;
-        *self.admitted.entry(start).or_default() += hits;
+        *self.admitted_by_window.entry(start).or_default() += hits;
     }
 
     fn advance(&mut self, index: usize) {
@@ -720,7 +720,7 @@ impl Simulation {
         let node = &mut self.nodes[index];
         let outcome = node
             .escrow
-            .advance(UnixMillis(self.now + node.ahead_ms), &node.storage);
+            .advance(UnixMillis(self.now + node.clock_offset_ms), &node.storage);
         self.handoffs += u64::from(!outcome.inherited.is_empty());
         if node.escrow.awaits_release() {
             let version = node.storage.logs[&node.escrow.me];
@@ -760,7 +760,7 @@ impl Simulation {
         let someone = pick(&mut self.rng);
         match self.rng.random_range(0..60) {
             0 if staying > 2 => {
-                let now = UnixMillis(self.now + self.nodes[someone].ahead_ms);
+                let now = UnixMillis(self.now + self.nodes[someone].clock_offset_ms);
                 self.nodes[someone].escrow.leave(now);
             }
             1 if live.len() > 2 => {
@@ -800,7 +800,7 @@ impl Simulation {
             };
             let spendable = self.nodes.iter().filter(|node| !passed_on(node));
             let sum: u64 = spendable.map(|node| node.share(start)).sum();
-            let admitted = self.admitted.get(&start).copied().unwrap_or(0);
+            let admitted = self.admitted_by_window.get(&start).copied().unwrap_or(0);
             assert!(
                 sum.max(admitted) <= LIMIT,
                 "seed {seed} at {}: {sum} dealt out and {admitted} admitted of window {start}",
@@ -810,7 +810,7 @@ impl Simulation {
     }
 
     /// Asserts that no departing node is still waiting for a live successor.
-    fn check_settled(&self, seed: u64) {
+    fn assert_handoffs_done(&self, seed: u64) {
         for node in self
             .nodes
             .iter()
@@ -833,7 +833,7 @@ impl Simulation {
 
 #[test]
 fn never_more_than_the_limit_is_dealt_out_or_admitted_whatever_is_heard_and_whoever_comes_and_goes() {
-    for skew in [SKEW, 6_000] {
+    for skew in [CLOCK_SKEW_MS, 6_000] {
         let (mut handoffs, mut full, mut spent) = (0, 0, 0);
         for seed in 0..150 {
             let mut sim = Simulation::start(seed, skew);
@@ -844,10 +844,10 @@ fn never_more_than_the_limit_is_dealt_out_or_admitted_whatever_is_heard_and_whoe
                 full += u64::from(total(&sim.nodes, start) >= LIMIT);
             }
             sim.converge();
-            sim.check_settled(seed);
+            sim.assert_handoffs_done(seed);
             handoffs += sim.handoffs;
             spent += sim
-                .admitted
+                .admitted_by_window
                 .values()
                 .filter(|admitted| **admitted == LIMIT)
                 .count();
@@ -868,7 +868,7 @@ fn what_a_leaver_spent_is_known_as_long_as_an_heir_may_spend_in_the_window_by_it
     let mut sim = Simulation::start(1, 6_000);
     sim.nodes.clear();
     for ahead_ms in [5_900, 0, 0] {
-        sim.boot_ahead(ahead_ms, None);
+        sim.boot_with_clock_offset(ahead_ms, None);
     }
     let start = 120_000;
     for now in [100_000, start - 5_900, start] {
@@ -878,7 +878,7 @@ fn what_a_leaver_spent_is_known_as_long_as_an_heir_may_spend_in_the_window_by_it
     assert_eq!(total(&sim.nodes, start), LIMIT);
     sim.now = start + 2_000;
     (0..200).for_each(|_| sim.spend(0));
-    assert_eq!(sim.admitted[&start], LIMIT / 3);
+    assert_eq!(sim.admitted_by_window[&start], LIMIT / 3);
     // By its clock the window has been over for a second; the heir hears of it later, when it is still open there.
     sim.now = start + PERIOD_MS - 4_900;
     sim.nodes[0].escrow.leave(UnixMillis(sim.now + 5_900));
@@ -889,5 +889,5 @@ fn what_a_leaver_spent_is_known_as_long_as_an_heir_may_spend_in_the_window_by_it
     for node in [1, 2] {
         (0..200).for_each(|_| sim.spend(node));
     }
-    assert_eq!(sim.admitted[&start], LIMIT);
+    assert_eq!(sim.admitted_by_window[&start], LIMIT);
 }

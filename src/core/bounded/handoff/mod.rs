@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use weir_rules::{KeyHash, UnixMillis, Window};
 
-use super::safety_rules::ActiveRules;
+use super::safety_rules::ActiveSafetyRules;
 use super::share::{Membership, rendezvous_hash};
 use super::tokens::allowance;
 use crate::replica::ReplicaId;
@@ -83,9 +83,9 @@ pub enum HandoffError {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HandoffState {
     me: ReplicaId,
-    local: HandoffRecord,
+    local_record: HandoffRecord,
     inherited: BTreeMap<ReplicaId, InheritedShares>,
-    rules: ActiveRules,
+    safety_rules: ActiveSafetyRules,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -123,19 +123,19 @@ impl HandoffState {
     pub fn new(me: ReplicaId) -> Self {
         Self {
             me,
-            local: HandoffRecord {
+            local_record: HandoffRecord {
                 version: 1,
                 ..HandoffRecord::default()
             },
             inherited: BTreeMap::new(),
-            rules: ActiveRules::ALL,
+            safety_rules: ActiveSafetyRules::ALL,
         }
     }
 
     /// Returns the record to publish. Its version increases with every change.
     #[must_use]
     pub fn record(&self) -> &HandoffRecord {
-        &self.local
+        &self.local_record
     }
 
     /// Accepts the handoff in the record of `leaver`. `held` returns the version up to which a replica's log was received
@@ -155,10 +155,10 @@ impl HandoffState {
             .as_ref()
             .filter(|handoff| handoff.heir == self.me)
             .ok_or(HandoffError::NoWill)?;
-        if self.local.executed.contains(leaver) {
+        if self.local_record.executed.contains(leaver) {
             return Ok(false);
         }
-        if self.local.will.is_some() {
+        if self.local_record.will.is_some() {
             return Err(HandoffError::Bequeathed);
         }
         let entries = handoff.entries().ok_or(HandoffError::Malformed)?;
@@ -167,7 +167,7 @@ impl HandoffState {
         }
         for (replica, part) in &entries {
             let (held, needed) = (held(replica), part.final_version);
-            if held < needed && self.rules.get().wait_for_log {
+            if held < needed && self.safety_rules.get().wait_for_log {
                 return Err(HandoffError::Incomplete {
                     replica: replica.clone(),
                     held,
@@ -178,8 +178,8 @@ impl HandoffState {
         for (replica, part) in entries {
             self.inherited.entry(replica).or_insert(part);
         }
-        self.local.executed.insert(leaver.clone());
-        self.local.version += 1;
+        self.local_record.executed.insert(leaver.clone());
+        self.local_record.version += 1;
         Ok(true)
     }
 
@@ -202,7 +202,7 @@ impl HandoffState {
         is_open: impl Fn(UnixMillis) -> bool,
         has_rows: impl Fn(&ReplicaId) -> bool,
     ) -> Result<(), HandoffError> {
-        if self.local.will.is_some() {
+        if self.local_record.will.is_some() {
             return Err(HandoffError::Bequeathed);
         }
         let mut handoff = Handoff {
@@ -226,20 +226,20 @@ impl HandoffState {
         }
         let record = HandoffRecord {
             will: Some(handoff),
-            version: self.local.version + 1,
-            ..self.local.clone()
+            version: self.local_record.version + 1,
+            ..self.local_record.clone()
         };
         if record.to_text().len() > HandoffRecord::BYTES_MAX {
             return Err(HandoffError::Malformed);
         }
-        self.local = record;
+        self.local_record = record;
         Ok(())
     }
 
     /// Stops requiring the log of each inherited replica for which `has_rows` is now false. Its rows may expire while the
     /// successor is still waiting for that log.
     pub fn ease(&mut self, has_rows: impl Fn(&ReplicaId) -> bool) {
-        let Some(handoff) = &mut self.local.will else {
+        let Some(handoff) = &mut self.local_record.will else {
             return;
         };
         let mut is_changed = false;
@@ -249,7 +249,7 @@ impl HandoffState {
                 is_changed = true;
             }
         }
-        self.local.version += u64::from(is_changed);
+        self.local_record.version += u64::from(is_changed);
     }
 
     /// Redirects the handoff to `successor`, if the record `first` of the first successor shows that it is leaving without
@@ -260,13 +260,13 @@ impl HandoffState {
     /// [`HandoffError::NoWill`] if there is no handoff, [`HandoffError::Pending`] while the first successor may own the tokens.
     pub fn revise(&mut self, first: &HandoffRecord, successor: &ReplicaId) -> Result<(), HandoffError> {
         let is_safe = first.will.is_some() && !first.executed.contains(&self.me);
-        let is_safe = is_safe || !self.rules.get().safe_redirect;
-        let handoff = self.local.will.as_mut().ok_or(HandoffError::NoWill)?;
+        let is_safe = is_safe || !self.safety_rules.get().safe_handoff_redirect;
+        let handoff = self.local_record.will.as_mut().ok_or(HandoffError::NoWill)?;
         if !is_safe {
             return Err(HandoffError::Pending);
         }
         handoff.heir = successor.clone();
-        self.local.version += 1;
+        self.local_record.version += 1;
         Ok(())
     }
 
@@ -274,7 +274,7 @@ impl HandoffState {
     /// node is certain to have its rows.
     #[must_use]
     pub fn is_executed(&self, successor: &HandoffRecord) -> bool {
-        successor.executed.contains(&self.me) || !self.rules.get().wait_for_ack
+        successor.executed.contains(&self.me) || !self.safety_rules.get().wait_for_ack
     }
 
     /// Returns the memberships of the inherited shares.
@@ -321,17 +321,17 @@ impl HandoffState {
     /// Drops the acknowledgements for departed replicas that are no longer `known` and have nothing inherited left. No node
     /// waits for them, and accepting such a handoff again would add no tokens.
     pub fn forget_executed(&mut self, known: impl Fn(&ReplicaId) -> bool) {
-        let before = self.local.executed.len();
+        let before = self.local_record.executed.len();
         let inherited = &self.inherited;
-        self.local
+        self.local_record
             .executed
             .retain(|leaver| known(leaver) || inherited.contains_key(leaver));
-        self.local.version += u64::from(self.local.executed.len() != before);
+        self.local_record.version += u64::from(self.local_record.executed.len() != before);
     }
 
     #[cfg(test)]
-    pub(super) fn with_rules(mut self, rules: impl Into<ActiveRules>) -> Self {
-        self.rules = rules.into();
+    pub(super) fn with_rules(mut self, rules: impl Into<ActiveSafetyRules>) -> Self {
+        self.safety_rules = rules.into();
         self
     }
 }

@@ -7,13 +7,13 @@ use stateright::{Model, Property};
 use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::super::Membership;
-use super::{Shared, assert_holds, assert_violates};
+use super::{HashedCow, assert_holds, assert_violates};
 use crate::bounded::handoff::{HandoffRecord, HandoffState};
 use crate::bounded::safety_rules::SafetyRules;
 use crate::replica::{Generation, ReplicaId};
 
-const SAFE: &str = "never more than the limit is admitted";
-const CONSERVED: &str = "who left in order left an heir that owns its rights";
+const SAFETY_PROPERTY: &str = "never more than the limit is admitted";
+const CONSERVATION_PROPERTY: &str = "who left in order left an heir that owns its rights";
 
 const WINDOW: Window = Window {
     start: UnixMillis(1000),
@@ -25,18 +25,18 @@ const KEY: KeyHash = KeyHash(5);
 struct HandoffModel {
     replicas: usize,
     limit: u64,
-    leaves: usize,
-    crashes: usize,
-    revisions: usize,
+    departures_max: usize,
+    crashes_max: usize,
+    redirects_max: usize,
     rules: SafetyRules,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
-    replicas: Vec<Shared<Replica>>,
-    leaves: usize,
+    replicas: Vec<HashedCow<Replica>>,
+    departures: usize,
     crashes: usize,
-    revisions: usize,
+    redirects: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -48,7 +48,7 @@ struct Replica {
     /// The received log version of each replica.
     log_versions: Vec<u64>,
     /// Every record it published.
-    published: Vec<HandoffRecord>,
+    published_records: Vec<HandoffRecord>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -102,8 +102,8 @@ impl Replica {
     }
 
     fn publish(&mut self) {
-        if self.published.last() != Some(self.handoff.record()) {
-            self.published.push(self.handoff.record().clone());
+        if self.published_records.last() != Some(self.handoff.record()) {
+            self.published_records.push(self.handoff.record().clone());
         }
     }
 }
@@ -135,13 +135,13 @@ impl HandoffModel {
         if !replica.has_handoff() && self.remaining(state, at) > 0 {
             actions.push(Action::Admit(at));
         }
-        if !replica.has_handoff() && state.leaves < self.leaves {
+        if !replica.has_handoff() && state.departures < self.departures_max {
             actions.extend(others().map(|successor| Action::Leave {
                 leaver: at,
                 successor,
             }));
         }
-        if state.crashes < self.crashes {
+        if state.crashes < self.crashes_max {
             actions.push(Action::Crash(at));
         }
         for other in others() {
@@ -156,7 +156,7 @@ impl HandoffModel {
                 log: other,
                 version,
             }));
-            for (record, published) in state.replicas[other].published.iter().enumerate() {
+            for (record, published) in state.replicas[other].published_records.iter().enumerate() {
                 if published.will.is_some() {
                     actions.push(Action::Accept {
                         successor: at,
@@ -173,7 +173,7 @@ impl HandoffModel {
                         .is_some_and(|w| w.heir == id(other))
                 {
                     actions.push(Action::Exit { leaver: at, record });
-                    if state.revisions < self.revisions {
+                    if state.redirects < self.redirects_max {
                         let heirs = others().filter(|successor| *successor != other);
                         actions.extend(heirs.map(|successor| Action::Redirect {
                             leaver: at,
@@ -196,20 +196,20 @@ impl Model for HandoffModel {
             let handoff = HandoffState::new(id(at)).with_rules(self.rules);
             let published = vec![handoff.record().clone()];
             let log_versions = vec![0; self.replicas];
-            Shared::new(Replica {
+            HashedCow::new(Replica {
                 handoff,
                 phase: Phase::Running,
                 consumed: 0,
                 log_versions,
-                published,
+                published_records: published,
             })
         };
         let replicas = (0..self.replicas).map(replica).collect();
         vec![State {
             replicas,
-            leaves: 0,
+            departures: 0,
             crashes: 0,
-            revisions: 0,
+            redirects: 0,
         }]
     }
 
@@ -230,7 +230,7 @@ impl Model for HandoffModel {
                 state.replicas[to].change(|replica| replica.log_versions[log] = version);
             }
             Action::Leave { leaver, successor } => {
-                state.leaves += 1;
+                state.departures += 1;
                 let taken = self.membership(leaver);
                 state.replicas[leaver].change(|replica| {
                     let end = replica.consumed;
@@ -247,7 +247,7 @@ impl Model for HandoffModel {
                 leaver,
                 record,
             } => {
-                let record = last.replicas[leaver].published[record].clone();
+                let record = last.replicas[leaver].published_records[record].clone();
                 state.replicas[successor].change(|replica| {
                     let log_versions = |other: &ReplicaId| {
                         let index = (0..self.replicas).find(|index| id(*index) == *other);
@@ -263,10 +263,10 @@ impl Model for HandoffModel {
                 record,
                 successor,
             } => {
-                state.revisions += 1;
+                state.redirects += 1;
                 let first = &last.replicas[leaver].handoff.record().will.as_ref()?.heir;
                 let first = (0..self.replicas).find(|index| id(*index) == *first)?;
-                let record = &last.replicas[first].published[record];
+                let record = &last.replicas[first].published_records[record];
                 state.replicas[leaver].change(|replica| {
                     replica.handoff.revise(record, &id(successor)).ok()?;
                     replica.publish();
@@ -278,7 +278,7 @@ impl Model for HandoffModel {
                 let successor = (0..self.replicas).find(|index| id(*index) == *successor)?;
                 if !last.replicas[leaver]
                     .handoff
-                    .is_executed(&last.replicas[successor].published[record])
+                    .is_executed(&last.replicas[successor].published_records[record])
                 {
                     return None;
                 }
@@ -294,10 +294,10 @@ impl Model for HandoffModel {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always(SAFE, |model: &Self, state: &State| total(state) <= model.limit),
-            Property::always(CONSERVED, |_, state: &State| {
+            Property::always(SAFETY_PROPERTY, |model: &Self, state: &State| total(state) <= model.limit),
+            Property::always(CONSERVATION_PROPERTY, |_, state: &State| {
                 let owned = |leaver: usize| {
-                    let executed = |successor: &Shared<Replica>| {
+                    let executed = |successor: &HashedCow<Replica>| {
                         successor.handoff.record().executed.contains(&id(leaver))
                     };
                     state.replicas.iter().any(executed)
@@ -327,9 +327,9 @@ fn model(replicas: usize, leaves: usize) -> HandoffModel {
     HandoffModel {
         replicas,
         limit: 3,
-        leaves,
-        crashes: 0,
-        revisions: 0,
+        departures_max: leaves,
+        crashes_max: 0,
+        redirects_max: 0,
         rules: SafetyRules::ALL,
     }
 }
@@ -341,8 +341,8 @@ fn graceful_handoffs_never_duplicate_or_lose_tokens() {
     assert_holds(
         "two leave, one revises, one crashes",
         &HandoffModel {
-            revisions: 1,
-            crashes: 1,
+            redirects_max: 1,
+            crashes_max: 1,
             ..model(3, 2)
         },
     );
@@ -361,7 +361,7 @@ fn without_the_rows_an_heir_spends_what_the_leaver_spent() {
         wait_for_log: false,
         ..SafetyRules::ALL
     };
-    assert_violates("no completeness", SAFE, HandoffModel { rules, ..model(2, 1) });
+    assert_violates("no completeness", SAFETY_PROPERTY, HandoffModel { rules, ..model(2, 1) });
 }
 
 #[test]
@@ -372,7 +372,7 @@ fn without_the_acknowledgement_a_leaver_exits_with_rights_that_nobody_owns() {
     };
     assert_violates(
         "no acknowledgement",
-        CONSERVED,
+        CONSERVATION_PROPERTY,
         HandoffModel { rules, ..model(2, 1) },
     );
 }
@@ -380,14 +380,14 @@ fn without_the_acknowledgement_a_leaver_exits_with_rights_that_nobody_owns() {
 #[test]
 fn without_the_guard_a_revised_will_has_two_heirs() {
     let rules = SafetyRules {
-        safe_redirect: false,
+        safe_handoff_redirect: false,
         ..SafetyRules::ALL
     };
     assert_violates(
         "no guard on revision",
-        SAFE,
+        SAFETY_PROPERTY,
         HandoffModel {
-            revisions: 1,
+            redirects_max: 1,
             rules,
             ..model(3, 1)
         },

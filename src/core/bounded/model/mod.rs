@@ -30,12 +30,12 @@ const WALK_STEPS_MAX: usize = 400;
 
 /// A copy-on-write part of a model state, with a cached hash. Most steps leave it unchanged.
 #[derive(Clone, Debug)]
-struct Shared<T> {
+struct HashedCow<T> {
     value: Arc<T>,
     hash: u64,
 }
 
-impl<T: Hash> Shared<T> {
+impl<T: Hash> HashedCow<T> {
     fn new(value: T) -> Self {
         let mut hasher = siphasher::sip::SipHasher13::new();
         value.hash(&mut hasher);
@@ -46,7 +46,7 @@ impl<T: Hash> Shared<T> {
     }
 }
 
-impl<T: Clone + Hash> Shared<T> {
+impl<T: Clone + Hash> HashedCow<T> {
     fn change<R>(&mut self, change: impl FnOnce(&mut T) -> R) -> R {
         let mut value = (*self.value).clone();
         let result = change(&mut value);
@@ -55,26 +55,26 @@ impl<T: Clone + Hash> Shared<T> {
     }
 }
 
-impl<T> Deref for Shared<T> {
+impl<T> Deref for HashedCow<T> {
     type Target = T;
     fn deref(&self) -> &T {
         &self.value
     }
 }
 
-impl<T> Hash for Shared<T> {
+impl<T> Hash for HashedCow<T> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.hash.hash(hasher);
     }
 }
 
-impl<T: PartialEq> PartialEq for Shared<T> {
+impl<T: PartialEq> PartialEq for HashedCow<T> {
     fn eq(&self, other: &Self) -> bool {
         self.hash == other.hash && self.value == other.value
     }
 }
 
-impl<T: Eq> Eq for Shared<T> {}
+impl<T: Eq> Eq for HashedCow<T> {}
 
 fn states_max() -> usize {
     std::env::var("WEIR_MODEL_STATES")

@@ -6,26 +6,26 @@ use std::time::Duration;
 
 use stateright::{Model, Property};
 
-use super::{Shared, assert_holds, assert_violates};
+use super::{HashedCow, assert_holds, assert_violates};
 use crate::bounded::safety_rules::SafetyRules;
 use crate::bounded::tokens::{TokenAccount, TokenExchange, TokenRequest};
 
-const SAFE: &str = "never more than the limit is admitted";
-const CONSERVED: &str = "no right is lost or made";
+const SAFETY_PROPERTY: &str = "never more than the limit is admitted";
+const CONSERVATION_PROPERTY: &str = "no right is lost or made";
 
 #[derive(Clone, Debug)]
 struct TransferModel {
     shares: Vec<u64>,
     /// The costs of the arriving requests, in hits.
-    hits: Vec<u64>,
+    request_costs: Vec<u64>,
     /// The number of times that each replica may poll for tokens.
-    polls: usize,
+    polls_max: usize,
     rules: SafetyRules,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
-    rows: Vec<Shared<Row>>,
+    rows: Vec<HashedCow<Row>>,
     /// Every token request sent, as (requester, grantor, request).
     requests: BTreeSet<(usize, usize, TokenRequest)>,
     /// Every grant published, as (grantor, recipient, cumulative tokens).
@@ -103,7 +103,7 @@ impl Model for TransferModel {
         let row = |share: &u64| {
             let tokens = TokenExchange::new().with_rules(self.rules);
             let received = vec![0; self.shares.len()];
-            Shared::new(Row {
+            HashedCow::new(Row {
                 tokens,
                 received,
                 consumed: 0,
@@ -121,7 +121,7 @@ impl Model for TransferModel {
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         for (at, row) in state.rows.iter().enumerate() {
-            for hits in self.hits.iter().copied() {
+            for hits in self.request_costs.iter().copied() {
                 let able = row.remaining() >= hits;
                 actions.push(if able {
                     Action::Admit { at, hits }
@@ -130,7 +130,7 @@ impl Model for TransferModel {
                 });
             }
             actions.push(Action::Wait { at, hits: 0 });
-            if row.polls < self.polls {
+            if row.polls < self.polls_max {
                 actions.push(Action::Poll { at });
             }
         }
@@ -207,17 +207,17 @@ impl Model for TransferModel {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always(SAFE, |model: &Self, state: &State| {
+            Property::always(SAFETY_PROPERTY, |model: &Self, state: &State| {
                 total_admitted(state) <= model.limit()
             }),
-            Property::always(CONSERVED, |model: &Self, state: &State| {
+            Property::always(CONSERVATION_PROPERTY, |model: &Self, state: &State| {
                 let left: u64 = state.rows.iter().map(|row| row.remaining()).sum();
-                total_admitted(state) + left + in_flight(state) == model.limit()
+                total_admitted(state) + left + tokens_in_flight(state) == model.limit()
             }),
             Property::sometimes(
                 "one replica admits the whole limit",
                 |model: &Self, state: &State| {
-                    let whole = |row: &Shared<Row>| row.tokens.admitted(row.consumed) == model.limit();
+                    let whole = |row: &HashedCow<Row>| row.tokens.admitted(row.consumed) == model.limit();
                     state.rows.iter().any(whole)
                 },
             ),
@@ -234,8 +234,8 @@ fn total_admitted(state: &State) -> u64 {
 }
 
 /// Returns the tokens that were granted, but that their recipients have not received yet.
-fn in_flight(state: &State) -> u64 {
-    let per_grantor = |(grantor, row): (usize, &Shared<Row>)| -> u64 {
+fn tokens_in_flight(state: &State) -> u64 {
+    let per_grantor = |(grantor, row): (usize, &HashedCow<Row>)| -> u64 {
         let undelivered = |(recipient, hits): (usize, u64)| hits - state.rows[recipient].received[grantor];
         row.tokens.granted().map(undelivered).sum()
     };
@@ -245,8 +245,8 @@ fn in_flight(state: &State) -> u64 {
 fn transfers(shares: &[u64], hits: &[u64]) -> TransferModel {
     TransferModel {
         shares: shares.to_vec(),
-        hits: hits.to_vec(),
-        polls: 2,
+        request_costs: hits.to_vec(),
+        polls_max: 2,
         rules: SafetyRules::ALL,
     }
 }
@@ -262,12 +262,12 @@ fn transfers_never_make_or_lose_a_right() {
 #[test]
 fn without_the_deduction_a_right_is_spent_by_giver_and_taker() {
     let rules = SafetyRules {
-        deduct_first: false,
+        deduct_before_grant: false,
         ..SafetyRules::ALL
     };
     assert_violates(
         "no deduction",
-        SAFE,
+        SAFETY_PROPERTY,
         TransferModel {
             rules,
             ..transfers(&[2, 1], &[1])

@@ -11,67 +11,67 @@ use crate::replica::{Generation, NodeId, ReplicaId};
 
 impl Roster {
     pub(super) fn advance_clock(&mut self, now: UnixMillis) {
-        self.clock = self.clock.max(now);
+        self.latest_time = self.latest_time.max(now);
     }
 
     pub(super) fn update(&mut self, now: UnixMillis, change: impl FnOnce(&mut Self)) {
         self.advance_clock(now);
-        let before = self.local.clone();
+        let before = self.local_record.clone();
         change(self);
         self.retire_superseded();
-        if self.local != before {
-            self.local.version += 1;
+        if self.local_record != before {
+            self.local_record.version += 1;
         }
     }
 
     pub(in crate::bounded) fn is_known(&self, replica: &ReplicaId) -> bool {
-        self.local.members.contains_key(replica) || self.local.departed.contains_key(replica)
+        self.local_record.members.contains_key(replica) || self.local_record.departed.contains_key(replica)
     }
 
     pub(super) fn add(&mut self, replica: &ReplicaId) {
         if self.is_known(replica) {
             return;
         }
-        if self.local.members.len() >= RosterRecord::ENTRIES_MAX {
+        if self.local_record.members.len() >= RosterRecord::ENTRIES_MAX {
             self.full = true;
         } else {
-            self.local.members.insert(replica.clone(), self.clock);
+            self.local_record.members.insert(replica.clone(), self.latest_time);
         }
     }
 
     /// Records that `replica` takes no share of windows that start after `until`. If the list of departed replicas is full, it
     /// stays a member, which is the safe choice.
-    pub(super) fn depart(&mut self, replica: &ReplicaId, until: UnixMillis) {
+    pub(super) fn mark_departed(&mut self, replica: &ReplicaId, until: UnixMillis) {
         if *replica == self.me {
             // A replica announces its own departure only through `leaving_at`, so another node must have removed this one.
-            return self.end(StopReason::Forgotten);
+            return self.stop_taking_shares(StopReason::Forgotten);
         }
-        if let Some(known) = self.local.departed.get_mut(replica) {
+        if let Some(known) = self.local_record.departed.get_mut(replica) {
             *known = until.max(*known);
-        } else if self.local.departed.len() < RosterRecord::ENTRIES_MAX || self.evict_departed() {
-            self.local.members.remove(replica);
+        } else if self.local_record.departed.len() < RosterRecord::ENTRIES_MAX || self.evict_departed() {
+            self.local_record.members.remove(replica);
             self.dead.remove(replica);
-            self.local.departed.insert(replica.clone(), until);
-            self.full &= self.local.members.len() >= RosterRecord::ENTRIES_MAX;
+            self.local_record.departed.insert(replica.clone(), until);
+            self.full &= self.local_record.members.len() >= RosterRecord::ENTRIES_MAX;
         }
     }
 
-    pub(super) fn depart_now(&mut self, replica: &ReplicaId) {
-        self.depart(replica, self.clock.plus(self.config.skew));
+    pub(super) fn mark_departed_now(&mut self, replica: &ReplicaId) {
+        self.mark_departed(replica, self.latest_time.plus(self.config.skew));
     }
 
     /// Stops taking shares, keeping the first reason. Every reason is published as a departure, so that no member waits for
     /// this replica.
-    pub(super) fn end(&mut self, end: StopReason) {
+    pub(super) fn stop_taking_shares(&mut self, end: StopReason) {
         self.stop_reason = self.stop_reason.or(Some(end));
-        let clock = self.clock;
-        self.local.leaving_at.get_or_insert(clock);
+        let clock = self.latest_time;
+        self.local_record.leaving_at.get_or_insert(clock);
     }
 
     /// Retires the older incarnations of each node. They had stopped when the newest one started, which by any member's clock
     /// is at most the maximum skew after its own start time.
     fn retire_superseded(&mut self) {
-        let known = || self.local.members.keys().chain(self.local.departed.keys());
+        let known = || self.local_record.members.keys().chain(self.local_record.departed.keys());
         let mut newest: BTreeMap<&NodeId, Generation> = BTreeMap::new();
         for replica in known() {
             let generation = newest.entry(&replica.node).or_insert(replica.generation);
@@ -89,29 +89,29 @@ impl Roster {
         });
         for (replica, until) in superseded.collect::<Vec<_>>() {
             if replica == self.me {
-                self.end(StopReason::Superseded);
+                self.stop_taking_shares(StopReason::Superseded);
                 // The newer incarnation is also why other nodes removed this one.
                 self.stop_reason = self
                     .stop_reason
                     .filter(|end| *end != StopReason::Forgotten)
                     .or(Some(StopReason::Superseded));
             } else if self.config.retire_on_restart {
-                self.depart(&replica, until);
+                self.mark_departed(&replica, until);
             }
         }
     }
 
     pub(super) fn forget_departed(&mut self) {
-        let earliest = self.earliest_undecided();
+        let earliest = self.first_undecided_window();
         let is_over = |until: &UnixMillis| until.plus(DEPARTED_RETENTION) < earliest;
         let forgotten: Vec<_> = self
-            .local
+            .local_record
             .departed
             .iter()
-            .filter(|(replica, until)| is_over(until) && !self.is_listed(replica))
+            .filter(|(replica, until)| is_over(until) && !self.is_listed_by_any_member(replica))
             .map(|(replica, _)| replica.clone())
             .collect();
-        let clock = self.clock;
+        let clock = self.latest_time;
         self.update(clock, |roster| {
             forgotten
                 .iter()
@@ -122,9 +122,9 @@ impl Roster {
     /// Evicts the earliest departed replica that no window still needs, and returns whether there was one. Otherwise a node in
     /// a restart loop would fill the list within [`DEPARTED_RETENTION`], and its incarnations would stay members.
     fn evict_departed(&mut self) -> bool {
-        let earliest = self.earliest_undecided();
-        let departed = self.local.departed.iter();
-        let free = departed.filter(|(replica, until)| **until < earliest && !self.is_listed(replica));
+        let earliest = self.first_undecided_window();
+        let departed = self.local_record.departed.iter();
+        let free = departed.filter(|(replica, until)| **until < earliest && !self.is_listed_by_any_member(replica));
         let first = free.min_by_key(|(_, until)| **until);
         let first = first.map(|(replica, _)| replica.clone());
         first.iter().for_each(|replica| self.remove_departed(replica));
@@ -132,20 +132,20 @@ impl Roster {
     }
 
     fn remove_departed(&mut self, departed: &ReplicaId) {
-        self.local.departed.remove(departed);
-        self.records.remove(departed);
+        self.local_record.departed.remove(departed);
+        self.peer_records.remove(departed);
     }
 
     /// Returns the start of the earliest open window whose membership is not decided, or the current time.
-    fn earliest_undecided(&self) -> UnixMillis {
-        let undecided = self.open.iter().filter(|start| !self.decided.contains_key(start));
-        undecided.min().copied().unwrap_or(self.clock).min(self.clock)
+    fn first_undecided_window(&self) -> UnixMillis {
+        let undecided = self.open_windows.iter().filter(|start| !self.decided.contains_key(start));
+        undecided.min().copied().unwrap_or(self.latest_time).min(self.latest_time)
     }
 
     /// Returns whether the newest record received from any member still lists `replica`.
-    fn is_listed(&self, replica: &ReplicaId) -> bool {
-        let members = self.local.members.keys();
-        let mut records = members.filter_map(|member| self.records.get(member));
+    fn is_listed_by_any_member(&self, replica: &ReplicaId) -> bool {
+        let members = self.local_record.members.keys();
+        let mut records = members.filter_map(|member| self.peer_records.get(member));
         records.any(|record| record.members.contains_key(replica))
     }
 }

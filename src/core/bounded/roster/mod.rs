@@ -17,7 +17,7 @@ use weir_rules::UnixMillis;
 
 use super::ineligibility::NoShareReason;
 use super::record::RosterRecord;
-use super::safety_rules::ActiveRules;
+use super::safety_rules::ActiveSafetyRules;
 use super::share::Membership;
 use crate::replica::{Generation, NodeId, ReplicaId};
 
@@ -54,20 +54,20 @@ pub struct RosterConfig {
 pub struct Roster {
     me: ReplicaId,
     config: RosterConfig,
-    local: RosterRecord,
+    local_record: RosterRecord,
     /// The newest record received from each other replica.
-    records: BTreeMap<ReplicaId, RosterRecord>,
+    peer_records: BTreeMap<ReplicaId, RosterRecord>,
     /// The members that the failure detector considers dead, and since when.
     dead: BTreeMap<ReplicaId, UnixMillis>,
     decided: BTreeMap<UnixMillis, Arc<Membership>>,
-    /// The window starts up to `retained_at` that can still be decided. All later starts can be, too.
-    open: BTreeSet<UnixMillis>,
-    retained_at: UnixMillis,
+    /// The window starts up to `pruned_at` that can still be decided. All later starts can be, too.
+    open_windows: BTreeSet<UnixMillis>,
+    pruned_at: UnixMillis,
     /// The latest wall-clock time seen. It never decreases, so a member added after a decision is never dated before it.
-    clock: UnixMillis,
+    latest_time: UnixMillis,
     stop_reason: Option<StopReason>,
     full: bool,
-    rules: ActiveRules,
+    rules: ActiveSafetyRules,
 }
 
 /// Why this replica will take no more shares.
@@ -108,16 +108,16 @@ impl Roster {
         Self {
             me,
             config,
-            local,
-            records: BTreeMap::new(),
+            local_record: local,
+            peer_records: BTreeMap::new(),
             dead: BTreeMap::new(),
             decided: BTreeMap::new(),
-            open: BTreeSet::new(),
-            retained_at: UnixMillis(0),
-            clock: boot,
+            open_windows: BTreeSet::new(),
+            pruned_at: UnixMillis(0),
+            latest_time: boot,
             stop_reason: None,
             full: false,
-            rules: ActiveRules::ALL,
+            rules: ActiveSafetyRules::ALL,
         }
     }
 
@@ -129,7 +129,7 @@ impl Roster {
     /// Returns the record to publish. Its version increases with every change. Peers may receive it at any time, or never.
     #[must_use]
     pub fn record(&self) -> &RosterRecord {
-        &self.local
+        &self.local_record
     }
 
     /// Adds `peer`, which membership has discovered, unless it is already known.
@@ -141,31 +141,31 @@ impl Roster {
 
     /// Marks `peer` as departed after it announced its shutdown without a roster record that says so. It counts no more hits.
     pub fn handle_goodbye(&mut self, peer: &ReplicaId, now: UnixMillis) {
-        if *peer != self.me && self.local.members.contains_key(peer) {
-            self.update(now, |roster| roster.depart_now(peer));
+        if *peer != self.me && self.local_record.members.contains_key(peer) {
+            self.update(now, |roster| roster.mark_departed_now(peer));
         }
     }
 
     /// Merges a record that `owner` published. Versions no newer than the stored one are ignored, so records may be lost,
     /// duplicated and reordered.
     pub fn handle_record(&mut self, owner: &ReplicaId, record: &RosterRecord, now: UnixMillis) {
-        let held = self.records.get(owner).map_or(0, |held| held.version);
+        let held = self.peer_records.get(owner).map_or(0, |held| held.version);
         if *owner == self.me || record.version <= held {
             return;
         }
         self.update(now, |roster| {
             for (replica, until) in &record.departed {
-                roster.depart(replica, *until);
+                roster.mark_departed(replica, *until);
             }
             if let Some(at) = record.leaving_at {
-                roster.depart(owner, at);
+                roster.mark_departed(owner, at);
             }
             roster.add(owner);
             for member in record.members.keys() {
                 roster.add(member);
             }
             if roster.is_known(owner) {
-                roster.records.insert(owner.clone(), record.clone());
+                roster.peer_records.insert(owner.clone(), record.clone());
             }
         });
     }
@@ -175,15 +175,15 @@ impl Roster {
         self.advance_clock(now);
         if alive {
             self.dead.remove(peer);
-        } else if self.local.members.contains_key(peer) {
-            self.dead.entry(peer.clone()).or_insert(self.clock);
+        } else if self.local_record.members.contains_key(peer) {
+            self.dead.entry(peer.clone()).or_insert(self.latest_time);
         }
     }
 
     /// Sets the last addresses of the dead members, which are published for nodes that join later.
     pub fn handle_addresses(&mut self, addresses: BTreeMap<ReplicaId, SocketAddr>, now: UnixMillis) {
-        if addresses != self.local.addresses {
-            self.update(now, |roster| roster.local.addresses = addresses);
+        if addresses != self.local_record.addresses {
+            self.update(now, |roster| roster.local_record.addresses = addresses);
         }
     }
 
@@ -193,7 +193,7 @@ impl Roster {
         let Some(timeout) = self.config.forget_after else {
             return;
         };
-        let expired = |since: &UnixMillis| since.plus(timeout) <= self.clock;
+        let expired = |since: &UnixMillis| since.plus(timeout) <= self.latest_time;
         let gone: Vec<_> = self
             .dead
             .iter()
@@ -202,7 +202,7 @@ impl Roster {
             .collect();
         if !gone.is_empty() {
             self.update(now, |roster| {
-                gone.iter().for_each(|replica| roster.depart_now(replica));
+                gone.iter().for_each(|replica| roster.mark_departed_now(replica));
             });
         }
     }
@@ -217,13 +217,13 @@ impl Roster {
         if let Some(decided) = self.decided.get(&start) {
             return Ok(Arc::clone(decided));
         }
-        self.check_open(start)?;
+        self.check_window_open(start)?;
         let members = self.members_at(start);
         let booted_before = self.check_boot_time(start);
         if !self.can_start_alone(&members) {
             booted_before.clone()?;
         }
-        self.check_listed(&members, start)?;
+        self.check_listed_by_peers(&members, start)?;
         self.check_min_roster(&members)?;
         let ids = members.into_iter().cloned();
         let membership = Membership::try_new(start, &self.me, ids);
@@ -234,13 +234,13 @@ impl Roster {
             membership
         });
         self.decided.insert(start, Arc::clone(&membership));
-        self.update(now, |roster| roster.local.active = true);
+        self.update(now, |roster| roster.local_record.active = true);
         Ok(membership)
     }
 
     /// Stops taking shares, and announces the departure in the record.
     pub fn leave(&mut self, now: UnixMillis) {
-        self.update(now, |roster| roster.end(StopReason::Leaving));
+        self.update(now, |roster| roster.stop_taking_shares(StopReason::Leaving));
     }
 
     /// Removes `node`, on the operator's word that its process has stopped for good. If it has several incarnations, the newest
@@ -248,7 +248,7 @@ impl Roster {
     /// running, up to one extra limit may be admitted.
     pub fn forget(&mut self, node: &NodeId, now: UnixMillis) -> Vec<ReplicaId> {
         let of_node = |id: &&ReplicaId| id.node == *node && **id != self.me;
-        let generations: Vec<_> = self.local.members.keys().filter(of_node).cloned().collect();
+        let generations: Vec<_> = self.local_record.members.keys().filter(of_node).cloned().collect();
         let newest = generations
             .last()
             .filter(|newest| generations.len() > 1 && !self.dead.contains_key(*newest));
@@ -258,9 +258,9 @@ impl Roster {
             .cloned()
             .collect();
         self.update(now, |roster| {
-            gone.iter().for_each(|replica| roster.depart_now(replica));
+            gone.iter().for_each(|replica| roster.mark_departed_now(replica));
         });
-        let has_departed = |replica: &ReplicaId| self.local.departed.contains_key(replica);
+        let has_departed = |replica: &ReplicaId| self.local_record.departed.contains_key(replica);
         gone.into_iter().filter(has_departed).collect()
     }
 
@@ -268,7 +268,7 @@ impl Roster {
     /// that can still be decided. A dropped window cannot be reopened.
     pub fn retain(&mut self, open: &[UnixMillis], now: UnixMillis) {
         let is_open = |start: &&UnixMillis| {
-            **start > self.retained_at || self.open.contains(start) || self.decided.contains_key(start)
+            **start > self.pruned_at || self.open_windows.contains(start) || self.decided.contains_key(start)
         };
         let open: BTreeSet<UnixMillis> = open
             .iter()
@@ -278,9 +278,9 @@ impl Roster {
             .collect();
         self.advance_clock(now);
         self.decided
-            .retain(|start, _| open.contains(start) || *start > self.clock);
-        self.open = open;
-        self.retained_at = self.clock;
+            .retain(|start, _| open.contains(start) || *start > self.latest_time);
+        self.open_windows = open;
+        self.pruned_at = self.latest_time;
         self.forget_departed();
     }
 
@@ -297,13 +297,13 @@ impl Roster {
     /// Returns the status of all members, including the departed ones that are still retained.
     pub fn members(&self) -> impl Iterator<Item = MemberStatus> {
         let departed = self
-            .local
+            .local_record
             .departed
             .iter()
             .map(|(id, until)| (id, *until, Some(*until)));
-        let present = self.local.members.iter().map(|(id, from)| (id, *from, None));
+        let present = self.local_record.members.iter().map(|(id, from)| (id, *from, None));
         present.chain(departed).map(|(id, from, departed_until)| {
-            let record = self.records.get(id);
+            let record = self.peer_records.get(id);
             MemberStatus {
                 replica: id.clone(),
                 from,
@@ -311,7 +311,7 @@ impl Roster {
                 dead_since: self.dead.get(id).copied(),
                 lists_me: *id == self.me || record.is_some_and(|r| r.members.contains_key(&self.me)),
                 active: if *id == self.me {
-                    self.local.active
+                    self.local_record.active
                 } else {
                     record.is_some_and(|r| r.active)
                 },
@@ -320,7 +320,7 @@ impl Roster {
     }
 
     #[cfg(test)]
-    pub(super) fn with_rules(mut self, rules: impl Into<ActiveRules>) -> Self {
+    pub(super) fn with_rules(mut self, rules: impl Into<ActiveSafetyRules>) -> Self {
         self.rules = rules.into();
         self
     }
@@ -333,14 +333,14 @@ impl Roster {
     #[cfg(test)]
     pub(super) fn with_members(mut self, members: &[ReplicaId]) -> Self {
         let from = UnixMillis(0);
-        self.local.members = members.iter().map(|member| (member.clone(), from)).collect();
-        self.local.active = true;
+        self.local_record.members = members.iter().map(|member| (member.clone(), from)).collect();
+        self.local_record.active = true;
         self
     }
 
     #[cfg(test)]
-    pub(super) fn held_version(&self, owner: &ReplicaId) -> u64 {
-        self.records.get(owner).map_or(0, |record| record.version)
+    pub(super) fn received_version(&self, owner: &ReplicaId) -> u64 {
+        self.peer_records.get(owner).map_or(0, |record| record.version)
     }
 }
 

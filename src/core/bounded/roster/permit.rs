@@ -11,17 +11,17 @@ use crate::replica::ReplicaId;
 
 /// The checks, in the order in which their errors are reported.
 impl Roster {
-    pub(super) fn check_open(&self, start: UnixMillis) -> Result<(), NoShareReason> {
+    pub(super) fn check_window_open(&self, start: UnixMillis) -> Result<(), NoShareReason> {
         match self.stop_reason.filter(|_| self.rules.get().stop_on_leave) {
             Some(StopReason::Leaving) => return Err(NoShareReason::Leaving),
             Some(StopReason::Superseded) => return Err(NoShareReason::Superseded),
             Some(StopReason::Forgotten) => return Err(NoShareReason::Forgotten),
             None => {}
         }
-        if start > self.clock {
+        if start > self.latest_time {
             return Err(NoShareReason::NotStarted);
         }
-        let is_dropped = start <= self.retained_at && !self.open.contains(&start);
+        let is_dropped = start <= self.pruned_at && !self.open_windows.contains(&start);
         if is_dropped || self.decided.len() >= WINDOW_STARTS_MAX {
             return Err(NoShareReason::TooLate);
         }
@@ -50,14 +50,14 @@ impl Roster {
 
     /// Checks that the newest record of every other member has listed this replica since before the window. That member's own
     /// share of the window, whether taken yet or not, then accounts for this replica.
-    pub(super) fn check_listed(
+    pub(super) fn check_listed_by_peers(
         &self,
         members: &[&ReplicaId],
         start: UnixMillis,
     ) -> Result<(), NoShareReason> {
         for member in members.iter().copied().filter(|member| **member != self.me) {
             let since = self.dead.get(member).copied();
-            let Some(record) = self.records.get(member) else {
+            let Some(record) = self.peer_records.get(member) else {
                 return Err(NoShareReason::Missing {
                     member: member.clone(),
                     since,
@@ -70,7 +70,7 @@ impl Roster {
                         since,
                     });
                 }
-                Some(from) if *from >= start && self.rules.get().listed_before => {
+                Some(from) if *from >= start && self.rules.get().listed_before_window => {
                     return Err(NoShareReason::ListedLate {
                         member: member.clone(),
                         from: *from,
@@ -85,8 +85,8 @@ impl Roster {
     /// Checks that enough nodes have joined for a first share, unless a member has already taken one. A lone replica must also
     /// wait for the discovery period.
     pub(super) fn check_min_roster(&self, members: &[&ReplicaId]) -> Result<(), NoShareReason> {
-        let active = |member: &&ReplicaId| self.records.get(*member).is_some_and(|record| record.active);
-        if self.local.active || members.iter().any(active) || !self.rules.get().min_roster {
+        let active = |member: &&ReplicaId| self.peer_records.get(*member).is_some_and(|record| record.active);
+        if self.local_record.active || members.iter().any(active) || !self.rules.get().min_roster {
             return Ok(());
         }
         let present = members
@@ -99,7 +99,7 @@ impl Roster {
             return Err(NoShareReason::Gathering { present, needed });
         }
         let until = boot_time(self.me.generation).plus(self.config.listen);
-        if self.is_alone(members) && self.clock < until {
+        if self.is_alone(members) && self.latest_time < until {
             return Err(NoShareReason::Listening { until });
         }
         Ok(())
@@ -113,19 +113,19 @@ impl Roster {
 
     /// Returns whether this replica knows of no other member, current or departed.
     fn is_alone(&self, members: &[&ReplicaId]) -> bool {
-        members.len() == 1 && self.local.departed.is_empty()
+        members.len() == 1 && self.local_record.departed.is_empty()
     }
 
     /// Returns all known replicas that may take a share of windows that start at `start`.
     pub(in crate::bounded) fn members_at(&self, start: UnixMillis) -> Vec<&ReplicaId> {
         let late =
-            |(_, until): &(&ReplicaId, &UnixMillis)| self.rules.get().count_departed && **until >= start;
+            |(_, until): &(&ReplicaId, &UnixMillis)| self.rules.get().count_departed_members && **until >= start;
         let departed = self
-            .local
+            .local_record
             .departed
             .iter()
             .filter(late)
             .map(|(replica, _)| replica);
-        self.local.members.keys().chain(departed).collect()
+        self.local_record.members.keys().chain(departed).collect()
     }
 }

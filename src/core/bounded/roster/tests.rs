@@ -5,7 +5,7 @@ use weir_rules::UnixMillis;
 use crate::bounded::*;
 use crate::replica::{Generation, ReplicaId};
 
-const SKEW: u64 = 100;
+const CLOCK_SKEW_MS: u64 = 100;
 
 fn replica(node: &str, boot: u64) -> ReplicaId {
     ReplicaId {
@@ -16,7 +16,7 @@ fn replica(node: &str, boot: u64) -> ReplicaId {
 
 fn config(min_roster: usize) -> RosterConfig {
     RosterConfig {
-        skew: Duration::from_millis(SKEW),
+        skew: Duration::from_millis(CLOCK_SKEW_MS),
         min_roster,
         listen: Duration::ZERO,
         strict_start: true,
@@ -157,7 +157,7 @@ fn a_restart_retires_the_former_generation_and_the_former_stops_itself() {
     exchange(&mut a, &mut b, (&ia, &ib), 200);
     exchange(&mut a, &mut b2, (&ia, &ib2), 1000);
     let until = a.members().find(|m| m.replica == ib).unwrap().departed_until;
-    assert_eq!(until, Some(at(1000 + SKEW)));
+    assert_eq!(until, Some(at(1000 + CLOCK_SKEW_MS)));
     b.handle_record(&ia, a.record(), at(1000));
     assert_eq!(b.take(at(1000), at(1000)), Err(NoShareReason::Superseded));
     assert!(b.record().leaving_at.is_some());

@@ -8,20 +8,20 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use super::safety_rules::ActiveRules;
+use super::safety_rules::ActiveSafetyRules;
 
 /// The most peers with an outstanding token request. One grant from each is enough, and more would scatter the remaining
 /// tokens.
-const REQUESTS_MAX: usize = 3;
+const OPEN_REQUESTS_MAX: usize = 3;
 
 /// The first and the longest timeout before an unanswered token request is repeated: a few round trips in one data centre, and
 /// short enough for several attempts before a waiting request times out.
-pub(super) const RETRY_MIN: Duration = Duration::from_millis(5);
-pub(super) const RETRY_MAX: Duration = Duration::from_millis(80);
+pub(super) const RETRY_DELAY_MIN: Duration = Duration::from_millis(5);
+pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_millis(80);
 
 /// The delay before a peer that reported having no tokens is asked again, because the notice that it gained some may have been
 /// lost. One message per second is cheap compared to the requests that are denied meanwhile.
-pub(super) const EMPTY_RETRY: Duration = Duration::from_secs(1);
+pub(super) const EMPTY_PEER_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns the total that a replica may consume in one row: its own and inherited shares, plus the grants to it and to the
 /// replicas that it succeeded, less what those replicas `consumed`.
@@ -69,9 +69,9 @@ pub struct TokenReply {
 pub struct TokenExchange<P> {
     received: SmallVec<[(P, u64); 2]>,
     granted: SmallVec<[(P, u64); 2]>,
-    requests: SmallVec<[(P, RequestState); REQUESTS_MAX]>,
-    largest_waiter: u64,
-    safety_rules: ActiveRules,
+    requests: SmallVec<[(P, RequestState); OPEN_REQUESTS_MAX]>,
+    max_waiting_cost: u64,
+    safety_rules: ActiveSafetyRules,
 }
 
 /// The state of the token requests to one peer.
@@ -82,7 +82,7 @@ struct RequestState {
     /// The number of unanswered requests.
     attempts: u8,
     /// Whether the peer's last reply said that it has no tokens, and no gain has been reported since.
-    is_empty: bool,
+    is_peer_out_of_tokens: bool,
 }
 
 impl<P: Copy + Ord> TokenExchange<P> {
@@ -93,8 +93,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
             received: SmallVec::new(),
             granted: SmallVec::new(),
             requests: SmallVec::new(),
-            largest_waiter: 0,
-            safety_rules: ActiveRules::ALL,
+            max_waiting_cost: 0,
+            safety_rules: ActiveSafetyRules::ALL,
         }
     }
 
@@ -137,7 +137,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
 
     /// Sets the cost of the largest request that waits for tokens; 0 if none waits.
     pub fn set_largest_waiter(&mut self, hits: u64) {
-        self.largest_waiter = hits;
+        self.max_waiting_cost = hits;
     }
 
     /// Returns the balance below which a replica requests tokens ahead of demand: an eighth of its share.
@@ -163,8 +163,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
         let gained = self.handle_grant(grantor, reply.granted);
         if reply.empty {
             *entry_or_default(&mut self.requests, grantor) = RequestState {
-                is_empty: true,
-                retry_at: Some(now.saturating_add(EMPTY_RETRY)),
+                is_peer_out_of_tokens: true,
+                retry_at: Some(now.saturating_add(EMPTY_PEER_RETRY_DELAY)),
                 attempts: 0,
             };
         } else {
@@ -176,7 +176,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// Stops treating `peer` as out of tokens, because it received a grant or a handoff, or was unreachable.
     pub fn handle_gain_of(&mut self, peer: P) {
         let mut state = self.requests.iter_mut();
-        if let Some((_, state)) = state.find(|(other, state)| *other == peer && state.is_empty) {
+        if let Some((_, state)) = state.find(|(other, state)| *other == peer && state.is_peer_out_of_tokens) {
             *state = RequestState::default();
         }
     }
@@ -190,9 +190,9 @@ impl<P: Copy + Ord> TokenExchange<P> {
         has_priority: bool,
         account: &mut impl TokenAccount,
     ) -> TokenReply {
-        let deduct = self.safety_rules.get().deduct_first;
+        let deduct = self.safety_rules.get().deduct_before_grant;
         let left = account.left();
-        let offer = self.grantable(left, request.need, has_priority);
+        let offer = self.grantable_tokens(left, request.need, has_priority);
         let granted = entry_or_default(&mut self.granted, requester);
         if request.held == *granted {
             let hits = offer.min(request.target.saturating_sub(request.held));
@@ -207,8 +207,8 @@ impl<P: Copy + Ord> TokenExchange<P> {
     /// Returns the most tokens to grant: half of `left`, and at least `need` if available. A request ahead of demand rounds
     /// down, so the last token moves only when it is needed. If both replicas lack tokens for a waiting request, one grants all
     /// and the other none, because halves would move back and forth forever.
-    fn grantable(&self, left: u64, need: u64, has_priority: bool) -> u64 {
-        let is_short = self.largest_waiter > left;
+    fn grantable_tokens(&self, left: u64, need: u64, has_priority: bool) -> u64 {
+        let is_short = self.max_waiting_cost > left;
         match (is_short, need > 0 && has_priority) {
             (true, true) => left,
             (true, false) => 0,
@@ -227,15 +227,15 @@ impl<P: Copy + Ord> TokenExchange<P> {
         left: u64,
         (low_water, batch): (u64, u64),
         peers: impl IntoIterator<Item = (P, u64)>,
-    ) -> SmallVec<[(P, TokenRequest); REQUESTS_MAX]> {
-        let need = self.largest_waiter.saturating_sub(left);
+    ) -> SmallVec<[(P, TokenRequest); OPEN_REQUESTS_MAX]> {
+        let need = self.max_waiting_cost.saturating_sub(left);
         if need == 0 && left >= low_water {
             return SmallVec::new();
         }
         let in_flight = self
             .requests
             .iter()
-            .filter(|(_, state)| !state.is_empty && state.retry_at > Some(now))
+            .filter(|(_, state)| !state.is_peer_out_of_tokens && state.retry_at > Some(now))
             .count();
         let mut richest: SmallVec<[(u64, P); 16]> = peers
             .into_iter()
@@ -243,7 +243,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
             .map(|(peer, estimate)| (estimate, peer))
             .collect();
         richest.sort_unstable_by(|a, b| b.cmp(a));
-        richest.truncate(REQUESTS_MAX.saturating_sub(in_flight));
+        richest.truncate(OPEN_REQUESTS_MAX.saturating_sub(in_flight));
         richest
             .into_iter()
             .map(|(_, peer)| (peer, self.new_request(peer, now, need, batch)))
@@ -264,7 +264,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
         let empty = |peer: P| {
             self.requests
                 .iter()
-                .any(|(other, state)| *other == peer && state.is_empty)
+                .any(|(other, state)| *other == peer && state.is_peer_out_of_tokens)
         };
         live.into_iter().all(empty)
     }
@@ -281,12 +281,12 @@ impl<P: Copy + Ord> TokenExchange<P> {
     fn new_request(&mut self, peer: P, now: Duration, need: u64, batch: u64) -> TokenRequest {
         let state = entry_or_default(&mut self.requests, peer);
         // A peer without tokens is unlikely to have gained any, and no request waits for its reply.
-        let timeout = if state.is_empty {
-            EMPTY_RETRY
+        let timeout = if state.is_peer_out_of_tokens {
+            EMPTY_PEER_RETRY_DELAY
         } else {
-            RETRY_MIN
+            RETRY_DELAY_MIN
                 .saturating_mul(1 << state.attempts.min(4))
-                .min(RETRY_MAX)
+                .min(RETRY_DELAY_MAX)
         };
         state.retry_at = Some(now.saturating_add(timeout));
         state.attempts = state.attempts.saturating_add(1);
@@ -299,7 +299,7 @@ impl<P: Copy + Ord> TokenExchange<P> {
     }
 
     #[cfg(test)]
-    pub(super) fn with_rules(mut self, rules: impl Into<ActiveRules>) -> Self {
+    pub(super) fn with_rules(mut self, rules: impl Into<ActiveSafetyRules>) -> Self {
         self.safety_rules = rules.into();
         self
     }

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use super::{EMPTY_RETRY, RETRY_MAX, RETRY_MIN};
+use super::{EMPTY_PEER_RETRY_DELAY, RETRY_DELAY_MAX, RETRY_DELAY_MIN};
 use crate::bounded::*;
 
 /// An account with a fixed allowance.
@@ -27,7 +27,7 @@ fn fixed_account(allowance: u64) -> FixedAccount {
     }
 }
 
-fn ask(held: u64, target: u64, need: u64) -> TokenRequest {
+fn token_request(held: u64, target: u64, need: u64) -> TokenRequest {
     TokenRequest { held, target, need }
 }
 
@@ -47,7 +47,7 @@ fn a_giver_grants_half_and_at_least_the_need_if_it_is_there() {
         (0, 3, 0),
     ] {
         let (mut exchange, mut account) = (TokenExchange::<u8>::new(), fixed_account(left));
-        let answer = exchange.handle_ask(1, ask(0, 100, need), true, &mut account);
+        let answer = exchange.handle_ask(1, token_request(0, 100, need), true, &mut account);
         assert_eq!(
             answer,
             TokenReply {
@@ -64,7 +64,7 @@ fn a_giver_grants_half_and_at_least_the_need_if_it_is_there() {
     let mut account = fixed_account(9);
     assert_eq!(
         TokenExchange::<u8>::new()
-            .handle_ask(1, ask(0, 2, 0), true, &mut account)
+            .handle_ask(1, token_request(0, 2, 0), true, &mut account)
             .granted,
         2
     );
@@ -74,24 +74,24 @@ fn a_giver_grants_half_and_at_least_the_need_if_it_is_there() {
 fn a_repeated_or_replayed_ask_moves_nothing_twice() {
     let (mut exchange, mut account) = (TokenExchange::<u8>::new(), fixed_account(8));
     assert_eq!(
-        exchange.handle_ask(1, ask(0, 8, 0), true, &mut account).granted,
+        exchange.handle_ask(1, token_request(0, 8, 0), true, &mut account).granted,
         4
     );
     assert_eq!(
-        exchange.handle_ask(1, ask(0, 8, 0), true, &mut account).granted,
+        exchange.handle_ask(1, token_request(0, 8, 0), true, &mut account).granted,
         4
     );
     assert_eq!(
-        exchange.handle_ask(1, ask(4, 12, 0), true, &mut account).granted,
+        exchange.handle_ask(1, token_request(4, 12, 0), true, &mut account).granted,
         6
     );
     assert_eq!(
-        exchange.handle_ask(1, ask(0, 8, 8), true, &mut account).granted,
+        exchange.handle_ask(1, token_request(0, 8, 8), true, &mut account).granted,
         6
     );
     // One who claims to hold what was never granted gets nothing.
     assert_eq!(
-        exchange.handle_ask(1, ask(7, 100, 9), true, &mut account).granted,
+        exchange.handle_ask(1, token_request(7, 100, 9), true, &mut account).granted,
         6
     );
     assert_eq!(account.consumed, 6);
@@ -102,7 +102,7 @@ fn of_two_that_lack_rights_the_lower_yields_all_and_the_higher_nothing() {
     let mut giver = TokenExchange::<u8>::new();
     giver.set_largest_waiter(5);
     let mut account = fixed_account(3);
-    let refused = giver.handle_ask(1, ask(0, 9, 1), false, &mut account);
+    let refused = giver.handle_ask(1, token_request(0, 9, 1), false, &mut account);
     assert_eq!(
         refused,
         TokenReply {
@@ -110,11 +110,11 @@ fn of_two_that_lack_rights_the_lower_yields_all_and_the_higher_nothing() {
             empty: false
         }
     );
-    assert_eq!(giver.handle_ask(1, ask(0, 9, 0), true, &mut account).granted, 0);
-    assert_eq!(giver.handle_ask(1, ask(0, 9, 1), true, &mut account).granted, 3);
+    assert_eq!(giver.handle_ask(1, token_request(0, 9, 0), true, &mut account).granted, 0);
+    assert_eq!(giver.handle_ask(1, token_request(0, 9, 1), true, &mut account).granted, 3);
     // With enough for its own waiter it is no rival, whoever goes first.
     let mut account = fixed_account(6);
-    assert_eq!(giver.handle_ask(2, ask(0, 9, 1), false, &mut account).granted, 3);
+    assert_eq!(giver.handle_ask(2, token_request(0, 9, 1), false, &mut account).granted, 3);
 }
 
 /// Serves a waiting request of `hits` if the account has enough tokens.
@@ -143,11 +143,11 @@ fn of_two_needs_that_only_one_can_have_one_is_served_and_the_other_denied_for_ce
             let of_b = b.poll_asks(NOW * (round * 100), pb.left(), (0, 1), [(0, 5)]);
             let to_a = of_a
                 .iter()
-                .map(|(_, ask)| b.handle_ask(0, *ask, true, &mut pb))
+                .map(|(_, token_request)| b.handle_ask(0, *token_request, true, &mut pb))
                 .collect::<Vec<_>>();
             let to_b = of_b
                 .iter()
-                .map(|(_, ask)| a.handle_ask(1, *ask, false, &mut pa))
+                .map(|(_, token_request)| a.handle_ask(1, *token_request, false, &mut pa))
                 .collect::<Vec<_>>();
             pa.allowance += to_a
                 .iter()
@@ -184,7 +184,7 @@ fn the_richest_are_asked_three_at_a_time_and_again_only_after_a_pause() {
     let peers = [(1, 5), (2, 9), (3, 0), (4, 7), (5, 6)];
     assert!(exchange.poll_asks(NOW, 1, (1, 4), peers).is_empty());
     let asks = exchange.poll_asks(NOW, 0, (1, 4), peers);
-    assert_eq!(asks.as_slice(), [2, 4, 5].map(|peer| (peer, ask(0, 4, 0))));
+    assert_eq!(asks.as_slice(), [2, 4, 5].map(|peer| (peer, token_request(0, 4, 0))));
     assert!(exchange.poll_asks(NOW, 0, (1, 4), peers).is_empty());
     // An answer makes room for the next, and who is empty is not asked again.
     exchange.handle_answer(
@@ -197,15 +197,15 @@ fn the_richest_are_asked_three_at_a_time_and_again_only_after_a_pause() {
     );
     assert_eq!(
         exchange.poll_asks(NOW, 0, (1, 4), peers).as_slice(),
-        [(1, ask(0, 4, 0))]
+        [(1, token_request(0, 4, 0))]
     );
     let retry = exchange.poll_timeout(NOW).unwrap();
-    assert_eq!(retry, NOW + RETRY_MIN);
+    assert_eq!(retry, NOW + RETRY_DELAY_MIN);
     assert_eq!(
         exchange.poll_asks(retry, 0, (1, 4), peers).as_slice(),
-        [2, 5, 1].map(|peer| (peer, ask(0, 4, 0)))
+        [2, 5, 1].map(|peer| (peer, token_request(0, 4, 0)))
     );
-    assert_eq!(exchange.poll_timeout(retry).unwrap(), retry + RETRY_MIN * 2);
+    assert_eq!(exchange.poll_timeout(retry).unwrap(), retry + RETRY_DELAY_MIN * 2);
 }
 
 #[test]
@@ -244,8 +244,8 @@ fn a_denial_is_certain_once_all_live_peers_are_empty_and_until_something_is_hear
             .is_empty()
     );
     // They may have gained since, and what said so may have got lost.
-    assert_eq!(exchange.poll_timeout(NOW), Some(NOW + EMPTY_RETRY));
-    for (at, asked) in [(NOW + EMPTY_RETRY, 2), (NOW + EMPTY_RETRY + RETRY_MAX, 0)] {
+    assert_eq!(exchange.poll_timeout(NOW), Some(NOW + EMPTY_PEER_RETRY_DELAY));
+    for (at, asked) in [(NOW + EMPTY_PEER_RETRY_DELAY, 2), (NOW + EMPTY_PEER_RETRY_DELAY + RETRY_DELAY_MAX, 0)] {
         let again = exchange.poll_asks(at, 0, (1, 1), [(1, 0), (2, 0)]);
         assert_eq!((again.len(), exchange.is_exhausted([1, 2])), (asked, true));
     }

@@ -16,18 +16,18 @@ use crate::table::{RowRef, RowView};
 
 /// How long after the start of a window a replica can still expect its share: the decision takes one round of gossip. Until
 /// then, having no tokens is not final.
-const DECISION_GRACE: Duration = Duration::from_secs(1);
+const SHARE_DECISION_GRACE: Duration = Duration::from_secs(1);
 
 /// The shares of this replica, and the departed replicas that it succeeded.
 #[derive(Default)]
-pub(super) struct Holdings {
+pub(super) struct TokenHoldings {
     /// The share table. Without one, no tokens are transferred.
     shares: Option<Arc<ShareTable>>,
     /// The departed replicas whose rows this replica has taken over, with their hashes.
     predecessors: Vec<(ReplicaId, u64)>,
 }
 
-impl Holdings {
+impl TokenHoldings {
     /// Sets the shares that this replica holds, which enables transfers.
     pub(super) fn set_shares(&mut self, shares: Arc<ShareTable>) {
         self.shares = Some(shares);
@@ -56,12 +56,12 @@ impl Holdings {
     /// Returns whether this replica may still take a share of the windows that begin at `start`.
     pub(super) fn is_share_pending(&self, start: UnixMillis, now: Now) -> bool {
         let is_undecided = |shares: &Arc<ShareTable>| !shares.is_decided(start);
-        self.shares.as_ref().is_some_and(is_undecided) && now.wall < start.plus(DECISION_GRACE)
+        self.shares.as_ref().is_some_and(is_undecided) && now.wall < start.plus(SHARE_DECISION_GRACE)
     }
 
     /// Returns whether this replica alone resumes the windows that begin at `start`, in which others may already have spent
     /// tokens.
-    pub(super) fn resumes_alone(&self, start: UnixMillis) -> bool {
+    pub(super) fn joined_mid_window(&self, start: UnixMillis) -> bool {
         self.shares.as_ref().is_some_and(|shares| shares.resumes(start))
     }
 

@@ -31,7 +31,7 @@ use crate::gossip::rows::origin::{Origin, Origins};
 use crate::gossip::rows::row::RowState;
 use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
-use holdings::Holdings;
+use holdings::TokenHoldings;
 use row_transfers::RowTransfers;
 
 /// Token transfer counters since startup, and current gauges.
@@ -53,9 +53,9 @@ pub struct TransferStats {
 
 /// The token transfer state of all rows on this replica.
 pub(crate) struct TokenTransfers {
-    holdings: Holdings,
+    holdings: TokenHoldings,
     /// Whether every live peer supports transfer frames.
-    is_supported: bool,
+    peers_support_transfers: bool,
     /// Whether this replica is leaving, and so neither requests nor grants tokens.
     is_leaving: bool,
     /// The state of each row. Always processed in sorted order, so that simulations are reproducible.
@@ -70,8 +70,8 @@ pub(crate) struct TokenTransfers {
 impl TokenTransfers {
     pub(crate) fn new() -> Self {
         Self {
-            holdings: Holdings::default(),
-            is_supported: true,
+            holdings: TokenHoldings::default(),
+            peers_support_transfers: true,
             is_leaving: false,
             rows: HashMap::new(),
             retries: BTreeSet::new(),
@@ -86,8 +86,8 @@ impl TokenTransfers {
     }
 
     /// Sets whether every live peer supports transfer frames.
-    pub(crate) fn set_supported(&mut self, is_supported: bool) {
-        self.is_supported = is_supported;
+    pub(crate) fn set_peer_support(&mut self, is_supported: bool) {
+        self.peers_support_transfers = is_supported;
     }
 
     /// Stops requesting and granting tokens because this replica is leaving. Tokens granted to it would be unusable until its
@@ -103,7 +103,7 @@ impl TokenTransfers {
 
     /// Returns whether token requests and replies from peers are processed.
     pub(crate) fn is_enabled(&self) -> bool {
-        self.holdings.has_shares() && self.is_supported
+        self.holdings.has_shares() && self.peers_support_transfers
     }
 
     /// Returns the time of the next retry, or zero if there are messages to send.
@@ -157,7 +157,7 @@ impl TokenTransfers {
     pub(crate) fn apply_share(&mut self, context: KnownState<'_>, start: UnixMillis) {
         context.counters.reassess(start, |row, view| {
             // This comes first, because requests spend tokens as soon as the row has them.
-            self.charge_departed(context, row, view);
+            self.deduct_departed_hits(context, row, view);
             self.allowance(context, row, view)
         });
         self.refresh_rows(context, |window_start| window_start == start);
@@ -165,8 +165,8 @@ impl TokenTransfers {
 
     /// Deducts the hits of departed replicas in a window that this replica resumes alone, where it holds all tokens, including
     /// those already spent. Hits that no grant covers are recorded as grants from this replica.
-    pub(crate) fn charge_departed(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView) {
-        if !view.bounded || !self.holdings.resumes_alone(view.key.window.start) {
+    pub(crate) fn deduct_departed_hits(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView) {
+        if !view.bounded || !self.holdings.joined_mid_window(view.key.window.start) {
             return;
         }
         let peers = context.rows.get(row).map_or(&[][..], RowState::peers);
@@ -206,7 +206,7 @@ impl TokenTransfers {
         let hashes: Vec<u64> = successors.iter().map(replica_hash).collect();
         for row in self.rows_where(|_, _| true) {
             if let Some(transfers) = self.rows.get_mut(&row) {
-                hashes.iter().for_each(|hash| transfers.record_gain(*hash));
+                hashes.iter().for_each(|hash| transfers.record_peer_gain(*hash));
             }
             self.clear_exhausted(context, row);
         }
@@ -237,7 +237,7 @@ impl TokenTransfers {
         let peers = peers.iter().filter_map(|peer| origins.get(*peer));
         let hashes: SmallVec<[u64; 4]> = peers.map(Origin::hash).collect();
         for transfers in self.rows.values_mut() {
-            hashes.iter().for_each(|hash| transfers.record_gain(*hash));
+            hashes.iter().for_each(|hash| transfers.record_peer_gain(*hash));
         }
     }
 
@@ -274,7 +274,7 @@ impl TokenTransfers {
             if grant.taker == me {
                 self.stats.received += transfers.receive_grant(hash, grant.hits);
             } else {
-                transfers.record_gain(grant.taker);
+                transfers.record_peer_gain(grant.taker);
             }
         }
         if is_changed {
@@ -292,7 +292,7 @@ impl TokenTransfers {
         if self.rows.contains_key(&row) || !context.counters.is_plain_sum(row) {
             self.update_peer_count(context, row);
         } else {
-            context.counters.add_peers(row, hits);
+            context.counters.add_peer_hits(row, hits);
         }
     }
 

@@ -24,10 +24,10 @@ const DEMAND_TTL: Duration = Duration::from_millis(100);
 /// How long all peers must stay out of tokens before a request of several hits is denied: a few round trips in one data centre.
 /// Tokens in transit between two peers are reported by neither. A single token is soon spent by its recipient, so a request of
 /// one hit does not wait.
-const EMPTY_SETTLE_TIME: Duration = Duration::from_millis(5);
+const EXHAUSTION_CONFIRM_DELAY: Duration = Duration::from_millis(5);
 
 /// The most rows that are retried in one call, so that frames from peers are not delayed.
-const RETRIES_MAX: usize = 1 << 12;
+const RETRY_BATCH_ROWS_MAX: usize = 1 << 12;
 
 /// The reason to request tokens for a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(crate) enum RequestReason {
 }
 
 /// A peer from which tokens can be requested.
-struct Candidate {
+struct DonorCandidate {
     index: OriginIndex,
     hash: u64,
     /// An estimate of the peer's remaining tokens.
@@ -91,7 +91,7 @@ impl TokenTransfers {
     /// Repeats the unanswered token requests of rows that still have demand. Also clears expired exhausted states, so that the
     /// next demand queries the peers again.
     pub(crate) fn retry(&mut self, context: KnownState<'_>, now: Now) {
-        for _ in 0..RETRIES_MAX {
+        for _ in 0..RETRY_BATCH_ROWS_MAX {
             let first = self.retries.first().copied();
             let Some((_, row)) = first.filter(|(at, _)| *at <= now.monotonic) else {
                 return;
@@ -167,7 +167,7 @@ impl TokenTransfers {
             let demand = TokenDemand {
                 remaining: left,
                 largest_cost: need,
-                largest_waiter: waiting,
+                max_waiting_cost: waiting,
                 low_water: match reason {
                     RequestReason::Prefetch => TokenExchange::<u64>::low_water(batch),
                     RequestReason::Demand => 0,
@@ -189,7 +189,7 @@ impl TokenTransfers {
         demand: &TokenDemand,
         now: Now,
     ) {
-        let candidates = self.candidates(context, row, view, demand.batch_size);
+        let candidates = self.donor_candidates(context, row, view, demand.batch_size);
         let Some(transfers) = self.rows.get_mut(&row) else {
             return;
         };
@@ -205,13 +205,13 @@ impl TokenTransfers {
 
     /// Returns the live peers with an estimate of their remaining tokens: the expected share (`batch` if that is unknown), plus
     /// received grants, less known consumption.
-    fn candidates(
+    fn donor_candidates(
         &self,
         context: KnownState<'_>,
         row: RowRef,
         view: &RowView,
         batch: u64,
-    ) -> SmallVec<[Candidate; 16]> {
+    ) -> SmallVec<[DonorCandidate; 16]> {
         let transfers = self.rows.get(&row);
         let state = context.rows.get(row);
         let candidate = |(index, origin): (OriginIndex, &Origin)| {
@@ -223,7 +223,7 @@ impl TokenTransfers {
                 .and_then(|state| state.peer(index))
                 .map_or(0, |peer| peer.count());
             let all = share.unwrap_or(batch).saturating_add(granted);
-            Candidate {
+            DonorCandidate {
                 index,
                 hash: origin.hash(),
                 estimated_tokens: all.saturating_sub(consumed),
@@ -248,10 +248,10 @@ impl TokenTransfers {
             return;
         };
         let are_empty = transfers.are_peers_empty(context.origins.live().map(|(_, origin)| origin.hash()));
-        if let Some(settled_at) = transfers.empty_settles_at(
+        if let Some(settled_at) = transfers.exhaustion_confirmed_at(
             are_empty,
             now.monotonic,
-            EMPTY_SETTLE_TIME.max(context.counters.round_trip()),
+            EXHAUSTION_CONFIRM_DELAY.max(context.counters.round_trip()),
         ) && need > 1
             && may_request
             && !transfers.is_exhausted()

@@ -17,7 +17,7 @@ pub(crate) struct TokenDemand {
     /// The cost of the largest request that needs tokens, waiting or recently denied.
     pub(super) largest_cost: u64,
     /// The cost of the largest waiting request.
-    pub(super) largest_waiter: u64,
+    pub(super) max_waiting_cost: u64,
     /// The balance below which tokens are requested even without demand.
     pub(super) low_water: u64,
     /// The number of tokens to request unless more are needed.
@@ -33,17 +33,17 @@ pub(super) struct RowTransfers {
     /// Whether every live peer has replied that it has no tokens, with no gain reported since.
     is_exhausted: bool,
     /// The time since which every live peer is known to have no tokens.
-    empty_since: Option<Duration>,
+    peers_empty_since: Option<Duration>,
     /// The time of the next attempt to get tokens for waiting requests.
     retry_at: Option<Duration>,
     /// The cost of the largest request that was denied for lack of tokens.
-    demand: u64,
+    max_denied_cost: u64,
     /// The time at which `demand` expires. By then its client has stopped waiting, or has retried.
-    demand_until: Duration,
+    demand_expires_at: Duration,
     /// The hits admitted here at the last request ahead of demand.
     admitted_at_prefetch: u64,
     /// The peers whose last reply from this replica said that it has no tokens.
-    replied_empty_to: SmallVec<[u64; 2]>,
+    peers_to_notify: SmallVec<[u64; 2]>,
     /// The grants in the rows of peers. Each of these peers has a count in the row, so its index is not reused.
     peer_grants: SmallVec<[(OriginIndex, Grant); 2]>,
 }
@@ -82,7 +82,7 @@ impl RowTransfers {
     }
 
     /// Records that `peer` may have gained tokens, so its last empty reply no longer counts.
-    pub(super) fn record_gain(&mut self, peer: u64) {
+    pub(super) fn record_peer_gain(&mut self, peer: u64) {
         self.exchange.handle_gain_of(peer);
     }
 
@@ -101,7 +101,7 @@ impl RowTransfers {
         self.exchange.set_largest_waiter(demand.largest_cost);
         let bounds = (demand.low_water, demand.batch_size);
         let requests = self.exchange.poll_asks(now, demand.remaining, bounds, peers);
-        self.exchange.set_largest_waiter(demand.largest_waiter);
+        self.exchange.set_largest_waiter(demand.max_waiting_cost);
         requests
     }
 
@@ -115,7 +115,7 @@ impl RowTransfers {
         self.exchange.is_exhausted(peers)
     }
 
-    /// Serves a token request from `account`. `largest_waiter` is the cost of the largest local waiting request.
+    /// Serves a token request from `account`. `max_waiting_cost` is the cost of the largest local waiting request.
     pub(super) fn handle_request(
         &mut self,
         (requester, request): (u64, TokenRequest),
@@ -158,19 +158,19 @@ impl RowTransfers {
 
     /// Records whether the last reply to `requester` said that this replica has no tokens.
     pub(super) fn record_reply(&mut self, requester: u64, empty: bool) {
-        self.replied_empty_to.retain(|peer| *peer != requester);
+        self.peers_to_notify.retain(|peer| *peer != requester);
         if empty {
-            self.replied_empty_to.push(requester);
+            self.peers_to_notify.push(requester);
         }
     }
 
     /// Removes and returns the live peers whose last reply said that this replica has no tokens.
     pub(super) fn take_peers_to_notify(&mut self, is_live: impl Fn(u64) -> bool) -> SmallVec<[u64; 2]> {
         let (live, others) = self
-            .replied_empty_to
+            .peers_to_notify
             .drain(..)
             .partition(|requester| is_live(*requester));
-        self.replied_empty_to = others;
+        self.peers_to_notify = others;
         live
     }
 
@@ -211,24 +211,24 @@ impl RowTransfers {
 
     /// Records that a request of `hits` was denied for lack of tokens.
     pub(super) fn record_demand(&mut self, hits: u64, until: Duration) {
-        self.demand = self.demand.max(hits);
-        self.demand_until = until;
+        self.max_denied_cost = self.max_denied_cost.max(hits);
+        self.demand_expires_at = until;
     }
 
     /// Records whether all live peers are out of tokens at `now`. If so, returns when that will have lasted for `settle_time`.
-    pub(super) fn empty_settles_at(
+    pub(super) fn exhaustion_confirmed_at(
         &mut self,
         is_empty: bool,
         now: Duration,
         settle_time: Duration,
     ) -> Option<Duration> {
-        self.empty_since = is_empty.then(|| self.empty_since.unwrap_or(now));
-        self.empty_since.map(|since| since + settle_time)
+        self.peers_empty_since = is_empty.then(|| self.peers_empty_since.unwrap_or(now));
+        self.peers_empty_since.map(|since| since + settle_time)
     }
 
     /// Clears the exhausted state after a replica gained tokens. Returns whether it was set.
     pub(super) fn clear_exhausted(&mut self) -> bool {
-        self.empty_since = None;
+        self.peers_empty_since = None;
         std::mem::take(&mut self.is_exhausted)
     }
 
@@ -252,13 +252,13 @@ impl RowTransfers {
         self.retry_at
     }
 
-    /// Returns the tokens needed: the larger of the unexpired demand and `largest_waiter`, the cost of the largest waiting
+    /// Returns the tokens needed: the larger of the unexpired demand and `max_waiting_cost`, the cost of the largest waiting
     /// request.
     pub(super) fn current_demand(&mut self, waiting: u64, left: u64, now: Duration) -> u64 {
-        if self.demand <= left || self.demand_until <= now {
-            self.demand = 0;
+        if self.max_denied_cost <= left || self.demand_expires_at <= now {
+            self.max_denied_cost = 0;
         }
-        self.demand.max(waiting)
+        self.max_denied_cost.max(waiting)
     }
 
     /// Returns whether this replica has admitted more hits since the last call. Grants to peers do not count, or two replicas

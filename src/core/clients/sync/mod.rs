@@ -24,14 +24,14 @@ const DECODED_BYTES_MAX: usize = 128 << 10;
 /// The bytes of a message besides its records.
 const OVERHEAD_BYTES: usize = 48;
 /// The most unacknowledged batches of one stream to one follower.
-const IN_FLIGHT_MAX: usize = 16;
+const UNACKED_BATCHES_MAX: usize = 16;
 /// The most reads of one log in one poll.
-const READS_MAX: usize = 4 * IN_FLIGHT_MAX;
+const READS_PER_POLL_MAX: usize = 4 * UNACKED_BATCHES_MAX;
 /// The shortest retransmission timeout: above the round-trip time between regions.
 const RESEND_AFTER: Duration = Duration::from_millis(400);
 /// The longest retransmission timeout. It is below [`STALL_TIMEOUT`], so that one lost send window does not end a catch-up.
 const RESEND_AFTER_MAX: Duration = Duration::from_secs(2);
-/// How long fewer than [`IN_FLIGHT_MAX`] new names wait for more, to fill a datagram.
+/// How long fewer than [`UNACKED_BATCHES_MAX`] new names wait for more, to fill a datagram.
 const COALESCE_DELAY: Duration = Duration::from_millis(50);
 /// A joining node stops waiting for records after this time without any.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -127,29 +127,29 @@ pub struct ClientSync {
     batch_bytes_max: usize,
     followers: Vec<Follower>,
     /// The peers that send their logs to this node.
-    sources: Vec<u64>,
+    source_peers: Vec<u64>,
     /// The peers that have sent [`MessageBody::Synced`].
-    synced_by: BTreeSet<u64>,
+    synced_sources: BTreeSet<u64>,
     is_synced_by_ready_peer: bool,
     /// When the last batch arrived, or the sources changed.
-    progress_at: Duration,
+    last_progress_at: Duration,
     outbox: VecDeque<(SocketAddr, Vec<u8>)>,
     sweep_at: Duration,
-    sweeps: usize,
+    sweep_count: usize,
 }
 
 struct Follower {
     peer: SyncPeer,
     cursors: [Cursor; ClientStore::STREAMS],
     /// When to send [`MessageBody::Synced`] next; `None` once it is acknowledged.
-    send_synced_at: Option<Duration>,
+    synced_notice_at: Option<Duration>,
 }
 
 /// The progress of one follower in one log.
 struct Cursor {
     sent_version: u64,
     /// The head of the log when the follower was added.
-    initial_head: u64,
+    initial_log_version: u64,
     /// The unacknowledged batches, by the version that precedes each.
     in_flight: BTreeMap<u64, SentBatch>,
     /// The retransmission timeout. It follows the round-trip time, so that duplicates do not overload a busy follower.
@@ -171,7 +171,7 @@ enum SendPace {
     Urgent,
     Coalesced,
     /// Only records up to the initial head: a joining node forwards the names that it receives only once it is ready.
-    InitialOnly,
+    InitialRecordsOnly,
 }
 
 impl ClientSync {
@@ -183,13 +183,13 @@ impl ClientSync {
             limiter,
             batch_bytes_max: message_bytes.saturating_sub(OVERHEAD_BYTES),
             followers: Vec::new(),
-            sources: Vec::new(),
-            synced_by: BTreeSet::new(),
+            source_peers: Vec::new(),
+            synced_sources: BTreeSet::new(),
             is_synced_by_ready_peer: false,
-            progress_at: Duration::ZERO,
+            last_progress_at: Duration::ZERO,
             outbox: VecDeque::new(),
             sweep_at: Duration::ZERO,
-            sweeps: 0,
+            sweep_count: 0,
         }
     }
 
@@ -207,8 +207,8 @@ impl ClientSync {
         let wanted: Vec<_> = distances.iter().filter_map(|at| ring.get(*at)).copied().collect();
         let sources = distances.iter().filter_map(|at| ring.iter().rev().nth(*at));
         let sources: Vec<_> = sources.map(|peer| peer.id).collect();
-        if sources != self.sources {
-            (self.sources, self.progress_at) = (sources, now.monotonic);
+        if sources != self.source_peers {
+            (self.source_peers, self.last_progress_at) = (sources, now.monotonic);
         }
         self.followers.retain(|follower| wanted.contains(&follower.peer));
         for peer in wanted {
@@ -216,7 +216,7 @@ impl ClientSync {
                 self.followers.push(Follower {
                     peer,
                     cursors: self.limiter.clients().store().streams().map(Cursor::new),
-                    send_synced_at: Some(Duration::ZERO),
+                    synced_notice_at: Some(Duration::ZERO),
                 });
             }
         }
@@ -251,7 +251,7 @@ impl ClientSync {
                     .get(usize::from(stream))?
                     .merge_encoded(&records, peer.id, now.wall);
                 clients.sync_rule_table();
-                self.progress_at = now.monotonic;
+                self.last_progress_at = now.monotonic;
                 self.send(peer, MessageBody::Ack { stream, after });
             }
             MessageBody::Ack { stream, after } => {
@@ -263,12 +263,12 @@ impl ClientSync {
             MessageBody::Synced { is_ready } => {
                 self.is_synced_by_ready_peer |= is_ready;
                 // Only a joining node needs these, and it meets few peers.
-                if !self.is_synced_by_ready_peer && self.synced_by.len() < READS_MAX {
-                    self.synced_by.insert(peer.id);
+                if !self.is_synced_by_ready_peer && self.synced_sources.len() < READS_PER_POLL_MAX {
+                    self.synced_sources.insert(peer.id);
                 }
                 self.send(peer, MessageBody::SyncedAck);
             }
-            MessageBody::SyncedAck => self.follower(peer)?.send_synced_at = None,
+            MessageBody::SyncedAck => self.follower(peer)?.synced_notice_at = None,
             MessageBody::Query { id, bytes } => return Some(survey(id, false, bytes)),
             MessageBody::Reply { id, bytes } => return Some(survey(id, true, bytes)),
         }
@@ -289,23 +289,23 @@ impl ClientSync {
     pub fn poll(&mut self, context: SyncContext, now: Now) -> bool {
         let streams = self.limiter.clients().store().streams();
         if now.monotonic >= self.sweep_at {
-            (self.sweep_at, self.sweeps) = (now.monotonic + SWEEP_INTERVAL, self.sweeps + 1);
-            self.limiter.clients().sweep(self.sweeps, now.wall);
+            (self.sweep_at, self.sweep_count) = (now.monotonic + SWEEP_INTERVAL, self.sweep_count + 1);
+            self.limiter.clients().sweep(self.sweep_count, now.wall);
         }
         let mut has_more = false;
         for follower in &mut self.followers {
             let peer = follower.peer;
             let options = ReadOptions {
                 bytes_max: self.batch_bytes_max,
-                except_from: Some(peer.id),
-                has_names: context.is_encrypted,
+                excluded_source: Some(peer.id),
+                includes_names: context.is_encrypted,
             };
             let mut send = |body| self.outbox.push_back(encode(self.local_id, peer, body));
             for ((index, stream), cursor) in (0_u8..).zip(streams).zip(&mut follower.cursors) {
                 let pace = match (usize::from(index), context.is_ready) {
                     _ if context.is_leaving => SendPace::Urgent,
-                    (ClientStore::PROFILES, false) => SendPace::InitialOnly,
-                    (ClientStore::PROFILES, true) => SendPace::Coalesced,
+                    (ClientStore::PROFILE_STREAM, false) => SendPace::InitialRecordsOnly,
+                    (ClientStore::PROFILE_STREAM, true) => SendPace::Coalesced,
                     _ => SendPace::Urgent,
                 };
                 has_more |= cursor.poll(stream, options, pace, now.monotonic, |after, records| {
@@ -316,13 +316,13 @@ impl ClientSync {
                     });
                 });
             }
-            if follower.send_synced_at.is_some_and(|at| at <= now.monotonic)
+            if follower.synced_notice_at.is_some_and(|at| at <= now.monotonic)
                 && follower
                     .cursors
                     .iter()
-                    .all(|cursor| cursor.has_delivered(cursor.initial_head))
+                    .all(|cursor| cursor.has_delivered(cursor.initial_log_version))
             {
-                follower.send_synced_at = Some(now.monotonic + RESEND_AFTER);
+                follower.synced_notice_at = Some(now.monotonic + RESEND_AFTER);
                 send(MessageBody::Synced {
                     is_ready: context.is_ready,
                 });
@@ -340,8 +340,8 @@ impl ClientSync {
     #[must_use]
     pub fn is_caught_up(&self, now: Now) -> bool {
         self.is_synced_by_ready_peer
-            || self.sources.iter().all(|source| self.synced_by.contains(source))
-            || now.monotonic >= self.progress_at + STALL_TIMEOUT
+            || self.source_peers.iter().all(|source| self.synced_sources.contains(source))
+            || now.monotonic >= self.last_progress_at + STALL_TIMEOUT
     }
 
     /// Returns whether the followers have acknowledged every record.
@@ -370,7 +370,7 @@ impl Cursor {
     fn new(stream: &dyn RecordStream) -> Self {
         Self {
             sent_version: 0,
-            initial_head: stream.head(),
+            initial_log_version: stream.head(),
             in_flight: BTreeMap::new(),
             resend_after: RESEND_AFTER,
             coalesces_until: Duration::ZERO,
@@ -391,7 +391,7 @@ impl Cursor {
         mut send: impl FnMut(u64, Vec<u8>),
     ) -> bool {
         let head = match pace {
-            SendPace::InitialOnly => self.initial_head.max(self.sent_version),
+            SendPace::InitialRecordsOnly => self.initial_log_version.max(self.sent_version),
             SendPace::Urgent | SendPace::Coalesced => stream.head(),
         };
         if head == self.sent_version && self.in_flight.is_empty() {
@@ -414,11 +414,11 @@ impl Cursor {
         if has_timed_out {
             self.resend_after = (2 * self.resend_after).min(RESEND_AFTER_MAX);
         }
-        for _ in 0..READS_MAX {
+        for _ in 0..READS_PER_POLL_MAX {
             let waits = pace == SendPace::Coalesced
-                && head - self.sent_version < IN_FLIGHT_MAX as u64
+                && head - self.sent_version < UNACKED_BATCHES_MAX as u64
                 && now < self.coalesces_until;
-            if self.sent_version == head || self.in_flight.len() >= IN_FLIGHT_MAX || waits {
+            if self.sent_version == head || self.in_flight.len() >= UNACKED_BATCHES_MAX || waits {
                 return false;
             }
             let (records, to) = stream.read(self.sent_version..head, options);

@@ -8,23 +8,23 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use weir_rules::{Identity, KeyHash, Now, Period, Rule, RuleId, UnixMillis};
 
-use super::record::{ClientProfile, RETENTION, TierHistory};
+use super::record::{ClientProfile, OVERRIDE_RETENTION, TierHistory};
 use super::table::{LOCAL_SOURCE, RecordStream, RecordTable};
-use super::tests::{ANN, HOUR, NOW, REPORTS, admitted, limiter, replica, rule, write};
+use super::tests::{CLIENT_A, HOUR, NOW, WITH_USAGE_REPORTS, admitted, limiter, replica, rule, write};
 use crate::clients::sync::{ClientSync, SyncContext};
 use crate::clients::*;
 use crate::decide::Limiter;
 use crate::gossip::{Replication, ReplicationConfig};
 
 const DAY: Duration = Duration::from_secs(86_400);
-const FAMILY: RuleId = RuleId(1);
+const RULE_ID: RuleId = RuleId(1);
 
 fn ban(family: RuleId, key: u128, since: UnixMillis, until: UnixMillis) -> Override {
     Override {
         client: ClientId::new(family, KeyHash(key)),
         limits: LimitList::default(),
         name: String::new(),
-        written_millis: since.0,
+        written_at_millis: since.0,
         until_millis: until.0,
     }
 }
@@ -33,7 +33,7 @@ fn ban(family: RuleId, key: u128, since: UnixMillis, until: UnixMillis) -> Overr
 fn a_full_table_accepts_new_bans_for_a_year_and_keeps_every_removal() {
     for seed in 0..4 {
         let (table, mut random) = (RecordTable::new(2, 600), StdRng::seed_from_u64(seed));
-        table.families.configure([FAMILY].into());
+        table.overridden_rules.configure([RULE_ID].into());
         // The model: the end of each client's last ban, and the superseded records that a peer or a snapshot can repeat.
         let mut ends = HashMap::new();
         let mut superseded: Vec<Override> = Vec::new();
@@ -46,7 +46,7 @@ fn a_full_table_accepts_new_bans_for_a_year_and_keeps_every_removal() {
             };
             for _ in 0..3 {
                 apply(ban(
-                    FAMILY,
+                    RULE_ID,
                     random.random(),
                     now,
                     now.plus(HOUR * random.random_range(1..48_u32)),
@@ -54,20 +54,20 @@ fn a_full_table_accepts_new_bans_for_a_year_and_keeps_every_removal() {
             }
             if hour.is_multiple_of(6) {
                 let (key, later) = (random.random(), now.plus(Duration::from_secs(1)));
-                let lasting = ban(FAMILY, key, now, Override::FOREVER);
+                let lasting = ban(RULE_ID, key, now, Override::FOREVER);
                 apply(lasting.clone());
                 let end = if random.random() {
                     UnixMillis(0)
                 } else {
                     now.plus(HOUR)
                 };
-                apply(ban(FAMILY, key, later, end));
+                apply(ban(RULE_ID, key, later, end));
                 superseded.push(lasting);
             }
             hours_full += u32::from(table.len() == 600);
             table.sweep(hour as usize, now);
             if hour.is_multiple_of(24) {
-                superseded.retain(|record| record.since().plus(RETENTION) > now);
+                superseded.retain(|record| record.since().plus(OVERRIDE_RETENTION) > now);
                 for record in &superseded {
                     table.merge(record.clone(), 7, now);
                 }
@@ -77,22 +77,22 @@ fn a_full_table_accepts_new_bans_for_a_year_and_keeps_every_removal() {
                     active.extend(it.is_active(now).then_some((it.client, it.until())));
                 });
                 assert_eq!(active, ends, "seed {seed}, hour {hour}");
-                assert!(table.len() <= 600 && table.families.active_upper_bound() >= ends.len());
+                assert!(table.len() <= 600 && table.overridden_rules.active_upper_bound() >= ends.len());
             }
         }
         assert!(hours_full > 300 * 24, "seed {seed}: {hours_full}");
         (0..2).for_each(|turn| table.sweep(turn, NOW.plus(DAY * 410)));
         table.for_each(|it: &Override| assert_eq!(it.until(), UnixMillis(0), "only removals remain"));
-        assert_eq!(table.families.active_upper_bound(), 0);
+        assert_eq!(table.overridden_rules.active_upper_bound(), 0);
     }
 }
 
 #[test]
 fn a_snapshot_of_any_age_does_not_restore_a_removed_ban() {
     let (table, later) = (RecordTable::new(1, 5), NOW.plus(DAY * 1_000));
-    assert!(table.merge(ban(FAMILY, 0, NOW.plus(HOUR), UnixMillis(0)), LOCAL_SOURCE, NOW));
+    assert!(table.merge(ban(RULE_ID, 0, NOW.plus(HOUR), UnixMillis(0)), LOCAL_SOURCE, NOW));
     table.sweep(0, later);
-    assert!(table.merge(ban(FAMILY, 0, NOW, Override::FOREVER), 7, later));
+    assert!(table.merge(ban(RULE_ID, 0, NOW, Override::FOREVER), 7, later));
     assert_eq!(
         table.find_by_key(KeyHash(0), |it| Some(it.is_active(later))),
         Some(false)
@@ -102,24 +102,24 @@ fn a_snapshot_of_any_age_does_not_restore_a_removed_ban() {
 #[test]
 fn a_full_table_evicts_expired_bans_then_removals_then_bans_of_removed_rules() {
     let (table, now) = (RecordTable::new(1, 5), NOW.plus(DAY));
-    table.families.configure([FAMILY].into());
+    table.overridden_rules.configure([RULE_ID].into());
     for record in [
-        ban(FAMILY, 0, NOW, Override::FOREVER),
+        ban(RULE_ID, 0, NOW, Override::FOREVER),
         ban(RuleId(2), 1, NOW, Override::FOREVER),
-        ban(FAMILY, 2, NOW.plus(HOUR), UnixMillis(0)),
-        ban(FAMILY, 3, NOW, UnixMillis(0)),
-        ban(FAMILY, 4, NOW, now),
+        ban(RULE_ID, 2, NOW.plus(HOUR), UnixMillis(0)),
+        ban(RULE_ID, 3, NOW, UnixMillis(0)),
+        ban(RULE_ID, 4, NOW, now),
         // It is older than the one before, so it displaces nothing.
-        ban(FAMILY, 5, NOW, NOW.plus(HOUR)),
+        ban(RULE_ID, 5, NOW, NOW.plus(HOUR)),
     ] {
         assert!(table.merge(record, LOCAL_SOURCE, now));
     }
     for (key, kept) in (10..).zip([&[0, 1, 2, 3][..], &[0, 1, 2], &[0, 1], &[0]]) {
-        assert!(table.merge(ban(FAMILY, key, now, Override::FOREVER), LOCAL_SOURCE, now));
+        assert!(table.merge(ban(RULE_ID, key, now, Override::FOREVER), LOCAL_SOURCE, now));
         let is_kept = |key: &u128| table.find_by_key(KeyHash(*key), |_| Some(())).is_some();
         assert_eq!((0..6).filter(is_kept).collect::<Vec<_>>(), kept);
     }
-    assert!(!table.merge(ban(FAMILY, 20, now, Override::FOREVER), LOCAL_SOURCE, now));
+    assert!(!table.merge(ban(RULE_ID, 20, now, Override::FOREVER), LOCAL_SOURCE, now));
 }
 
 #[test]
@@ -130,12 +130,12 @@ fn expired_names_make_room_for_a_year() {
         let profile = ClientProfile {
             client: ClientId::new(RuleId(number.into()), KeyHash(number.into())),
             name: "name".to_owned(),
-            tier: TierHistory::after_request(None, FAMILY, now),
+            tier: TierHistory::after_request(None, RULE_ID, now),
             expires_millis: now.plus(HOUR).0,
         };
         assert!(table.merge(profile, LOCAL_SOURCE, now), "{number}");
     }
-    assert!(table.len() == 100 && table.families.is_unused());
+    assert!(table.len() == 100 && table.overridden_rules.is_unused());
 }
 
 #[test]
@@ -202,12 +202,12 @@ impl Node {
     }
 
     /// Returns the properties that take decisions off the fast path.
-    fn slow_paths(&self) -> [bool; 6] {
+    fn slow_path_flags(&self) -> [bool; 6] {
         let (table, now) = (self.limiter.table(), self.now.wall);
         [
-            table.single_window(0).is_none_or(|entry| entry.is_adjusted),
+            table.single_window(0).is_none_or(|entry| entry.has_adjusted_quota),
             table.has_operator_bans(),
-            self.limiter.counters().has_stated_limits(now),
+            self.limiter.counters().has_per_request_limits(now),
             self.limiter.counters().ban_classes().is_in_use(now),
             self.limiter.counters().live_resets() > 0,
             self.limiter.clients().needs_tracking(),
@@ -218,14 +218,14 @@ impl Node {
 #[test]
 fn a_removed_limit_is_no_excess_and_the_audit_resumes_after_its_window() {
     let mut node = Node::new(&[(rule("plan", "3/day"), RuleProperties::default())]);
-    write(&node.limiter, ANN, Some("9/day"), Override::FOREVER, NOW);
-    assert_eq!(admitted(&node.limiter, 0, ANN, NOW), 9);
+    write(&node.limiter, CLIENT_A, Some("9/day"), Override::FOREVER, NOW);
+    assert_eq!(admitted(&node.limiter, 0, CLIENT_A, NOW), 9);
     node.advance(HOUR * 2);
-    write(&node.limiter, ANN, Some("9/day"), UnixMillis(0), node.now.wall);
+    write(&node.limiter, CLIENT_A, Some("9/day"), UnixMillis(0), node.now.wall);
     node.advance(DAY);
     assert!(node.replication.audit().totals.is_empty());
-    assert_eq!(node.slow_paths(), [false; 6]);
-    assert_eq!(admitted(&node.limiter, 0, ANN, node.now.wall), 3);
+    assert_eq!(node.slow_path_flags(), [false; 6]);
+    assert_eq!(admitted(&node.limiter, 0, CLIENT_A, node.now.wall), 3);
     node.advance(DAY);
     let windows = node.replication.audit().windows.iter();
     assert_eq!(
@@ -237,11 +237,11 @@ fn a_removed_limit_is_no_excess_and_the_audit_resumes_after_its_window() {
 #[test]
 fn an_ended_limit_still_applies_to_the_report_of_its_window() {
     let mut node = Node::new(&[(rule("plan", "3/day"), RuleProperties::default())]);
-    write(&node.limiter, ANN, Some("9/day"), NOW.plus(DAY), NOW);
+    write(&node.limiter, CLIENT_A, Some("9/day"), NOW.plus(DAY), NOW);
     node.advance(DAY);
     node.advance(HOUR * 2);
-    assert_eq!(node.slow_paths(), [false; 6]);
-    assert_eq!(node.limiter.clients().limit_at(0, Period::Day, ANN, NOW), Some(9));
+    assert_eq!(node.slow_path_flags(), [false; 6]);
+    assert_eq!(node.limiter.clients().limit_at(0, Period::Day, CLIENT_A, NOW), Some(9));
 }
 
 #[test]
@@ -261,7 +261,7 @@ fn after_a_year_of_rules_limits_bans_and_resets_a_node_is_like_a_new_one() {
         let names = (0..kinds.len()).map(|kind| format!("rule-{day}-{kind}"));
         let daily = names.clone().zip(kinds).map(|(name, limits)| rule(&name, limits));
         let (limiter, now) = (Arc::clone(&node.limiter), node.now.wall);
-        let traits = names.map(|name| (name, REPORTS)).collect();
+        let traits = names.map(|name| (name, WITH_USAGE_REPORTS)).collect();
         limiter
             .clients()
             .set_rules([plan.clone()].into_iter().chain(daily).collect(), traits, now);
@@ -279,21 +279,21 @@ fn after_a_year_of_rules_limits_bans_and_resets_a_node_is_like_a_new_one() {
             for (place, _) in limiter.rules().iter().skip(1) {
                 limiter
                     .clients()
-                    .track(place, keys[2], &Identity::Claim("name"), now);
+                    .track_client(place, keys[2], &Identity::Claim("name"), now);
                 assert_eq!(admitted(&limiter, place, keys[2], now), 2, "day {day}");
             }
         }
-        assert_eq!(node.slow_paths(), [true; 6], "day {day}");
+        assert_eq!(node.slow_path_flags(), [true; 6], "day {day}");
         node.advance(DAY);
     }
     node.limiter
         .clients()
         .set_rules(vec![plan], HashMap::new(), node.now.wall);
     node.advance(DAY);
-    assert_eq!(node.slow_paths(), [false; 6]);
-    assert!(node.limiter.clients().find_shared_keys(|_| true, 1).is_empty());
-    assert_eq!(admitted(&node.limiter, 0, ANN, node.now.wall), 3);
-    node.advance(RETENTION);
+    assert_eq!(node.slow_path_flags(), [false; 6]);
+    assert!(node.limiter.clients().find_replicated_keys(|_| true, 1).is_empty());
+    assert_eq!(admitted(&node.limiter, 0, CLIENT_A, node.now.wall), 3);
+    node.advance(OVERRIDE_RETENTION);
     node.advance(DAY);
 
     let (store, stats) = (node.limiter.clients().store(), node.limiter.counters().stats());

@@ -22,14 +22,14 @@ use crate::replica::{Generation, ReplicaId};
 /// The start of an hour.
 pub(super) const NOW: UnixMillis = UnixMillis(1_767_571_200_000);
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
-pub(super) const ANN: KeyHash = KeyHash(1);
-const BOB: KeyHash = KeyHash(2);
-pub(super) const REPORTS: RuleProperties = RuleProperties {
+pub(super) const CLIENT_A: KeyHash = KeyHash(1);
+const CLIENT_B: KeyHash = KeyHash(2);
+pub(super) const WITH_USAGE_REPORTS: RuleProperties = RuleProperties {
     reports_usage: true,
     report_period: None,
-    shares_counters: false,
+    uses_parent_counters: false,
     tracks_tier: false,
-    counts_credentials: false,
+    counts_by_credential: false,
 };
 
 pub(super) fn rule(name: &str, limits: &str) -> Rule {
@@ -88,9 +88,9 @@ fn a_runtime_limit_applies_to_one_client_for_every_kind_of_limit() {
         ("3 concurrent", "7 concurrent"),
     ] {
         let limiter = limiter(&[(rule("plan", usual), RuleProperties::default())]);
-        write(&limiter, ANN, Some(own), Override::FOREVER, NOW);
+        write(&limiter, CLIENT_A, Some(own), Override::FOREVER, NOW);
         assert_eq!(
-            [ANN, BOB].map(|key| admitted(&limiter, 0, key, NOW)),
+            [CLIENT_A, CLIENT_B].map(|key| admitted(&limiter, 0, key, NOW)),
             [7, 3],
             "{usual}"
         );
@@ -100,25 +100,25 @@ fn a_runtime_limit_applies_to_one_client_for_every_kind_of_limit() {
 #[test]
 fn a_runtime_limit_keeps_the_usage_and_ends_by_itself() {
     let limiter = limiter(&[(rule("plan", "3/day"), RuleProperties::default())]);
-    assert_eq!(admitted(&limiter, 0, ANN, NOW), 3);
-    write(&limiter, ANN, Some("5/day"), Override::FOREVER, NOW);
-    assert_eq!(admitted(&limiter, 0, ANN, NOW), 2);
+    assert_eq!(admitted(&limiter, 0, CLIENT_A, NOW), 3);
+    write(&limiter, CLIENT_A, Some("5/day"), Override::FOREVER, NOW);
+    assert_eq!(admitted(&limiter, 0, CLIENT_A, NOW), 2);
     let mut limits = Vec::new();
     limiter
         .counters()
         .for_each_live(|_, row| limits.extend(row.limit));
     assert_eq!(limits, [5], "leases use the client's limit");
-    write(&limiter, BOB, Some("1/day"), NOW.plus(HOUR), NOW);
-    assert_eq!(admitted(&limiter, 0, BOB, NOW), 1);
-    assert_eq!(admitted(&limiter, 0, BOB, NOW.plus(HOUR)), 2);
+    write(&limiter, CLIENT_B, Some("1/day"), NOW.plus(HOUR), NOW);
+    assert_eq!(admitted(&limiter, 0, CLIENT_B, NOW), 1);
+    assert_eq!(admitted(&limiter, 0, CLIENT_B, NOW.plus(HOUR)), 2);
 }
 
 #[test]
 fn an_operator_ban_covers_all_tiers_and_counts_nothing() {
     let rules = [rule("plan", "3/day"), rule("plan/pro", "1/day burst 5")];
     let limiter = limiter(&rules.map(|rule| (rule, RuleProperties::default())));
-    write(&limiter, ANN, None, NOW.plus(HOUR), NOW);
-    for charges in [charge(0, ANN), charge(1, ANN)] {
+    write(&limiter, CLIENT_A, None, NOW.plus(HOUR), NOW);
+    for charges in [charge(0, CLIENT_A), charge(1, CLIENT_A)] {
         for decision in [limiter.check(&charges, NOW), limiter.peek(&charges, NOW)] {
             assert_eq!(decision.reason, DenialReason::DenyList);
             assert_eq!(
@@ -130,9 +130,9 @@ fn an_operator_ban_covers_all_tiers_and_counts_nothing() {
         }
     }
     assert_eq!(limiter.bans(NOW).len(), 1);
-    assert_eq!(admitted(&limiter, 0, BOB, NOW), 3);
+    assert_eq!(admitted(&limiter, 0, CLIENT_B, NOW), 3);
     assert_eq!(
-        [0, 1].map(|index| admitted(&limiter, index, ANN, NOW.plus(HOUR))),
+        [0, 1].map(|index| admitted(&limiter, index, CLIENT_A, NOW.plus(HOUR))),
         [3, 5]
     );
 }
@@ -140,7 +140,7 @@ fn an_operator_ban_covers_all_tiers_and_counts_nothing() {
 #[test]
 fn a_tier_with_shared_counters_keeps_the_usage_across_reloads() {
     let shares = RuleProperties {
-        shares_counters: true,
+        uses_parent_counters: true,
         ..RuleProperties::default()
     };
     let rules = [
@@ -148,10 +148,10 @@ fn a_tier_with_shared_counters_keeps_the_usage_across_reloads() {
         (rule("plan/pro", "5/day"), shares),
     ];
     let limiter = limiter(&rules);
-    assert_eq!(admitted(&limiter, 0, ANN, NOW), 3);
+    assert_eq!(admitted(&limiter, 0, CLIENT_A, NOW), 3);
     limiter.set_rules(rules.map(|(rule, _)| rule).into(), NOW);
-    assert_eq!(admitted(&limiter, 1, ANN, NOW), 2);
-    assert_eq!([1, 0].map(|index| admitted(&limiter, index, BOB, NOW)), [5, 0]);
+    assert_eq!(admitted(&limiter, 1, CLIENT_A, NOW), 2);
+    assert_eq!([1, 0].map(|index| admitted(&limiter, index, CLIENT_B, NOW)), [5, 0]);
 }
 
 #[test]
@@ -167,9 +167,9 @@ fn a_report_that_starts_during_a_window_keeps_it_until_the_next_one_ends() {
     let row = RowKey {
         rule: plan.id(Period::Hour),
         window: Period::Hour.window_at(NOW),
-        key: ANN,
+        key: CLIENT_A,
     };
-    assert_eq!(admitted(&limiter, 0, ANN, NOW), 3);
+    assert_eq!(admitted(&limiter, 0, CLIENT_A, NOW), 3);
     let mut is_kept_after = |minutes: u64| {
         let monotonic = Duration::from_secs(60 * minutes);
         replication.handle_timeout(Now {
@@ -181,7 +181,7 @@ fn a_report_that_starts_during_a_window_keeps_it_until_the_next_one_ends() {
     assert!(is_kept_after(1));
     limiter
         .clients()
-        .set_rules(vec![plan], [("plan".to_owned(), REPORTS)].into(), NOW);
+        .set_rules(vec![plan], [("plan".to_owned(), WITH_USAGE_REPORTS)].into(), NOW);
     assert_eq!([61, 119, 121].map(is_kept_after), [true, true, false]);
 }
 
@@ -191,20 +191,20 @@ fn a_credential_is_never_replicated_or_sent_to_a_peer() {
         count_by: "header:x-api-key".parse().unwrap(),
         ..rule("plan", "1/day")
     };
-    let limiter = limiter(&[(secret.clone(), REPORTS)]);
+    let limiter = limiter(&[(secret.clone(), WITH_USAGE_REPORTS)]);
     let (clients, identity) = (limiter.clients(), Identity::Header(b"secret"));
-    limiter.names().record(ANN, &identity);
-    clients.track(0, ANN, &identity, NOW);
-    admitted(&limiter, 0, ANN, NOW);
-    clients.share_denied_name(&limiter.check(&charge(0, ANN), NOW), &charge(0, ANN), NOW);
+    limiter.names().record(CLIENT_A, &identity);
+    clients.track_client(0, CLIENT_A, &identity, NOW);
+    admitted(&limiter, 0, CLIENT_A, NOW);
+    clients.replicate_denied_name(&limiter.check(&charge(0, CLIENT_A), NOW), &charge(0, CLIENT_A), NOW);
     clients.hand_off_names(NOW);
     let question = SurveyQuery {
-        keys: vec![(tier_id(&secret).0, ANN.0)],
+        keys: vec![(tier_id(&secret).0, CLIENT_A.0)],
         ..SurveyQuery::default()
     };
     assert_eq!(
         (
-            clients.shared_name(ANN),
+            clients.replicated_name(CLIENT_A),
             clients.answer_query(&question, NOW).names
         ),
         (None, Vec::new())
@@ -247,7 +247,7 @@ impl Network {
     }
 
     fn join(&mut self) {
-        let limiter = limiter(&[(rule("plan", "3/day"), REPORTS)]);
+        let limiter = limiter(&[(rule("plan", "3/day"), WITH_USAGE_REPORTS)]);
         let sync = ClientSync::new(&replica(self.nodes.len()), Arc::clone(&limiter), 500);
         self.nodes.push((limiter, sync));
         let count = self.nodes.len();
@@ -296,7 +296,7 @@ impl Network {
         self.in_transit.len() - delayed
     }
 
-    fn settle(&mut self) {
+    fn run_until_idle(&mut self) {
         let mut quiet = 0;
         while quiet < 150 {
             quiet = if self.step() == 0 { quiet + 1 } else { 0 };
@@ -318,7 +318,7 @@ impl Network {
         let state = |key| {
             (
                 clients.get(OverrideKind::Limits, ClientId::new(family, key), self.now.wall),
-                clients.shared_name(key),
+                clients.replicated_name(key),
             )
         };
         (0..200).map(KeyHash).map(state).collect()
@@ -348,7 +348,7 @@ fn all_nodes_converge_despite_loss_and_joins_and_then_fall_silent() {
                 until,
                 now,
             );
-            limiter.clients().track(
+            limiter.clients().track_client(
                 0,
                 KeyHash(step / 2),
                 &Identity::Claim(&format!("name {}", step / 2)),
@@ -356,7 +356,7 @@ fn all_nodes_converge_despite_loss_and_joins_and_then_fall_silent() {
             );
             network.step();
         }
-        network.settle();
+        network.run_until_idle();
         let first = network.state_of(0);
         assert!(
             first.iter().all(|(_, name)| name.is_some()) && first.iter().any(|(limit, _)| limit.is_some())
@@ -372,15 +372,15 @@ fn all_nodes_converge_despite_loss_and_joins_and_then_fall_silent() {
 fn unencrypted_gossip_carries_limits_without_names() {
     let mut network = Network::new(1, false);
     network.join();
-    write(&network.nodes[0].0, ANN, Some("5/day"), Override::FOREVER, NOW);
+    write(&network.nodes[0].0, CLIENT_A, Some("5/day"), Override::FOREVER, NOW);
     network.nodes[0]
         .0
         .clients()
-        .track(0, BOB, &Identity::Claim("name"), NOW);
+        .track_client(0, CLIENT_B, &Identity::Claim("name"), NOW);
     network.join();
     assert!(!network.nodes[1].1.is_caught_up(network.now));
-    network.settle();
-    assert_eq!(admitted(&network.nodes[1].0, 0, ANN, NOW), 5);
+    network.run_until_idle();
+    assert_eq!(admitted(&network.nodes[1].0, 0, CLIENT_A, NOW), 5);
     assert!(network.state_of(1).iter().all(|(_, name)| name.is_none()));
 }
 
@@ -388,7 +388,7 @@ proptest! {
     #[test]
     fn profiles_merge_to_the_same_value_in_any_order(values in [(0..3_u64, 0..3_u64, 0..3_u64, "[ab]{0,2}"), (0..3_u64, 0..3_u64, 0..3_u64, "[ab]{0,2}"), (0..3_u64, 0..3_u64, 0..3_u64, "[ab]{0,2}")]) {
         let profiles = values.map(|(since_millis, current, expires_millis, name)| ClientProfile {
-            client: ClientId::new(RuleId(1), ANN),
+            client: ClientId::new(RuleId(1), CLIENT_A),
             name,
             tier: TierHistory { since_millis, current, previous: 0 },
             expires_millis,
@@ -402,7 +402,7 @@ proptest! {
 
     #[test]
     fn no_bytes_from_a_peer_cause_a_panic(stream in 0..4_u8, bytes in prop::collection::vec(prop_oneof![0..4_u8, any::<u8>()], 0..64)) {
-        let limiter = limiter(&[(rule("plan", "3/day"), REPORTS)]);
+        let limiter = limiter(&[(rule("plan", "3/day"), WITH_USAGE_REPORTS)]);
         let _ = limiter.clients().restore(stream, &bytes, NOW);
         let exported = limiter.clients().export(|_, batch| batch.first().map(drop).ok_or(()));
         prop_assert!(exported.is_ok());

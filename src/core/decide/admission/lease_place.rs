@@ -76,7 +76,7 @@ impl LeaseTicket {
 impl RequestContext<'_> {
     /// Returns whether the request must get its leases before it uses `pool`. Otherwise it could cause denials by holding slots
     /// or tokens that it returns when a window denies it.
-    pub(super) fn needs_leases_before(self, charge: &Charge, pool: PoolEntry) -> bool {
+    pub(super) fn needs_leases_before_pool(self, charge: &Charge, pool: PoolEntry) -> bool {
         // The sizes give all nodes the same order, unlike the remaining hits.
         let is_window_smaller = || {
             self.peek_windows()
@@ -85,6 +85,6 @@ impl RequestContext<'_> {
                 .any(|state| state.limit < pool.shape.capacity)
         };
         // A window that denies a single hit has no room for other requests either.
-        pool.is_shared || pool.cost(charge) > 1 && is_window_smaller()
+        pool.has_shared_key || pool.cost(charge) > 1 && is_window_smaller()
     }
 }

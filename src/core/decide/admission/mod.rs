@@ -34,19 +34,19 @@ use windows::WindowWait;
 pub use self::state::{AdmissionEnd, WaitLimits};
 
 /// After a stall, waiting requests check this often whether the node has caught up.
-const STALL_RETRY: Duration = Duration::from_millis(5);
+const STALL_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The state machine of a request whose first decision was not final, because it listed rows in [`Decision::short`].
 #[derive(Debug)]
 pub struct Admission {
     stage: AdmissionStage,
     /// The pools that the request needs and holds; `None` if windows alone decide it.
-    plan: Option<Box<PoolPlan>>,
+    pool_plan: Option<Box<PoolPlan>>,
     state: AdmissionState,
     /// The wait after a stall of the node, which suspends any stage.
-    stall: Option<StallWait>,
+    stall_wait: Option<StallWait>,
     /// The rule table at the first poll.
-    first_table: Option<Arc<RuleTable>>,
+    initial_rule_table: Option<Arc<RuleTable>>,
 }
 
 /// A request's wait for the node to catch up after a stall.
@@ -68,10 +68,10 @@ impl Admission {
         };
         Self {
             stage,
-            plan,
+            pool_plan: plan,
             state: AdmissionState::new(decision, Some(limits)),
-            stall: None,
-            first_table: None,
+            stall_wait: None,
+            initial_rule_table: None,
         }
     }
 
@@ -87,8 +87,8 @@ impl Admission {
         if self.awaits_catch_up(limiter, charges, now) {
             return Poll::Pending;
         }
-        let table = &limiter.table_for(self.first_table.as_ref(), charges);
-        self.first_table.get_or_insert_with(|| Arc::clone(table));
+        let table = &limiter.rule_table_for_waiter(self.initial_rule_table.as_ref(), charges);
+        self.initial_rule_table.get_or_insert_with(|| Arc::clone(table));
         let request = RequestContext {
             limiter,
             table,
@@ -97,7 +97,7 @@ impl Admission {
             waker: context.waker(),
         };
         let state = &mut self.state;
-        if let Some(plan) = &mut self.plan {
+        if let Some(plan) = &mut self.pool_plan {
             let stage = std::mem::replace(&mut self.stage, AdmissionStage::Start);
             self.stage = StageRunner { state, plan, request }.run(stage);
         } else if let AdmissionStage::AwaitWindows(wait) = &mut self.stage {
@@ -111,14 +111,14 @@ impl Admission {
 
     /// Returns whether the request must wait because the node has stalled, so that its leases may be void.
     fn awaits_catch_up(&mut self, limiter: &Limiter, charges: &[Charge], now: Now) -> bool {
-        let stall = self.stall.take();
+        let stall = self.stall_wait.take();
         if limiter.is_in_touch(now.wall) || !limiter.relies_on_peers(charges, now.wall) {
             return false;
         }
         let until = stall.map_or_else(|| now.monotonic + self.state.wait_limits().lease, |it| it.until);
         let waits = now.monotonic < until;
-        let retry_at = waits.then(|| until.min(now.monotonic + STALL_RETRY));
-        self.stall = Some(StallWait { until, retry_at });
+        let retry_at = waits.then(|| until.min(now.monotonic + STALL_POLL_INTERVAL));
+        self.stall_wait = Some(StallWait { until, retry_at });
         self.state.wakes_replication |= waits;
         waits
     }
@@ -126,7 +126,7 @@ impl Admission {
     /// Returns the monotonic time at which to poll again if the waker is not woken.
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
-        let stalled = self.stall.as_ref().and_then(|stall| stall.retry_at);
+        let stalled = self.stall_wait.as_ref().and_then(|stall| stall.retry_at);
         stalled.or_else(|| self.stage.deadline())
     }
 
@@ -150,7 +150,7 @@ impl Admission {
     /// Returns whether the request was decided without the lease that it needed, so that the limit may be exceeded.
     #[must_use]
     pub fn is_unleased(&self) -> bool {
-        self.state.leases != LeaseStatus::Enforced
+        self.state.lease_status != LeaseStatus::Enforced
     }
 
     /// Returns whether the request has waited in the queue of a rule.
@@ -161,7 +161,7 @@ impl Admission {
 
     /// Takes the concurrency slots of an admitted request. If they are not taken, dropping the admission releases them.
     pub fn take_permit(&mut self) -> Permit {
-        let plan = self.plan.as_mut();
+        let plan = self.pool_plan.as_mut();
         plan.map_or_else(Permit::default, |plan| std::mem::take(&mut plan.permit))
     }
 

@@ -19,11 +19,11 @@ pub(super) enum AdmissionStage {
     /// Waits behind other requests for a window of a rule with a queue.
     Queued(Box<QueueWait>),
     /// Waits at the head of the rule's queue for the window to have room.
-    Sleep {
+    AwaitWindowRoom {
         until: Duration,
     },
     /// Tries the pools, and then the windows.
-    Attempt,
+    TryLimits,
     /// Waits for the leases of the client's windows, before using a pool that requires them.
     AwaitLeases {
         until: Duration,
@@ -39,8 +39,8 @@ impl AdmissionStage {
     /// Returns when to poll again if the waker is not woken.
     pub(super) fn deadline(&self) -> Option<Duration> {
         match self {
-            Self::Start | Self::Attempt | Self::Done(_) => None,
-            Self::Sleep { until } | Self::AwaitLeases { until } => Some(*until),
+            Self::Start | Self::TryLimits | Self::Done(_) => None,
+            Self::AwaitWindowRoom { until } | Self::AwaitLeases { until } => Some(*until),
             Self::Queued(wait) => Some(wait.until),
             Self::AwaitPool(wait) => Some(wait.retry_at),
             Self::AwaitWindows(wait) => wait.deadline(),
@@ -71,14 +71,14 @@ pub(super) struct PoolWait {
 #[derive(Debug, Default)]
 pub(super) struct PoolPlan {
     /// The time of [`AdmissionStage::Start`].
-    pub(super) started: Duration,
+    pub(super) started_at: Duration,
     /// The pools to claim from, in order.
     pub(super) pools: SmallVec<[PlannedPool; 2]>,
     /// The states of the pools that have granted the request.
-    pub(super) granted: SmallVec<[WindowState; 2]>,
+    pub(super) granted_states: SmallVec<[WindowState; 2]>,
     pub(super) permit: Permit,
     /// The rule index and the claim that the request holds while it is at the head of that rule's queue.
-    pub(super) queue_head: Option<(usize, PoolRequest)>,
+    pub(super) queue_head_claim: Option<(usize, PoolRequest)>,
     /// The failed attempts at the head of the queue.
     pub(super) attempts: u32,
     /// The position in the lease queues, held from before the first pool that requires it until the windows are decided.

@@ -14,7 +14,7 @@ use crate::table::RowRef;
 
 /// The wait for a lease, in peer timeouts. It covers the timeout of an arbiter, the next arbiter's timeout of the same node,
 /// and the round trips.
-const LEASE_WAIT_TIMEOUTS: u32 = 3;
+const LEASE_WAIT_FACTOR: u32 = 3;
 
 /// The longest waits of a request. Zero disables a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct WaitLimits {
 impl WaitLimits {
     /// The default of `sync.confirmation_wait`, and the cap of a wait for tokens that follows the round-trip time. Enough
     /// for 2.5 round trips between any two regions.
-    pub const CAP: Duration = weir_rules::WAIT_MAX;
+    pub const CAP: Duration = weir_rules::PEER_WAIT_MAX;
 
     const NONE: Self = Self {
         tokens: Duration::ZERO,
@@ -94,17 +94,17 @@ pub(super) struct WaitFlags {
     pub(super) for_lease: bool,
     pub(super) in_rule_queue: bool,
     /// Whether the request has used its one deadline extension after a stall.
-    was_extended: bool,
+    was_deadline_extended: bool,
 }
 
 /// The limits and the results of an admission.
 #[derive(Debug)]
 pub(super) struct AdmissionState {
     /// The wait limits; `None` if the request cannot wait at all.
-    pub(super) limits: Option<WaitLimits>,
+    pub(super) wait_limits: Option<WaitLimits>,
     /// The latest decision.
     pub(super) decision: Decision,
-    pub(super) leases: LeaseStatus,
+    pub(super) lease_status: LeaseStatus,
     pub(super) waited: WaitFlags,
     pub(super) wakes_replication: bool,
 }
@@ -112,16 +112,16 @@ pub(super) struct AdmissionState {
 impl AdmissionState {
     pub(super) fn new(decision: Decision, limits: Option<WaitLimits>) -> Self {
         Self {
-            limits,
+            wait_limits: limits,
             decision,
-            leases: LeaseStatus::Enforced,
+            lease_status: LeaseStatus::Enforced,
             waited: WaitFlags::default(),
             wakes_replication: false,
         }
     }
 
     pub(super) fn wait_limits(&self) -> WaitLimits {
-        self.limits.unwrap_or(WaitLimits::NONE)
+        self.wait_limits.unwrap_or(WaitLimits::NONE)
     }
 
     pub(super) fn replace_decision(&mut self, decision: Decision) {
@@ -130,8 +130,8 @@ impl AdmissionState {
     }
 
     /// Returns the [`AdmissionEnd`] to report if the request is admitted.
-    pub(super) fn end_if_admitted(&self) -> AdmissionEnd {
-        match self.leases {
+    pub(super) fn outcome_if_admitted(&self) -> AdmissionEnd {
+        match self.lease_status {
             LeaseStatus::Enforced => AdmissionEnd::Served,
             LeaseStatus::TimedOut | LeaseStatus::Ignored => AdmissionEnd::TimedOut,
         }
@@ -139,7 +139,7 @@ impl AdmissionState {
 
     /// Returns the longest wait for an arbiter.
     pub(super) fn lease_wait(&self, limiter: &Limiter) -> Duration {
-        (peer_timeout(limiter.counters().round_trip()) * LEASE_WAIT_TIMEOUTS).min(self.wait_limits().lease)
+        (peer_timeout(limiter.counters().round_trip()) * LEASE_WAIT_FACTOR).min(self.wait_limits().lease)
     }
 
     /// Returns whether the lease wait is long enough for a healthy arbiter to reply. A shorter, configured wait often times
@@ -156,10 +156,10 @@ impl AdmissionState {
     ) -> Option<Duration> {
         let since_stall = now.wall.since(limiter.counters().pulse().resumed_at());
         let left = self.lease_wait(limiter).saturating_sub(since_stall);
-        if !left.is_zero() && !std::mem::replace(&mut self.waited.was_extended, true) {
+        if !left.is_zero() && !std::mem::replace(&mut self.waited.was_deadline_extended, true) {
             return Some(now.monotonic + left);
         }
-        self.leases = self.leases.max(LeaseStatus::TimedOut);
+        self.lease_status = self.lease_status.max(LeaseStatus::TimedOut);
         limiter.counters().record_lease_timeout(now.wall);
         None
     }
@@ -184,7 +184,7 @@ impl RequestContext<'_> {
 
     pub(super) fn check_windows(self, scope: LeaseScope) -> Decision {
         self.limiter
-            .check_all(self.table, self.charges, scope, self.now.wall)
+            .check_all_windows(self.table, self.charges, scope, self.now.wall)
     }
 
     pub(super) fn peek_windows(self) -> Decision {

@@ -18,9 +18,9 @@ use crate::lease::pool::{PoolRequest, QueueLimit, RequestState, WaitPolicy};
 use crate::lease::window::participants::LeaseScope;
 
 /// A queued request retries at least this often while a window's room depends on other requests or nodes.
-const TRANSIENT_RETRY: Duration = Duration::from_millis(20);
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The longest sleep of a queued request, so that it notices a reset or a raised limit.
-const SLEEP_MAX: Duration = Duration::from_millis(250);
+const QUEUE_SLEEP_MAX: Duration = Duration::from_millis(250);
 /// Queued requests retry at a random time within this many round trips. Otherwise the requests on the arbiter's node would
 /// always win.
 const JITTER_ROUND_TRIPS: u32 = 4;
@@ -42,8 +42,8 @@ impl StageRunner<'_> {
             let next = match stage {
                 AdmissionStage::Start => self.start(),
                 AdmissionStage::Queued(wait) => self.poll_queue(wait),
-                AdmissionStage::Sleep { until } if self.request.now.monotonic < until => Break(stage),
-                AdmissionStage::Sleep { .. } | AdmissionStage::Attempt => self.attempt(),
+                AdmissionStage::AwaitWindowRoom { until } if self.request.now.monotonic < until => Break(stage),
+                AdmissionStage::AwaitWindowRoom { .. } | AdmissionStage::TryLimits => self.try_limits(),
                 AdmissionStage::AwaitLeases { until } => self.poll_leases(until),
                 AdmissionStage::AwaitPool(wait) => self.poll_pool(wait.claim, wait.until, wait.is_queued),
                 AdmissionStage::AwaitWindows(wait) => self.poll_windows(wait),
@@ -59,7 +59,7 @@ impl StageRunner<'_> {
     fn start(&mut self) -> NextStage {
         let RequestContext { table, charges, .. } = self.request;
         let (counters, now) = (self.request.limiter.counters(), self.request.now.wall);
-        self.plan.started = self.request.now.monotonic;
+        self.plan.started_at = self.request.now.monotonic;
         if let Some(state) = table.operator_ban(counters, charges, now) {
             return self.deny(Decision::denied_by(state, DenialReason::DenyList));
         }
@@ -79,7 +79,7 @@ impl StageRunner<'_> {
             let has_windows = !table.windows(charge.rule).is_empty();
             let uses_queue =
                 has_windows && queue.is_some() || self.with_remaining_wait(extra.response_queue).is_some();
-            if uses_queue && extra.queue_head(charge.key).status(counters, 1, now).slots_used > 0 {
+            if uses_queue && extra.queue_head_id(charge.key).status(counters, 1, now).slots_used > 0 {
                 busy = busy.or(Some(charge));
             }
         }
@@ -89,14 +89,14 @@ impl StageRunner<'_> {
         self.plan.pools.sort_by_key(|PlannedPool { pool, queue, .. }| {
             let is_paced = queue.is_some() && pool.shape.is_bucket();
             (
-                pool.is_shared,
+                pool.has_shared_key,
                 queue.is_none(),
                 is_paced,
                 pool.shape.capacity,
                 pool.stable_id,
             )
         });
-        busy.map_or(Continue(AdmissionStage::Attempt), |charge| {
+        busy.map_or(Continue(AdmissionStage::TryLimits), |charge| {
             self.join_queue(charge)
         })
     }
@@ -117,7 +117,7 @@ impl StageRunner<'_> {
 
     fn with_remaining_wait(&self, queue: Option<QueueLimit>) -> Option<QueueLimit> {
         let queue = queue.filter(|_| self.state.wait_limits().has_queues)?;
-        let waited = self.request.now.monotonic - self.plan.started;
+        let waited = self.request.now.monotonic - self.plan.started_at;
         let wait = queue.wait_max.saturating_sub(waited);
         (!wait.is_zero()).then_some(QueueLimit {
             wait_max: wait,
@@ -128,13 +128,13 @@ impl StageRunner<'_> {
     /// Enters the queue for the windows of the rule of `charge`.
     fn join_queue(&mut self, charge: Charge) -> NextStage {
         let RequestContext { limiter, now, .. } = self.request;
-        self.plan.queue_head = None;
+        self.plan.queue_head_claim = None;
         let joined = self.longest_queue_of(charge.rule).and_then(|queue| {
             let head = self
                 .request
                 .table
                 .extra_limits(charge.rule)?
-                .queue_head(charge.key);
+                .queue_head_id(charge.key);
             let behind_first = WaitPolicy::InQueue(QueueLimit {
                 requests_max: queue.requests_max - 1,
                 ..queue
@@ -154,8 +154,8 @@ impl StageRunner<'_> {
         let RequestContext { now, waker, .. } = self.request;
         match wait.claim.poll(waker, now.wall) {
             RequestState::Granted => {
-                self.plan.queue_head = Some((wait.charge.rule, wait.claim));
-                Continue(AdmissionStage::Attempt)
+                self.plan.queue_head_claim = Some((wait.charge.rule, wait.claim));
+                Continue(AdmissionStage::TryLimits)
             }
             RequestState::Waiting(_) if now.monotonic < wait.until => {
                 self.state.waited.in_rule_queue = true;
@@ -194,7 +194,7 @@ impl StageRunner<'_> {
 
     // The pools.
 
-    fn attempt(&mut self) -> NextStage {
+    fn try_limits(&mut self) -> NextStage {
         if !self.plan.pools.is_empty() {
             // A request that a window denies must not take tokens from others, even briefly.
             let decision = self.request.peek_windows();
@@ -207,7 +207,7 @@ impl StageRunner<'_> {
 
     /// Claims from the next pool, or checks the windows after the last one.
     fn claim_next_pool(&mut self) -> NextStage {
-        let at = self.plan.granted.len();
+        let at = self.plan.granted_states.len();
         let Some(&PlannedPool { charge, pool, .. }) = self.plan.pools.get(at) else {
             return self.check_windows();
         };
@@ -221,9 +221,9 @@ impl StageRunner<'_> {
         let queue = self.queue_of(charge.rule);
         if queue.is_some() {
             self.plan.lease_ticket = None;
-        } else if self.state.limits.is_some()
+        } else if self.state.wait_limits.is_some()
             && self.plan.lease_ticket.is_none()
-            && self.request.needs_leases_before(&charge, pool)
+            && self.request.needs_leases_before_pool(&charge, pool)
         {
             let until = now.monotonic + self.state.lease_wait(limiter);
             return Continue(AdmissionStage::AwaitLeases { until });
@@ -262,7 +262,7 @@ impl StageRunner<'_> {
     /// Polls the `claim` on the next pool. Allocates only if the request must wait.
     fn poll_pool(&mut self, mut claim: PoolRequest, mut until: Duration, mut is_queued: bool) -> NextStage {
         let RequestContext { limiter, now, .. } = self.request;
-        let PlannedPool { charge, pool, .. } = self.plan.pools[self.plan.granted.len()];
+        let PlannedPool { charge, pool, .. } = self.plan.pools[self.plan.granted_states.len()];
         if self
             .current_pool(&charge, pool)
             .is_some_and(|it| it.id != pool.id)
@@ -283,18 +283,18 @@ impl StageRunner<'_> {
                 until = later;
             } else {
                 let is_overdue = self.state.has_full_lease_wait(limiter);
-                claim.decide_unleased(is_overdue, now.wall);
+                claim.decide_without_lease(is_overdue, now.wall);
                 if !is_overdue {
-                    self.state.leases = LeaseStatus::Ignored;
+                    self.state.lease_status = LeaseStatus::Ignored;
                 }
             }
         };
-        self.state.wakes_replication |= claim.take_wake();
+        self.state.wakes_replication |= claim.take_wake_flag();
         let is_denied = progress == RequestState::Denied;
         let state = pool.state(charge.rule, claim.status(), is_denied, now.wall);
         match progress {
             RequestState::Granted => {
-                self.plan.granted.push(state);
+                self.plan.granted_states.push(state);
                 self.plan.permit.push(claim);
                 self.claim_next_pool()
             }
@@ -335,7 +335,7 @@ impl StageRunner<'_> {
     // The windows.
 
     fn check_windows(&mut self) -> NextStage {
-        if self.state.limits.is_none() {
+        if self.state.wait_limits.is_none() {
             self.state
                 .replace_decision(self.request.check_windows(LeaseScope::FREE));
             return self.finish(AdmissionEnd::Exhausted);
@@ -364,11 +364,11 @@ impl StageRunner<'_> {
             return self.finish(end);
         };
         self.state.wakes_replication |= self.plan.permit.release();
-        self.plan.granted.clear();
+        self.plan.granted_states.clear();
         self.plan.lease_ticket = None;
         if self
             .plan
-            .queue_head
+            .queue_head_claim
             .as_ref()
             .is_none_or(|head| head.0 != charge.rule)
         {
@@ -377,7 +377,7 @@ impl StageRunner<'_> {
         self.state.waited.in_rule_queue = true;
         self.plan.attempts = self.plan.attempts.saturating_add(1);
         let until = self.request.now.monotonic + wait;
-        Continue(AdmissionStage::Sleep { until })
+        Continue(AdmissionStage::AwaitWindowRoom { until })
     }
 
     /// Returns the charge whose queue a denied request uses, and the time until its next attempt.
@@ -391,12 +391,12 @@ impl StageRunner<'_> {
         };
         let charge = charges.iter().find(|charge| charge.rule == rule)?;
         let wait = limiter.fits_at(table, charges, now.wall).map_or(
-            TRANSIENT_RETRY.min(Duration::from_millis(1) * self.plan.attempts.saturating_add(1)),
+            QUEUE_POLL_INTERVAL.min(Duration::from_millis(1) * self.plan.attempts.saturating_add(1)),
             |at| at.since(now.wall).max(Duration::from_millis(1)),
         );
         let spread = limiter.counters().round_trip() * JITTER_ROUND_TRIPS;
         let jitter = spread.mul_f64(jitter_fraction(now, limiter.counters().lead()));
-        (wait < queue.wait_max).then(|| (*charge, (wait.min(SLEEP_MAX) + jitter).min(queue.wait_max)))
+        (wait < queue.wait_max).then(|| (*charge, (wait.min(QUEUE_SLEEP_MAX) + jitter).min(queue.wait_max)))
     }
 
     fn deny(&mut self, denial: Decision) -> NextStage {
@@ -408,21 +408,21 @@ impl StageRunner<'_> {
     fn finish(&mut self, end: AdmissionEnd) -> NextStage {
         let RequestContext { limiter, now, .. } = self.request;
         let RequestContext { table, charges, .. } = self.request;
-        (self.plan.queue_head, self.plan.lease_ticket) = (None, None);
+        (self.plan.queue_head_claim, self.plan.lease_ticket) = (None, None);
         let decision = &mut self.state.decision;
         if decision.outcome != Outcome::Admitted {
             self.state.wakes_replication |= self.plan.permit.release();
             limiter.count_denial(table, charges, decision, now.wall);
             limiter.extend_retry_after(table, charges, decision, now.wall);
-            decision.order_by(charges);
+            decision.sort_windows_by(charges);
             return Break(AdmissionStage::Done(end));
         }
         self.plan.permit.commit();
-        decision.windows.extend(self.plan.granted.drain(..));
-        decision.order_by(charges);
+        decision.windows.extend(self.plan.granted_states.drain(..));
+        decision.sort_windows_by(charges);
         let is_first = |state: &WindowState| charges.iter().any(|charge| state.is_first_use(charge));
         decision.created |= decision.windows.iter().any(is_first);
-        Break(AdmissionStage::Done(self.state.end_if_admitted()))
+        Break(AdmissionStage::Done(self.state.outcome_if_admitted()))
     }
 }
 

@@ -31,7 +31,7 @@ enum WaitStep {
 /// A request's wait for the rows in [`Decision::short`](crate::decide::Decision::short) of its latest decision.
 #[derive(Debug, Default)]
 pub(super) struct WindowWait {
-    queued: Option<(AwaitedResource, WaitHandle<'static>)>,
+    queue_entry: Option<(AwaitedResource, WaitHandle<'static>)>,
     lease_deadline: Option<Duration>,
     token_deadline: Option<Duration>,
     /// Set once no more tokens will arrive: the next decision that lacks tokens is final, with this result.
@@ -52,7 +52,7 @@ impl WindowWait {
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
-        match self.queued.as_ref()?.0 {
+        match self.queue_entry.as_ref()?.0 {
             AwaitedResource::Lease => self.lease_deadline,
             AwaitedResource::Tokens => self.token_deadline,
         }
@@ -77,7 +77,7 @@ impl WindowWait {
                 _ if now.monotonic < self.deadline_for(resource, state, request) => {
                     self.wait(resource, state, request, has_decided)
                 }
-                (AwaitedResource::Lease, _) => self.give_up_lease(state, request),
+                (AwaitedResource::Lease, _) => self.abandon_lease_wait(state, request),
                 (AwaitedResource::Tokens, _) if state.waited.for_tokens => {
                     self.token_outcome = Some(AdmissionEnd::TimedOut);
                     WaitStep::Decide
@@ -89,15 +89,15 @@ impl WindowWait {
                 }
             };
             match next {
-                WaitStep::Decide => decide(state, request, self.queued.as_ref().map(|(_, handle)| handle)),
+                WaitStep::Decide => decide(state, request, self.queue_entry.as_ref().map(|(_, handle)| handle)),
                 WaitStep::Sleep => return Poll::Pending,
                 WaitStep::End(end) => return Poll::Ready(end),
             }
             has_decided = true;
         }
-        Poll::Ready(match (state.decision.outcome, state.leases) {
+        Poll::Ready(match (state.decision.outcome, state.lease_status) {
             (Outcome::Denied { .. }, LeaseStatus::Enforced) => AdmissionEnd::Exhausted,
-            _ => state.end_if_admitted(),
+            _ => state.outcome_if_admitted(),
         })
     }
 
@@ -120,21 +120,21 @@ impl WindowWait {
 
     /// Ends the wait for a lease. If the arbiter is overloaded, all nodes time out, so each denies its waiting requests, except
     /// for a key's first request on that node.
-    fn give_up_lease(&mut self, state: &mut AdmissionState, request: RequestContext<'_>) -> WaitStep {
+    fn abandon_lease_wait(&mut self, state: &mut AdmissionState, request: RequestContext<'_>) -> WaitStep {
         let RequestContext { limiter, now, .. } = request;
         if let Some(later) = state.extend_or_time_out(request) {
             self.lease_deadline = Some(later);
             return WaitStep::Decide;
         }
         if let Some((AwaitedResource::Lease, handle)) = self
-            .queued
+            .queue_entry
             .as_ref()
             .filter(|_| state.has_full_lease_wait(limiter))
         {
             let (counters, queues) = (limiter.counters(), limiter.waiting());
             for shortfall in &state.decision.short {
                 let row = counters.leased_row(shortfall.row, now.wall);
-                let (own, hits) = row.map_or((0, 0), |row| (row.view.own, row.unused()));
+                let (own, hits) = row.map_or((0, 0), |row| (row.view.own, row.unused_lease_hits()));
                 if own > 0 {
                     queues.remain(shortfall.row, hits);
                 } else {
@@ -147,7 +147,7 @@ impl WindowWait {
                 return WaitStep::End(AdmissionEnd::TimedOut);
             }
         }
-        state.leases = LeaseStatus::Ignored;
+        state.lease_status = LeaseStatus::Ignored;
         WaitStep::Decide
     }
 
@@ -159,7 +159,7 @@ impl WindowWait {
         request: RequestContext<'_>,
         has_decided: bool,
     ) -> WaitStep {
-        let Some((_, handle)) = self.queued.as_mut().filter(|queued| queued.0 == resource) else {
+        let Some((_, handle)) = self.queue_entry.as_mut().filter(|queued| queued.0 == resource) else {
             return self.enqueue(resource, state, request);
         };
         if !handle.is_for(&state.decision.short) {
@@ -180,7 +180,7 @@ impl WindowWait {
             Poll::Ready(WakeReason::Retry) => WaitStep::Decide,
             Poll::Ready(WakeReason::Exhausted) => {
                 let denied_by = handle.denied_by();
-                self.queued = None;
+                self.queue_entry = None;
                 let Some(row) = denied_by else {
                     self.token_outcome = Some(AdmissionEnd::Exhausted);
                     return WaitStep::Decide;
@@ -200,7 +200,7 @@ impl WindowWait {
         state: &mut AdmissionState,
         request: RequestContext<'_>,
     ) -> WaitStep {
-        self.queued = None;
+        self.queue_entry = None;
         let (limiter, shortfall) = (request.limiter, &state.decision.short);
         let queues = limiter.waiting();
         let handle = match resource {
@@ -217,10 +217,10 @@ impl WindowWait {
         match (resource, &handle) {
             (AwaitedResource::Lease, Some(_)) => state.waited.for_lease = true,
             (AwaitedResource::Tokens, Some(_)) => state.waited.for_tokens = true,
-            (AwaitedResource::Lease, None) => state.leases = LeaseStatus::Ignored,
+            (AwaitedResource::Lease, None) => state.lease_status = LeaseStatus::Ignored,
             (AwaitedResource::Tokens, None) => return WaitStep::End(AdmissionEnd::QueueFull),
         }
-        self.queued = handle.map(|handle| (resource, handle));
+        self.queue_entry = handle.map(|handle| (resource, handle));
         self.record_requeue(state, limiter);
         WaitStep::Decide
     }
@@ -228,7 +228,7 @@ impl WindowWait {
     fn record_requeue(&mut self, state: &mut AdmissionState, limiter: &Limiter) {
         self.requeues += 1;
         if self.requeues > REQUEUES_MAX && !limiter.counters().lead().is_free() {
-            state.leases = LeaseStatus::Ignored;
+            state.lease_status = LeaseStatus::Ignored;
         }
     }
 }
@@ -242,7 +242,7 @@ fn request_tokens(state: &mut AdmissionState, limiter: &Limiter) -> bool {
 /// Decides the windows again. `handle` is the request's position in the queues, if it has one.
 fn decide(state: &mut AdmissionState, request: RequestContext<'_>, handle: Option<&WaitHandle<'_>>) {
     let counters = request.limiter.counters();
-    let scope = if state.leases == LeaseStatus::Ignored {
+    let scope = if state.lease_status == LeaseStatus::Ignored {
         counters.record_lease_timeout(request.now.wall);
         LeaseScope::FREE
     } else {

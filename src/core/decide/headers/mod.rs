@@ -51,13 +51,13 @@ impl HeaderSink for HeaderMap {
 /// The precomputed header names and styles for a set of rules.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HeaderNames {
-    windows: Vec<(Period, WindowNames)>,
+    windows: Vec<(Period, WindowHeaderNames)>,
     /// The name of each rule and its style override, by rule index.
     rules: Vec<(String, Option<HeaderStyle>)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct WindowNames {
+struct WindowHeaderNames {
     limit: HeaderName,
     remaining: HeaderName,
 }
@@ -69,7 +69,7 @@ impl HeaderNames {
         let mut windows = Vec::new();
         for window in rules.iter().flat_map(|(_, rule)| rule.counted_windows()) {
             if !windows.iter().any(|(known, _)| *known == window.period) {
-                windows.push((window.period, WindowNames::new(window.period)));
+                windows.push((window.period, WindowHeaderNames::new(window.period)));
             }
         }
         let rules = rules.slots().iter().map(|rule| {
@@ -88,13 +88,13 @@ impl HeaderNames {
         let usual = [Second, Minute, Hour, Day, Month, Year].into_iter();
         let others = usual
             .filter(|period| self.for_period(*period).is_none())
-            .map(WindowNames::new);
+            .map(WindowHeaderNames::new);
         let windows = self.windows.iter().map(|(_, names)| names.clone()).chain(others);
         let named = windows.flat_map(|names| [names.limit, names.remaining]);
         named.chain([&LIMIT, &REMAINING, &RESET].map(Clone::clone))
     }
 
-    fn for_period(&self, period: Period) -> Option<&WindowNames> {
+    fn for_period(&self, period: Period) -> Option<&WindowHeaderNames> {
         self.windows
             .iter()
             .find(|(known, _)| *known == period)
@@ -115,7 +115,7 @@ impl HeaderNames {
     }
 }
 
-impl WindowNames {
+impl WindowHeaderNames {
     fn new(period: Period) -> Self {
         let window = match header_period(period) {
             week if week.is_billing() => week.to_string(),
@@ -155,7 +155,7 @@ pub fn write_headers(
         let rule = names.rule_name(denier.rule);
         headers.set(
             &X_WEIR_DENIED,
-            &explain(rule, Some(denier.label()), decision.reason),
+            &denial_header_value(rule, Some(denier.label()), decision.reason),
         );
     }
 }
@@ -185,10 +185,10 @@ fn apply_styles(
 /// Returns the reason for a denial as an RFC 9651 Item: `"per-client";window="minute";reason="limit"`.
 #[must_use]
 pub fn explanation(rule: &str, window: Option<Period>, reason: DenialReason) -> HeaderValue {
-    explain(rule, window.map(|period| period.to_string()), reason)
+    denial_header_value(rule, window.map(|period| period.to_string()), reason)
 }
 
-fn explain(rule: &str, window: Option<String>, reason: DenialReason) -> HeaderValue {
+fn denial_header_value(rule: &str, window: Option<String>, reason: DenialReason) -> HeaderValue {
     let window = window.map_or(String::new(), |label| format!(";window=\"{label}\""));
     let text = format!(
         "{}{window};reason=\"{}\"",
@@ -231,7 +231,7 @@ fn apply_kong_style(
                 Some(names) => names,
                 // A runtime change has added this period since the names were computed.
                 None => {
-                    created = WindowNames::new(window.period);
+                    created = WindowHeaderNames::new(window.period);
                     &created
                 }
             };

@@ -81,8 +81,8 @@ impl Limiter {
         else {
             return;
         };
-        let row = self.row_of(&ban.denials, charge, now);
-        let policy = ban.denials.schedule.at(row.window.start);
+        let row = self.row_of(&ban.denial_window, charge, now);
+        let policy = ban.denial_window.schedule.at(row.window.start);
         let denials = self.counters.counts_of(&row).total_in(policy.mode);
         if denials < policy.limit {
             self.counters.add(&row, 1, now);
@@ -119,7 +119,7 @@ impl Limiter {
                 bucket
                     .for_key(charge.key)
                     .status(&self.counters, bucket.cost(charge), now)
-                    .fits_at,
+                    .cost_fits_at,
             )
         });
         let bans = charges.iter().filter_map(|charge| {
@@ -178,7 +178,7 @@ impl Limiter {
                 decision.windows.push(state);
             }
         }
-        decision.order_by(charges);
+        decision.sort_windows_by(charges);
     }
 
     /// Fills the buckets of `key`, and lifts its ban.
@@ -216,7 +216,7 @@ impl Limiter {
             return false;
         };
         registers.lift_bans(now);
-        let denials = ban.denials.id.resets_of(key, ban.denials.period.window_at(now));
+        let denials = ban.denial_window.id.resets_of(key, ban.denial_window.period.window_at(now));
         // With too many resets the ban is still lifted, and the next denial in this window renews it.
         let _ = self.counters.record_resets(&[denials], now);
         registers.banned_until(now).is_none()
@@ -247,7 +247,7 @@ impl Limiter {
             });
         }
         let families = table.rules.iter().filter(|(_, rule)| rule.overrides.is_none());
-        let families = families.filter_map(|(index, _)| Some((table.client_settings(index)?.family, index)));
+        let families = families.filter_map(|(index, _)| Some((table.client_settings(index)?.family_id, index)));
         let families: HashMap<_, _> = families.collect();
         self.clients().for_each(OverrideKind::Ban, now, |ban| {
             let (key, until) = (ban.client.key(), ban.until());

@@ -24,7 +24,7 @@ use crate::table::storage::slot::{CountMode, Counts};
 
 /// The most retries of a decision that yields to earlier reservations. Those take a microsecond unless their thread is
 /// preempted. After this many, the request is denied, which can under-admit but never over-admit.
-const CONTENTION_ROUNDS_MAX: u32 = 1_000;
+const CONTENTION_RETRIES_MAX: u32 = 1_000;
 
 impl Limiter {
     /// Prefetches the memory that [`Limiter::check`] will read for the same charges. Useful if the caller has other work to do
@@ -74,12 +74,12 @@ impl Limiter {
         if let [charge] = charges
             && let Some(entry) = table.single_window(charge.rule)
         {
-            self.check_one(&table, (entry, charge), scope, now, decision);
+            self.check_single_window(&table, (entry, charge), scope, now, decision);
         } else if charges
             .iter()
             .all(|charge| table.extra_limits(charge.rule).is_none())
         {
-            *decision = self.check_all(&table, charges, scope, now);
+            *decision = self.check_all_windows(&table, charges, scope, now);
         } else if CAN_WAIT {
             *decision = Decision::undecided();
         } else {
@@ -89,7 +89,7 @@ impl Limiter {
 
     /// Decides the common case: one rule with one window.
     #[inline(always)]
-    fn check_one(
+    fn check_single_window(
         &self,
         table: &RuleTable,
         (entry, charge): (&WindowEntry, &Charge),
@@ -99,7 +99,7 @@ impl Limiter {
     ) {
         let check = WindowCheck { entry, charge, scope };
         let mut backoff = Backoff::default();
-        for _ in 0..CONTENTION_ROUNDS_MAX {
+        for _ in 0..CONTENTION_RETRIES_MAX {
             let state = match check.try_take(&self.counters, CountMode::Count, now) {
                 CheckResult::Contended => {
                     backoff.wait();
@@ -113,7 +113,7 @@ impl Limiter {
                     created,
                 } => {
                     check.record_hit(&self.counters, slot, window, now);
-                    decision.due = self.mark_counted(table, &check, quota, slot, counts);
+                    decision.due = self.mark_for_replication(table, &check, quota, slot, counts);
                     decision.created = created || is_first_local_hit(counts, charge);
                     check.state(window, quota.limit, quota.remaining(counts), now)
                 }
@@ -123,7 +123,7 @@ impl Limiter {
                     quota,
                     created,
                     is_limit_reached: true,
-                } if !entry.is_adjusted => {
+                } if !entry.has_adjusted_quota => {
                     decision.outcome = Outcome::Denied { window: 0 };
                     decision.created = created;
                     check.state(window, quota.limit, 0, now)
@@ -141,7 +141,7 @@ impl Limiter {
 
     /// Reserves the hits in every window, then commits all of them, or releases them and denies.
     #[inline(never)]
-    pub(crate) fn check_all(
+    pub(crate) fn check_all_windows(
         &self,
         table: &RuleTable,
         charges: &[Charge],
@@ -158,7 +158,7 @@ impl Limiter {
         let mut backoff = Backoff::default();
         let mut created_any = false;
         let mut stop = ReserveFailure::Contended(0);
-        for _ in 0..CONTENTION_ROUNDS_MAX {
+        for _ in 0..CONTENTION_RETRIES_MAX {
             match self.reserve(&checks, now, &mut created_any) {
                 Ok(held) => return self.commit(table, &checks, &held, created_any, now),
                 Err(full @ ReserveFailure::Full(_)) => {
@@ -235,7 +235,7 @@ impl Limiter {
             };
             let counts = quota.effective_counts(self.counters.commit(slot, check.charge.hits));
             check.record_hit(&self.counters, slot, window, now);
-            action = action.max(self.mark_counted(table, check, quota, slot, counts));
+            action = action.max(self.mark_for_replication(table, check, quota, slot, counts));
             created |= is_first_local_hit(counts, check.charge);
             check.state(window, quota.limit, quota.remaining(counts), now)
         });
@@ -251,7 +251,7 @@ impl Limiter {
 
     /// Marks a row that was just counted for replication, and returns how urgent that is.
     #[inline(always)]
-    pub(super) fn mark_counted(
+    pub(super) fn mark_for_replication(
         &self,
         table: &RuleTable,
         check: &WindowCheck<'_>,
@@ -261,10 +261,10 @@ impl Limiter {
     ) -> SyncAction {
         if quota.mode == SyncMode::Local {
             // The mode may have changed meanwhile, or may be the fallback for bounded mode.
-            if self.counters.audits_local()
+            if self.counters.audits_local_mode()
                 || check.entry.schedule.report_period.is_some()
                 || self.generation.load(SeqCst) != table.generation
-                || check.entry.on_failure.without_share.fallback().is_some()
+                || check.entry.on_failure.no_share_policy.fallback().is_some()
             {
                 self.counters.mark_changed(slot);
             }
@@ -278,7 +278,7 @@ impl Limiter {
         {
             return self.sync_action(check, quota, counts);
         }
-        let ceiling = counts.ceiling(quota.count_max, nodes);
+        let ceiling = counts.lease_ceiling(quota.count_max, nodes);
         match self.sync_action(check, quota, counts) {
             SyncAction::No
                 if size::needs_renewal(counts.own, ceiling, counts.total(), quota.count_max, nodes) =>
@@ -295,9 +295,9 @@ impl Limiter {
         if quota.mode == SyncMode::Local {
             return SyncAction::No;
         }
-        let unsent = counts.own.saturating_sub(counts.published);
+        let unsent = counts.own.saturating_sub(counts.published_hits);
         if quota.mode == SyncMode::Bounded {
-            let is_urgent = self.significance.is_due(unsent, counts.tokens(), 1);
+            let is_urgent = self.send_thresholds.is_due(unsent, counts.tokens(), 1);
             return if is_urgent {
                 SyncAction::Wake
             } else {
@@ -305,13 +305,13 @@ impl Limiter {
             };
         }
         let change = RowChange {
-            unsent,
+            unsent_hits: unsent,
             local_count: Some(counts.own),
-            used: quota.limit.saturating_sub(quota.remaining(counts)),
+            used_hits: quota.limit.saturating_sub(quota.remaining(counts)),
             limit: quota.limit,
-            replicas: self.replicas.load(Relaxed),
+            replicas: self.replica_count.load(Relaxed),
         };
-        match change.urgency(self.significance) {
+        match change.urgency(self.send_thresholds) {
             PushUrgency::Now => SyncAction::Await,
             PushUrgency::Batchable if check.scope.is_free() || !self.counters.is_batching() => {
                 SyncAction::Await

@@ -29,13 +29,13 @@ impl Limiter {
     /// Returns the rule `name` as configured, without runtime changes.
     #[must_use]
     pub fn configured_rule(&self, name: &str) -> Option<Rule> {
-        self.lock_source().configured_rule(name).cloned()
+        self.lock_rule_inputs().configured_rule(name).cloned()
     }
 
     /// Returns the windows that were set at runtime, by rule name.
     #[must_use]
     pub fn live_windows(&self) -> Vec<(String, Windows)> {
-        self.lock_source().live_windows()
+        self.lock_rule_inputs().amended_windows()
     }
 
     /// Replaces the active rules. The change is immediate, except for windows whose old or new mode is bounded, which change as
@@ -88,7 +88,7 @@ impl Limiter {
     /// overrides it. The default denies them unless peers grant tokens.
     pub fn set_without_share(&self, without_share: NoSharePolicy) {
         self.set_failure_modes(|modes| FailureModes {
-            without_share,
+            no_share_policy: without_share,
             ..modes
         });
     }
@@ -102,7 +102,7 @@ impl Limiter {
     }
 
     pub(crate) fn update_table(&self, next: impl FnOnce(&mut RuleInputs, &RuleTable) -> RuleTable) {
-        let mut source = self.lock_source();
+        let mut source = self.lock_rule_inputs();
         let table = next(&mut source, &self.table.load());
         let invalidates_leases = table.invalidates_leases(&self.table.load());
         let shapes: HashMap<_, _> = table
@@ -110,7 +110,7 @@ impl Limiter {
             .flat_map(|(_, extra)| extra.pool_limits())
             .collect();
         self.counters.set_schedules(table.schedules());
-        self.counters.client_store().configure(table.families());
+        self.counters.client_store().configure(table.family_ids());
         let (pools, now) = (self.counters.pools(), self.counters.last_time());
         let previous = self.table.load_full();
         let previous: HashMap<_, _> = previous
@@ -141,8 +141,8 @@ impl Limiter {
         }
     }
 
-    fn lock_source(&self) -> MutexGuard<'_, RuleInputs> {
+    fn lock_rule_inputs(&self) -> MutexGuard<'_, RuleInputs> {
         // A panic during a change leaves the previous table active.
-        self.source.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rule_inputs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

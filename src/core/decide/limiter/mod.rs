@@ -41,10 +41,10 @@ pub struct Limiter {
     /// The generation of `table`, raised before rows are marked for replication.
     generation: AtomicU64,
     /// The configured rules and their runtime changes. Locked while the rules or the mode change, never by a decision.
-    source: Mutex<RuleInputs>,
+    rule_inputs: Mutex<RuleInputs>,
     counters: Arc<Counters>,
-    significance: SendThresholds,
-    replicas: AtomicU32,
+    send_thresholds: SendThresholds,
+    replica_count: AtomicU32,
     names: KeyNames,
     denied_keys: DeniedKeys,
     bans_issued: AtomicU64,
@@ -52,7 +52,7 @@ pub struct Limiter {
 }
 
 /// The most key names stored for operators: about 3 MB at 128 bytes each.
-const NAMES_MAX: usize = 16_384;
+const KEY_NAMES_MAX: usize = 16_384;
 
 impl Limiter {
     /// Creates a limiter with `rules` under the cluster-wide `mode`. It holds at most `max_keys` rows, clamped to between 64
@@ -63,7 +63,7 @@ impl Limiter {
         let table = RuleTable::new(Rules::new(rules), mode);
         let counters = Arc::new(Counters::new(max_keys));
         counters.set_schedules(table.schedules());
-        counters.client_store().configure(table.families());
+        counters.client_store().configure(table.family_ids());
         let buckets = table
             .all_extra_limits()
             .filter_map(|(_, extra)| extra.bucket_definition());
@@ -71,11 +71,11 @@ impl Limiter {
         Self {
             table: ArcSwap::from_pointee(table),
             generation: AtomicU64::new(0),
-            source: Mutex::new(source),
+            rule_inputs: Mutex::new(source),
             counters,
-            significance,
-            replicas: AtomicU32::new(1),
-            names: KeyNames::new(NAMES_MAX),
+            send_thresholds: significance,
+            replica_count: AtomicU32::new(1),
+            names: KeyNames::new(KEY_NAMES_MAX),
             denied_keys: DeniedKeys::default(),
             bans_issued: AtomicU64::new(0),
             bans_dropped: AtomicU64::new(0),
@@ -119,7 +119,7 @@ impl Limiter {
 
     /// Sets the number of replicas that share the limits (at least 1), which is the divisor of [`SendThresholds`].
     pub fn set_replicas(&self, replicas: u32) {
-        self.replicas.store(replicas.max(1), Relaxed);
+        self.replica_count.store(replicas.max(1), Relaxed);
     }
 
     /// Resets `key` in every current window of the rule at `index`, fills its bucket and lifts its ban. Returns the new state

@@ -114,7 +114,7 @@ impl Limiter {
     /// Replaces the limit of `key` in the current windows of the rule at `place`, or restores it with `None`. Applies to
     /// rules that count by descriptor, outside of bounded mode.
     pub fn state_limit(&self, index: usize, key: KeyHash, limit: Option<u64>, now: UnixMillis) {
-        if limit.is_none() && !self.counters.has_stated_limits(now) {
+        if limit.is_none() && !self.counters.has_per_request_limits(now) {
             return;
         }
         let charge = Charge {
@@ -131,7 +131,7 @@ impl Limiter {
         {
             let row = self.row_of(entry, &charge, now);
             if entry.schedule.at(row.window.start).mode != SyncMode::Bounded {
-                self.counters.set_stated_limit(&row, limit, now);
+                self.counters.set_per_request_limit(&row, limit, now);
             }
         }
     }
@@ -140,22 +140,22 @@ impl Limiter {
     /// `limit`.
     fn sync_action_for(&self, row: &RowKey, mode: SyncMode, (used, limit): (u64, u64)) -> SyncAction {
         let counts = self.counters.counts_of(row);
-        let unsent = counts.own.saturating_sub(counts.published);
-        let replicas = self.replicas.load(Relaxed);
+        let unsent = counts.own.saturating_sub(counts.published_hits);
+        let replicas = self.replica_count.load(Relaxed);
         let change = if row.rule.is_companion() {
             RowChange::from_refunds(unsent, used, limit, replicas)
         } else {
             let own = Some(counts.own);
             RowChange {
-                unsent,
+                unsent_hits: unsent,
                 local_count: own,
-                used,
+                used_hits: used,
                 limit,
                 replicas,
             }
         };
         let is_urgent = matches!(
-            change.urgency(self.significance),
+            change.urgency(self.send_thresholds),
             PushUrgency::Now | PushUrgency::Batchable
         );
         if is_urgent && mode == SyncMode::Gossip {
@@ -225,7 +225,7 @@ impl Limiter {
     /// Returns the cost of a request like [`Rule::hits_on_route`], but capped by the client's runtime limits if it has any.
     #[doc(hidden)]
     #[must_use]
-    pub fn hits_of(
+    pub fn request_cost(
         &self,
         (rule, charge): (&Rule, &Charge),
         route: Option<Hits>,
@@ -245,7 +245,7 @@ impl Limiter {
             .extra_limits(charge.rule)
             .and_then(|extra| extra.bucket_of(counters, charge.key, now));
         let smallest = windows.chain(bucket.map(|bucket| bucket.shape.capacity)).min();
-        rule.hits_within(smallest, route, method, headers)
+        rule.capped_hits(smallest, route, method, headers)
     }
 
     /// Replaces the held hits with the actual cost, which `cost` computes from the rule index and the held hits. In a window,
@@ -261,13 +261,13 @@ impl Limiter {
         let wakes = reservation.settle(cost, |settled| {
             if let Some(state) = windows.get_mut(settled.state_index) {
                 state.remaining = if state.is_window() {
-                    state.limit.saturating_sub(settled.used)
+                    state.limit.saturating_sub(settled.window_usage)
                 } else {
-                    (state.remaining + settled.held).saturating_sub(settled.cost)
+                    (state.remaining + settled.held_hits).saturating_sub(settled.cost)
                 };
             }
             for row in &settled.changed_rows {
-                action = action.max(self.sync_action_for(row, settled.mode, (settled.used, settled.limit)));
+                action = action.max(self.sync_action_for(row, settled.mode, (settled.window_usage, settled.limit)));
             }
         });
         if wakes {

@@ -49,7 +49,7 @@ impl Limiter {
 
     /// Returns the rule table for a request that has waited since `first` was active. After two changes of the rules, an index
     /// in its `charges` can belong to another rule.
-    pub(crate) fn table_for(&self, first: Option<&Arc<RuleTable>>, charges: &[Charge]) -> Arc<RuleTable> {
+    pub(crate) fn rule_table_for_waiter(&self, first: Option<&Arc<RuleTable>>, charges: &[Charge]) -> Arc<RuleTable> {
         let table = self.table.load();
         let retained =
             first.filter(|first| !Arc::ptr_eq(first, &table) && !table.keeps_indices(first, charges));
@@ -65,7 +65,7 @@ impl Limiter {
         now: UnixMillis,
     ) -> Option<Decision> {
         let checks = table.window_checks(charges, LeaseScope::FREE);
-        let index = self.check_index(&checks, row, now)?;
+        let index = self.window_index_of_row(&checks, row, now)?;
         Some(self.denial_at(&checks, index, now))
     }
 
@@ -78,7 +78,7 @@ impl Limiter {
         now: UnixMillis,
     ) -> Option<Decision> {
         let checks = table.window_checks(charges, LeaseScope::FREE);
-        let index = self.check_index(&checks, row, now).or_else(|| {
+        let index = self.window_index_of_row(&checks, row, now).or_else(|| {
             let rule = self.counters.view(row).map(|view| view.key.rule);
             checks
                 .iter()
@@ -87,7 +87,7 @@ impl Limiter {
         Some(self.denial_at(&checks, index, now))
     }
 
-    fn check_index(&self, checks: &[WindowCheck<'_>], row: RowRef, now: UnixMillis) -> Option<usize> {
+    fn window_index_of_row(&self, checks: &[WindowCheck<'_>], row: RowRef, now: UnixMillis) -> Option<usize> {
         checks
             .iter()
             .position(|check| check.find_or_insert_row(&self.counters, now) == Some(row))

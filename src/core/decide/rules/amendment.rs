@@ -19,7 +19,7 @@ pub struct Amendment {
 
 /// The times at which rule changes take effect for windows in bounded mode.
 pub(crate) struct ChangeTimes {
-    amended: HashMap<RuleId, PolicyStart>,
+    amended_starts: HashMap<RuleId, PolicyStart>,
     /// The time for all windows without an amendment.
     default_from: UnixMillis,
 }
@@ -27,7 +27,7 @@ pub(crate) struct ChangeTimes {
 impl ChangeTimes {
     /// Returns when the change takes effect for the windows of `id`.
     pub(crate) fn for_window(&self, id: RuleId) -> PolicyStart {
-        self.amended
+        self.amended_starts
             .get(&id)
             .copied()
             .unwrap_or(PolicyStart::at(self.default_from))
@@ -61,7 +61,7 @@ impl RuleInputs {
         (
             rules,
             ChangeTimes {
-                amended,
+                amended_starts: amended,
                 default_from: from,
             },
         )
@@ -81,14 +81,14 @@ impl RuleInputs {
         (
             rules,
             ChangeTimes {
-                amended,
+                amended_starts: amended,
                 default_from: from,
             },
         )
     }
 
     /// Returns the windows that were set at runtime, by rule name.
-    pub(crate) fn live_windows(&self) -> Vec<(String, Windows)> {
+    pub(crate) fn amended_windows(&self) -> Vec<(String, Windows)> {
         let changed = self.amendments.iter();
         changed
             .filter_map(|(name, change)| Some((name.clone(), change.windows.clone()?)))

@@ -14,7 +14,7 @@ use super::active::{Rules, is_same_rule};
 use super::amendment::ChangeTimes;
 use super::non_window::{ExtraLimits, ban_state};
 use super::window::WindowEntry;
-use crate::clients::{self, ClientId, ClientRules, Meter};
+use crate::clients::{self, ClientId, ClientRules, UsageMeter};
 use crate::counters::Counters;
 use crate::decide::decision::{Charge, WindowState};
 use crate::decide::fail_policy::FailureModes;
@@ -46,14 +46,14 @@ struct CompiledRule {
     is_single_window: bool,
     client: Option<Box<ClientSettings>>,
     /// The usage meter. A vacant index keeps the meter of its last rule, for requests that were charged before the change.
-    meter: Option<Arc<Meter>>,
+    meter: Option<Arc<UsageMeter>>,
 }
 
 /// The settings of one rule or tier for its client records.
 pub(crate) struct ClientSettings {
-    pub(crate) family: RuleId,
-    pub(crate) tier: RuleId,
-    pub(crate) traits: RuleProperties,
+    pub(crate) family_id: RuleId,
+    pub(crate) tier_id: RuleId,
+    pub(crate) properties: RuleProperties,
     pub(crate) counts_credentials: bool,
     has_operator_bans: bool,
 }
@@ -61,7 +61,7 @@ pub(crate) struct ClientSettings {
 impl ClientSettings {
     /// Returns whether every request updates the client's name and tier.
     pub(crate) fn is_tracked(&self) -> bool {
-        self.traits.reports_usage || self.traits.tracks_tier
+        self.properties.reports_usage || self.properties.tracks_tier
     }
 }
 
@@ -159,10 +159,10 @@ impl RuleTable {
                 limit: window.limit.hits(),
                 mode: rule.mode_in(mode),
             };
-            let traits = client_rules.traits_of(rule);
+            let traits = client_rules.properties_of(rule);
             let shared_id = traits
-                .shares_counters
-                .then(|| RuleIds::for_family(rule).id(&window.period.to_string()));
+                .uses_parent_counters
+                .then(|| RuleIds::for_parent_rule(rule).id(&window.period.to_string()));
             let shared_id = shared_id.filter(|id| shared.contains(id));
             let id = shared_id.unwrap_or_else(|| rule.id(window.period));
             let slides = rule.options.algorithm == Algorithm::Sliding;
@@ -179,29 +179,29 @@ impl RuleTable {
             let holds = rule.options.hits.is_known_later();
             let refunds = holds || rule.count_by == CountBy::Descriptor;
             schedule.role = match (holds, refunds) {
-                (true, _) => RowRole::Settled,
+                (true, _) => RowRole::SettledCosts,
                 (false, true) => RowRole::Refundable,
-                (false, false) => RowRole::Plain,
+                (false, false) => RowRole::AdmittedHits,
             };
             WindowEntry {
                 is_sliding: slides,
                 has_holds: holds,
                 has_refunds: refunds,
-                is_adjusted: slides || refunds || varies,
-                varies_by_key: varies,
+                has_adjusted_quota: slides || refunds || varies,
+                has_key_limits: varies,
                 override_family: client_limits,
-                shares_rows: shared_id.is_some(),
+                uses_parent_rows: shared_id.is_some(),
                 on_failure: on_failure.with_overrides(rule.options.fails),
                 ..WindowEntry::new(id, window.period, schedule)
             }
         };
         let entry_of = |rule: &Rule| {
-            let (family, traits) = (clients::family_id(rule), client_rules.traits_of(rule));
+            let (family, traits) = (clients::family_id(rule), client_rules.properties_of(rule));
             let client = ClientSettings {
-                family,
-                tier: clients::tier_id(rule),
-                traits,
-                counts_credentials: traits.counts_credentials
+                family_id: family,
+                tier_id: clients::tier_id(rule),
+                properties: traits,
+                counts_credentials: traits.counts_by_credential
                     || clients::looks_like_credential(&rule.count_by),
                 has_operator_bans: client_rules.families_with_bans.contains(&family),
             };
@@ -215,10 +215,10 @@ impl RuleTable {
                 is_single_window: windows.len() == 1 && extra.is_none() && !client.has_operator_bans,
                 client: Some(Box::new(client)),
                 meter: (traits.reports_usage).then(|| {
-                    Arc::new(Meter::new(
+                    Arc::new(UsageMeter::new(
                         rule,
                         &windows,
-                        client_rules.periods_of(rule).into_iter(),
+                        client_rules.report_periods_of(rule).into_iter(),
                     ))
                 }),
                 windows,
@@ -266,14 +266,14 @@ impl RuleTable {
         self.entries.get(rule)?.extra_limits.as_deref()
     }
 
-    pub(crate) fn meter(&self, rule: usize) -> Option<&Meter> {
+    pub(crate) fn meter(&self, rule: usize) -> Option<&UsageMeter> {
         self.entries.get(rule)?.meter.as_deref()
     }
 
     /// Returns the family IDs of all rules.
-    pub(crate) fn families(&self) -> BTreeSet<RuleId> {
+    pub(crate) fn family_ids(&self) -> BTreeSet<RuleId> {
         let clients = self.entries.iter().filter_map(|entry| entry.client.as_deref());
-        clients.map(|client| client.family).collect()
+        clients.map(|client| client.family_id).collect()
     }
 
     pub(crate) fn client_settings(&self, rule: usize) -> Option<&ClientSettings> {
@@ -313,7 +313,7 @@ impl RuleTable {
                 .filter(|entry| entry.has_operator_bans)?;
             let (since, until) = counters
                 .client_store()
-                .ban(ClientId::new(entry.family, charge.key), now)?;
+                .ban(ClientId::new(entry.family_id, charge.key), now)?;
             Some(ban_state(charge.rule, until.since(since), until, now))
         });
         bans.max_by_key(|state| state.window.end)
@@ -334,7 +334,7 @@ impl RuleTable {
     /// Returns all windows, with one entry for each counter ID.
     fn all_windows(&self) -> impl Iterator<Item = &WindowEntry> {
         let all = self.entries.iter().flat_map(|entry| &entry.windows);
-        all.filter(|entry| !entry.shares_rows)
+        all.filter(|entry| !entry.uses_parent_rows)
     }
 
     /// Returns a check for every window that `charges` count in, in order.
@@ -364,7 +364,7 @@ impl RuleTable {
                 add(CompanionKind::Holds, RowRole::Holds(entry.id));
             }
             if entry.has_refunds {
-                add(CompanionKind::Refunds, RowRole::Companion(entry.counted_id()));
+                add(CompanionKind::Refunds, RowRole::Companion(entry.admission_row_id()));
             }
         }
         schedules
@@ -398,10 +398,10 @@ impl RuleTable {
 fn shared_windows(rules: &Rules, client_rules: &ClientRules) -> HashSet<RuleId> {
     let tiers = rules
         .iter()
-        .filter(|(_, rule)| client_rules.traits_of(rule).shares_counters);
+        .filter(|(_, rule)| client_rules.properties_of(rule).uses_parent_counters);
     let wanted = tiers.flat_map(|(_, tier)| {
         tier.counted_windows()
-            .map(|it| RuleIds::for_family(tier).id(&it.period.to_string()))
+            .map(|it| RuleIds::for_parent_rule(tier).id(&it.period.to_string()))
     });
     let wanted: HashSet<_> = wanted.collect();
     let owners = rules.iter().filter(|_| !wanted.is_empty());

@@ -8,7 +8,7 @@ use weir_rules::{CompanionKind, KeyHash, LimitKind, Period, Rule, RuleId, RuleId
 
 use super::window::WindowEntry;
 use crate::counters::Counters;
-use crate::decide::decision::{Charge, DenialReason, StateKind, WindowState};
+use crate::decide::decision::{Charge, DenialReason, NonWindowKind, WindowState};
 use crate::decide::window_check::seconds_until;
 use crate::lease::bucket::balance::PoolShape;
 use crate::lease::bucket::shape::{Bucket, bucket_id, bucket_shape, client_shape};
@@ -17,7 +17,7 @@ use crate::table::register::Registers;
 use crate::table::schedule::{Policy, RowRole, Schedule};
 
 /// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
-const SLOT_RETRY: Duration = Duration::from_secs(1);
+const CONCURRENCY_RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The queue of a rule that counts only some statuses, for requests that wait for the responses to other requests. It holds the
 /// requests of several page loads, and times out before common client timeouts.
 const RESPONSE_QUEUE: QueueLimit = QueueLimit {
@@ -35,7 +35,7 @@ pub(crate) struct ExtraLimits {
     /// The rule's family ID, if clients can have runtime limits.
     override_family: Option<RuleId>,
     /// The ID of the one-slot pool that orders the requests queued for a window.
-    queue_head: RuleId,
+    queue_head_id: RuleId,
     /// The sync mode. Never bounded: a ban on a bounded rule is replicated by gossip.
     mode: SyncMode,
 }
@@ -48,7 +48,7 @@ pub(crate) struct PoolEntry {
     pub(crate) stable_id: RuleId,
     pub(crate) shape: PoolShape,
     /// Whether many clients share the same key.
-    pub(crate) is_shared: bool,
+    pub(crate) has_shared_key: bool,
     /// Whether the cost of a request is known only with its response.
     has_holds: bool,
     mode: SyncMode,
@@ -58,13 +58,13 @@ pub(crate) struct BanEntry {
     pub(crate) id: RuleId,
     pub(crate) duration: Duration,
     /// The window that counts denials toward the ban.
-    pub(crate) denials: WindowEntry,
+    pub(crate) denial_window: WindowEntry,
 }
 
 impl ExtraLimits {
     /// Returns the extra limits of `rule` in `mode`; `None` if windows alone decide its requests.
     pub(crate) fn for_rule(rule: &Rule, mode: SyncMode, override_family: Option<RuleId>) -> Option<Self> {
-        let counts_statuses = rule.options.hits.selects_statuses();
+        let counts_statuses = rule.options.hits.has_status_filter();
         if rule.has_only_windows() && !counts_statuses {
             return None;
         }
@@ -75,7 +75,7 @@ impl ExtraLimits {
             response_queue: None,
             ban: None,
             override_family,
-            queue_head: ids.id("queue"),
+            queue_head_id: ids.id("queue"),
             mode,
         };
         for limit in &rule.windows {
@@ -86,7 +86,7 @@ impl ExtraLimits {
                     id,
                     stable_id: if shape.is_bucket() { ids.id("rate") } else { id },
                     shape,
-                    is_shared,
+                    has_shared_key: is_shared,
                     has_holds: rule.options.hits.is_known_later(),
                     mode,
                 });
@@ -109,7 +109,7 @@ impl ExtraLimits {
                     extra.ban = Some(BanEntry {
                         id,
                         duration,
-                        denials,
+                        denial_window: denials,
                     });
                 }
                 // Windows are not extra limits.
@@ -153,7 +153,7 @@ impl ExtraLimits {
             id: pool.id,
             shape: pool.shape,
             mode: pool.mode,
-            family: self.override_family,
+            family_id: self.override_family,
         })
     }
 
@@ -176,10 +176,10 @@ impl ExtraLimits {
     }
 
     /// Returns the local one-slot pool that the request at the head of the rule's queue holds.
-    pub(crate) fn queue_head(&self, key: KeyHash) -> PoolRef {
+    pub(crate) fn queue_head_id(&self, key: KeyHash) -> PoolRef {
         PoolRef {
             key: PoolKey {
-                rule: self.queue_head,
+                rule: self.queue_head_id,
                 key,
             },
             shape: PoolShape::slots(1),
@@ -194,24 +194,24 @@ impl ExtraLimits {
             let limit = PoolLimit {
                 shape: pool.shape,
                 mode: pool.mode,
-                family: self.override_family,
+                family_id: self.override_family,
             };
             (pool.id, limit)
         });
         let head = PoolLimit {
             shape: PoolShape::slots(1),
             mode: SyncMode::Local,
-            family: None,
+            family_id: None,
         };
         pools.chain(
             self.queue
                 .or(self.response_queue)
-                .map(|_| (self.queue_head, head)),
+                .map(|_| (self.queue_head_id, head)),
         )
     }
 
     pub(crate) fn queue_id(&self) -> RuleId {
-        self.queue_head
+        self.queue_head_id
     }
 
     /// Returns the ban registers of `key`, if the rule bans.
@@ -272,9 +272,9 @@ impl PoolEntry {
         now: UnixMillis,
     ) -> WindowState {
         let (kind, period, reset) = match (self.shape.is_bucket(), is_denied) {
-            (true, true) => (StateKind::Bucket, self.shape.fill_time(), status.fits_at),
-            (true, false) => (StateKind::Bucket, self.shape.fill_time(), status.full_at),
-            (false, _) => (StateKind::Concurrency, SLOT_RETRY, now.plus(SLOT_RETRY)),
+            (true, true) => (NonWindowKind::Bucket, self.shape.fill_time(), status.cost_fits_at),
+            (true, false) => (NonWindowKind::Bucket, self.shape.fill_time(), status.full_at),
+            (false, _) => (NonWindowKind::Concurrency, CONCURRENCY_RETRY_AFTER, now.plus(CONCURRENCY_RETRY_AFTER)),
         };
         WindowState {
             rule,
@@ -292,7 +292,7 @@ pub(crate) fn ban_state(rule: usize, duration: Duration, until: UnixMillis, now:
     WindowState {
         rule,
         period: period_of(duration),
-        window: StateKind::Ban.encode(until),
+        window: NonWindowKind::Ban.encode(until),
         limit: 0,
         remaining: 0,
         reset_seconds: seconds_until(until, now),

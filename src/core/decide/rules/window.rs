@@ -24,19 +24,19 @@ pub(crate) struct WindowEntry {
     pub(crate) has_holds: bool,
     /// Whether hits can be refunded.
     pub(crate) has_refunds: bool,
-    /// Whether the quota of a key can differ from the limit: `is_sliding`, `has_refunds` or `varies_by_key` is set.
-    pub(crate) is_adjusted: bool,
+    /// Whether the quota of a key can differ from the limit: `is_sliding`, `has_refunds` or `has_key_limits` is set.
+    pub(crate) has_adjusted_quota: bool,
     /// Whether keys can have different limits, by tier or by runtime change.
-    pub(crate) varies_by_key: bool,
+    pub(crate) has_key_limits: bool,
     /// The rule's family ID, if clients can have runtime limits.
     pub(crate) override_family: Option<RuleId>,
     /// Whether this is a tier's window that counts in the rows of its parent rule.
-    pub(super) shares_rows: bool,
+    pub(super) uses_parent_rows: bool,
     pub(crate) on_failure: FailureModes,
     /// The row group of the current window, cached to avoid calendar and registry lookups.
     pub(super) current_group: ArcSwapOption<Group>,
     /// The window and the salt of the current group, which are all that a decision needs if the row exists.
-    pub(super) cached: CachedWindow,
+    pub(super) cached_window: CachedWindow,
     /// The row group of the previous window, cached for sliding windows.
     pub(super) previous: ArcSwapOption<Group>,
 }
@@ -51,19 +51,19 @@ impl WindowEntry {
             is_sliding: false,
             has_holds: false,
             has_refunds: false,
-            is_adjusted: false,
-            varies_by_key: false,
+            has_adjusted_quota: false,
+            has_key_limits: false,
             override_family: None,
-            shares_rows: false,
+            uses_parent_rows: false,
             on_failure: FailureModes::default(),
             current_group: ArcSwapOption::empty(),
-            cached: CachedWindow::default(),
+            cached_window: CachedWindow::default(),
             previous: ArcSwapOption::empty(),
         }
     }
 
     /// Returns the ID of the rows that requests count in when they are admitted.
-    pub(crate) fn counted_id(&self) -> RuleId {
+    pub(crate) fn admission_row_id(&self) -> RuleId {
         if self.has_holds {
             self.id.companion(CompanionKind::Holds)
         } else {
@@ -84,14 +84,14 @@ impl WindowEntry {
     #[cold]
     fn advance_group(&self, counters: &CounterTable, now: UnixMillis) -> Option<Arc<Group>> {
         let group = counters.group(
-            self.counted_id(),
+            self.admission_row_id(),
             self.period.window_at(now),
             GroupSource::Request,
             now,
         );
         self.current_group.store(group.clone());
         if let Some(group) = &group {
-            self.cached.store(group.window, group.salt());
+            self.cached_window.store(group.window, group.salt());
         }
         group
     }
@@ -123,7 +123,7 @@ impl WindowEntry {
     /// Returns the window that contains `now` and the salt of its group, if they are cached.
     #[inline]
     pub(crate) fn cached_window_at(&self, now: UnixMillis) -> Option<(Window, u128)> {
-        self.cached.load().filter(|(window, _)| window.contains(now))
+        self.cached_window.load().filter(|(window, _)| window.contains(now))
     }
 }
 

@@ -35,7 +35,7 @@ fn bounded<const N: usize>(rules: Vec<Rule>, shares: [(u64, u64); N]) -> Limiter
     limiter
 }
 
-fn wanted(decision: &Decision) -> Vec<u64> {
+fn shortfall_hits(decision: &Decision) -> Vec<u64> {
     decision.short.iter().map(|short| short.hits).collect()
 }
 
@@ -44,7 +44,7 @@ fn without_a_share_nothing_is_admitted_and_rights_are_wanted() {
     let limiter = limiter(vec![rule("a", &["5/minute"])], SyncMode::Bounded);
     let denied = limiter.check(&[charge(0)], NOW);
     assert_eq!(denied.outcome, Outcome::Denied { window: 0 });
-    assert_eq!((remaining(&denied), wanted(&denied)), (vec![0], vec![1]));
+    assert_eq!((remaining(&denied), shortfall_hits(&denied)), (vec![0], vec![1]));
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn a_row_admits_what_it_is_allowed_and_names_what_it_lacks_until_the_limit_is_kn
     assert_eq!(remaining(&limiter.check(&[three], NOW)), [7]);
     let short = limiter.check(&[three], NOW);
     assert_eq!(
-        (short.outcome, wanted(&short)),
+        (short.outcome, shortfall_hits(&short)),
         (Outcome::Denied { window: 0 }, vec![3])
     );
     assert_eq!(short.reason, DenialReason::NoRights);
@@ -80,9 +80,9 @@ fn a_row_admits_what_it_is_allowed_and_names_what_it_lacks_until_the_limit_is_kn
         hits: Hits::try_new(2).unwrap(),
         ..charge(0)
     };
-    assert_eq!(wanted(&limiter.check(&[two], NOW)), [2]);
+    assert_eq!(shortfall_hits(&limiter.check(&[two], NOW)), [2]);
     let denied = limiter.check(&[three], NOW);
-    assert_eq!((is_admitted(&denied), wanted(&denied)), (false, vec![]));
+    assert_eq!((is_admitted(&denied), shortfall_hits(&denied)), (false, vec![]));
     assert_eq!(denied.reason, DenialReason::Limit);
 }
 
@@ -105,15 +105,15 @@ fn once_the_peers_are_known_to_have_spent_the_rest_a_denial_wants_nothing() {
     let a = rule("a", &["9/minute"]);
     let limiter = bounded(vec![a.clone()], [(9, 3)]);
     (0..3).for_each(|_| assert!(is_admitted(&limiter.check(&[charge(0)], NOW))));
-    assert_eq!(wanted(&limiter.check(&[charge(0)], NOW)), [1]);
+    assert_eq!(shortfall_hits(&limiter.check(&[charge(0)], NOW)), [1]);
     let row = row(&limiter, &a, NOW);
     // No peer has any: replication fills the window.
     limiter.counters().replace_peers(row, 9);
     let denied = limiter.check(&[charge(0)], NOW);
-    assert_eq!((is_admitted(&denied), wanted(&denied)), (false, vec![]));
+    assert_eq!((is_admitted(&denied), shortfall_hits(&denied)), (false, vec![]));
     // A peer was granted some after all.
     limiter.counters().replace_peers(row, 4);
-    assert_eq!(wanted(&limiter.check(&[charge(0)], NOW)), [1]);
+    assert_eq!(shortfall_hits(&limiter.check(&[charge(0)], NOW)), [1]);
 }
 
 #[test]
@@ -126,14 +126,14 @@ fn rights_that_were_given_away_and_not_spent_are_known_to_be_somewhere() {
     // The taker has spent one of the four: there are three to be had back.
     limiter.counters().replace_peers_less(row, 1, 4);
     let denied = limiter.check(&[charge(0)], NOW);
-    assert_eq!((is_admitted(&denied), wanted(&denied)), (false, vec![1]));
+    assert_eq!((is_admitted(&denied), shortfall_hits(&denied)), (false, vec![1]));
     let view = limiter.counters().view(row).unwrap();
     assert_eq!(
         (view.own, view.peers, view.outstanding, view.total()),
         (5, 0, 3, 2)
     );
     limiter.counters().replace_peers_less(row, 4, 4);
-    assert!(wanted(&limiter.check(&[charge(0)], NOW)).is_empty());
+    assert!(shortfall_hits(&limiter.check(&[charge(0)], NOW)).is_empty());
     limiter.counters().raise_allowance(row, 6);
     limiter.counters().replace_peers_less(row, 3, 4);
     let last = limiter.check(&[charge(0)], NOW);
@@ -157,7 +157,7 @@ fn a_request_counts_in_all_windows_or_spends_rights_in_none() {
     for _ in 0..10 {
         let short = limiter.check(&[charge(0)], NOW);
         assert_eq!(short.outcome, Outcome::Denied { window: 1 });
-        assert_eq!((remaining(&short), wanted(&short)), (vec![3, 0, 498], vec![1]));
+        assert_eq!((remaining(&short), shortfall_hits(&short)), (vec![3, 0, 498], vec![1]));
         assert_eq!(rights(), [0, 3, 398]);
     }
     // Two windows lack rights: both are named.
@@ -167,14 +167,14 @@ fn a_request_counts_in_all_windows_or_spends_rights_in_none() {
     };
     let second = NOW.plus(std::time::Duration::from_secs(1));
     let of_two = Limiter::check(&limiter, &[four], second);
-    assert_eq!((is_admitted(&of_two), wanted(&of_two)), (false, vec![4]));
+    assert_eq!((is_admitted(&of_two), shortfall_hits(&of_two)), (false, vec![4]));
     // A window that is full makes rights of others useless.
     let full = Charge {
         hits: Hits::try_new(4).unwrap(),
         ..charge(0)
     };
     let denied = limiter.check(&[full], NOW);
-    assert_eq!((is_admitted(&denied), wanted(&denied)), (false, vec![]));
+    assert_eq!((is_admitted(&denied), shortfall_hits(&denied)), (false, vec![]));
     assert_eq!(denied.outcome, Outcome::Denied { window: 1 });
 }
 
@@ -188,7 +188,7 @@ fn windows_that_lack_rights_are_all_named() {
         ..charge(0)
     };
     let short = limiter.check(&[two], NOW);
-    assert_eq!(wanted(&short), [2, 2]);
+    assert_eq!(shortfall_hits(&short), [2, 2]);
     assert_ne!(short.short[0].row, short.short[1].row);
 }
 
@@ -231,7 +231,7 @@ fn a_key_without_room_is_denied_or_passes_uncounted_as_configured() {
         ];
         for charges in [&late[..1], &late[..]] {
             let decision = limiter.check(charges, NOW);
-            assert_eq!((is_admitted(&decision), wanted(&decision)), (passes, vec![]));
+            assert_eq!((is_admitted(&decision), shortfall_hits(&decision)), (passes, vec![]));
             assert!(decision.due == SyncAction::No && !decision.created);
         }
         let stats = limiter.counters().stats();
@@ -312,7 +312,7 @@ fn a_replica_without_a_share_falls_back_as_configured_until_it_has_one() {
             "{without_share:?}"
         );
         assert_eq!(
-            (decisions[0].due, wanted(&decisions[8]).is_empty()),
+            (decisions[0].due, shortfall_hits(&decisions[8]).is_empty()),
             (due, !denies)
         );
         // What was counted is told to the peers in any case.
@@ -367,19 +367,19 @@ fn a_share_that_is_decided_wakes_those_who_wait_for_it() {
 /// An operation on one of three nodes that share a limit.
 #[derive(Clone, Debug)]
 enum Op {
-    Ask { node: usize, hits: u32 },
-    Give { from: usize, to: usize, want: u64 },
-    Hear { node: usize },
-    HearOld { node: usize },
+    Request { node: usize, hits: u32 },
+    GrantTokens { from: usize, to: usize, want: u64 },
+    Receive { node: usize },
+    ReceiveStale { node: usize },
 }
 
 fn op() -> impl Strategy<Value = Op> {
     let node = 0usize..3;
     prop_oneof![
-        4 => (node.clone(), 1u32..4).prop_map(|(node, hits)| Op::Ask { node, hits }),
-        2 => (node.clone(), node.clone(), 1u64..9).prop_map(|(from, to, want)| Op::Give { from, to, want }),
-        2 => node.clone().prop_map(|node| Op::Hear { node }),
-        1 => node.prop_map(|node| Op::HearOld { node }),
+        4 => (node.clone(), 1u32..4).prop_map(|(node, hits)| Op::Request { node, hits }),
+        2 => (node.clone(), node.clone(), 1u64..9).prop_map(|(from, to, want)| Op::GrantTokens { from, to, want }),
+        2 => node.clone().prop_map(|node| Op::Receive { node }),
+        1 => node.prop_map(|node| Op::ReceiveStale { node }),
     ]
 }
 
@@ -399,7 +399,7 @@ proptest! {
         let (mut granted, mut heard, mut admitted) = ([0; 3], [0; 3], 0);
         for op in ops {
             match op {
-                Op::Ask { node, hits } => {
+                Op::Request { node, hits } => {
                     let ask = Charge { hits: Hits::try_new(hits).unwrap(), key: ALICE, ..charge(0) };
                     let decision = nodes[node].check(&[ask], NOW);
                     let left = shares[node] + heard[node];
@@ -410,15 +410,15 @@ proptest! {
                         prop_assert!(own + u64::from(hits) > left, "denied with rights left");
                     }
                 }
-                Op::Give { from, to, want } if from != to => {
+                Op::GrantTokens { from, to, want } if from != to => {
                     granted[to] += nodes[from].counters().take_rights(rows[from], want).unwrap();
                 }
-                Op::Give { .. } => {}
-                Op::Hear { node } => {
+                Op::GrantTokens { .. } => {}
+                Op::Receive { node } => {
                     heard[node] = granted[node];
                     nodes[node].counters().raise_allowance(rows[node], shares[node] + heard[node]);
                 }
-                Op::HearOld { node } => {
+                Op::ReceiveStale { node } => {
                     nodes[node].counters().raise_allowance(rows[node], shares[node] + heard[node] / 2);
                 }
             }

@@ -11,7 +11,7 @@ fn at(text: &str) -> UnixMillis {
     UnixMillis(timestamp.as_millisecond().unsigned_abs())
 }
 
-fn admitted(limiter: &Limiter, instant: &str) -> usize {
+fn count_admitted(limiter: &Limiter, instant: &str) -> usize {
     let admits = |_: &_| is_admitted(&limiter.check(&[charge(0)], at(instant)));
     (0..100).take_while(admits).count()
 }
@@ -20,7 +20,7 @@ fn admitted(limiter: &Limiter, instant: &str) -> usize {
 fn a_quota_resets_at_local_midnight_and_headers_name_its_unit() {
     let windows = ["3/day@Europe/Berlin", "8/week", "9/month-from-15@Europe/Berlin"];
     let limiter = limiter(vec![rule("a", &windows)], SyncMode::Gossip);
-    assert_eq!(admitted(&limiter, "2027-03-28T00:00+01"), 3);
+    assert_eq!(count_admitted(&limiter, "2027-03-28T00:00+01"), 3);
     let denied = limiter.check(&[charge(0)], at("2027-03-28T00:00+01"));
     let mut fields = http::HeaderMap::new();
     let names = HeaderNames::new(&limiter.rules());
@@ -33,8 +33,8 @@ fn a_quota_resets_at_local_midnight_and_headers_name_its_unit() {
     ] {
         assert_eq!(fields[name], value.to_string(), "{name}");
     }
-    assert_eq!(admitted(&limiter, "2027-03-28T23:59:59+02"), 0);
-    assert_eq!(admitted(&limiter, "2027-03-29T00:00+02"), 3);
+    assert_eq!(count_admitted(&limiter, "2027-03-28T23:59:59+02"), 0);
+    assert_eq!(count_admitted(&limiter, "2027-03-29T00:00+02"), 3);
 }
 
 #[test]
@@ -42,8 +42,8 @@ fn a_sliding_day_is_weighted_by_its_actual_length() {
     let mut rule = rule("a", &["46/day@Europe/Berlin"]);
     rule.options.algorithm = Algorithm::Sliding;
     let limiter = limiter(vec![rule], SyncMode::Gossip);
-    assert_eq!(admitted(&limiter, "2027-03-27T12:00+01"), 46);
-    assert_eq!(admitted(&limiter, "2027-03-28T00:00+01"), 0);
+    assert_eq!(count_admitted(&limiter, "2027-03-27T12:00+01"), 46);
+    assert_eq!(count_admitted(&limiter, "2027-03-28T00:00+01"), 0);
     // 12 of this day's 23 hours have passed.
-    assert_eq!(admitted(&limiter, "2027-03-28T13:00+02"), 24);
+    assert_eq!(count_admitted(&limiter, "2027-03-28T13:00+02"), 24);
 }

@@ -15,15 +15,15 @@ use super::tests::{ALICE, NOW, charge, is_admitted, limiter, remaining, row, rul
 use crate::decide::*;
 use crate::table::CapacityLoss;
 
-const MINUTE: u64 = 60_000;
+const MINUTE_MS: u64 = 60_000;
 
-fn sliding(windows: &[&str]) -> Rule {
+fn sliding_rule(windows: &[&str]) -> Rule {
     let mut rule = rule("a", windows);
     rule.options.algorithm = Algorithm::Sliding;
     rule
 }
 
-fn failures(windows: &[&str]) -> Rule {
+fn failure_counting_rule(windows: &[&str]) -> Rule {
     let mut rule = rule("a", windows);
     rule.options.hits.statuses = vec!["4xx".parse().unwrap()];
     rule
@@ -31,12 +31,12 @@ fn failures(windows: &[&str]) -> Rule {
 
 /// Returns the time `seconds` after the start of the minute of `NOW`.
 fn at(seconds: u64) -> UnixMillis {
-    UnixMillis(NOW.0 - NOW.0 % MINUTE + seconds * 1000)
+    UnixMillis(NOW.0 - NOW.0 % MINUTE_MS + seconds * 1000)
 }
 
 #[test]
 fn a_full_minute_is_given_back_bit_by_bit_in_the_next() {
-    let limiter = limiter(vec![sliding(&["60/minute"])], SyncMode::Gossip);
+    let limiter = limiter(vec![sliding_rule(&["60/minute"])], SyncMode::Gossip);
     let admit = |seconds| {
         (0..100)
             .take_while(|_| is_admitted(&limiter.check(&[charge(0)], at(seconds))))
@@ -62,7 +62,7 @@ fn a_full_minute_is_given_back_bit_by_bit_in_the_next() {
 
 #[test]
 fn what_peers_counted_in_the_window_before_counts_whenever_it_is_heard_of() {
-    let rules = vec![sliding(&["10/minute"])];
+    let rules = vec![sliding_rule(&["10/minute"])];
     let limiter = limiter(rules.clone(), SyncMode::Gossip);
     assert!(is_admitted(&limiter.check(&[charge(0)], at(60))));
     let before = row(&limiter, &rules[0], at(0));
@@ -80,7 +80,7 @@ fn what_peers_counted_in_the_window_before_counts_whenever_it_is_heard_of() {
 
 #[test]
 fn a_client_that_was_reset_owes_nothing_to_the_window_before() {
-    let limiter = limiter(vec![sliding(&["10/minute"])], SyncMode::Gossip);
+    let limiter = limiter(vec![sliding_rule(&["10/minute"])], SyncMode::Gossip);
     let admit = |seconds| {
         (0..20)
             .take_while(|_| is_admitted(&limiter.check(&[charge(0)], at(seconds))))
@@ -100,8 +100,8 @@ fn a_client_that_was_reset_owes_nothing_to_the_window_before() {
 fn bounded_mode_leaves_to_gossip_what_it_cannot_promise() {
     let limiter = limiter(
         vec![
-            sliding(&["5/minute"]),
-            failures(&["5/hour"]),
+            sliding_rule(&["5/minute"]),
+            failure_counting_rule(&["5/hour"]),
             rule("b", &["5/day"]),
         ],
         SyncMode::Bounded,
@@ -112,7 +112,7 @@ fn bounded_mode_leaves_to_gossip_what_it_cannot_promise() {
 
 #[test]
 fn a_request_in_flight_holds_hits_until_its_response() {
-    let limiter = limiter(vec![failures(&["3/minute"])], SyncMode::Gossip);
+    let limiter = limiter(vec![failure_counting_rule(&["3/minute"])], SyncMode::Gossip);
     let mut held: Vec<_> = (0..3).map(|_| limiter.hold(&[charge(0)], NOW)).collect();
     assert!(held.iter().all(|(decision, _)| is_admitted(decision)));
     let (denied, _) = limiter.hold(&[charge(0)], NOW);
@@ -148,7 +148,7 @@ fn a_request_in_flight_holds_hits_until_its_response() {
 #[test]
 fn refunded_holds_never_add_up_to_a_denial_and_holds_in_flight_always_count() {
     for (limit, mode) in [(Limit::MAX, SyncMode::Gossip), (10_500_000_000, SyncMode::Local)] {
-        let limiter = limiter(vec![failures(&[&format!("{limit}/month")])], mode);
+        let limiter = limiter(vec![failure_counting_rule(&[&format!("{limit}/month")])], mode);
         let largest = [Charge {
             hits: Hits::try_new(Hits::MAX).unwrap(),
             ..charge(0)
@@ -214,7 +214,7 @@ fn what_a_response_costs_counts_beyond_the_limit_once_and_not_beyond_a_window() 
 
 #[test]
 fn a_hold_is_in_flight_however_long_its_request_runs() {
-    let limiter = limiter(vec![failures(&["1/hour"])], SyncMode::Gossip);
+    let limiter = limiter(vec![failure_counting_rule(&["1/hour"])], SyncMode::Gossip);
     let (_, running) = limiter.hold(&[charge(0)], at(0));
     let reasons = [1, 600].map(|seconds| limiter.check(&[charge(0)], at(seconds)).reason);
     assert_eq!(reasons, [DenialReason::InFlight; 2]);
@@ -280,7 +280,7 @@ fn a_declared_cost_is_capped_by_the_limit_of_its_client() {
         let limiter = limiter(vec![rule.clone()], SyncMode::Gossip);
         let hits = || {
             limiter
-                .hits_of((&rule, &charge(0)), None, (&http::Method::GET, &headers), NOW)
+                .request_cost((&rule, &charge(0)), None, (&http::Method::GET, &headers), NOW)
                 .get()
         };
         assert_eq!(hits(), 100);
@@ -299,7 +299,7 @@ fn a_declared_cost_is_capped_by_the_limit_of_its_client() {
 
 #[test]
 fn the_row_that_older_nodes_read_has_only_settled_costs() {
-    let limiter = limiter(vec![failures(&["5/minute"])], SyncMode::Gossip);
+    let limiter = limiter(vec![failure_counting_rule(&["5/minute"])], SyncMode::Gossip);
     let counters = limiter.counters();
     let key = RowKey {
         rule: limiter.rules()[0].id(Period::Minute),
@@ -319,7 +319,7 @@ fn the_row_that_older_nodes_read_has_only_settled_costs() {
 
 #[test]
 fn a_refund_leaves_no_weight_on_the_next_sliding_window() {
-    let mut rule = failures(&["10/minute"]);
+    let mut rule = failure_counting_rule(&["10/minute"]);
     rule.options.algorithm = Algorithm::Sliding;
     let limiter = limiter(vec![rule], SyncMode::Gossip);
     for cost in [0, 1, 0, 0, 1].repeat(2) {
@@ -410,7 +410,7 @@ proptest! {
     /// However many are in flight at once, and whatever becomes of them: no more than the limit count in a window.
     #[test]
     fn concurrent_requests_never_fail_more_often_than_the_limit(limit in 1u64..40, threads in 2usize..6, every in 1u64..4) {
-        let limiter = limiter(vec![failures(&[&format!("{limit}/minute")])], SyncMode::Gossip);
+        let limiter = limiter(vec![failure_counting_rule(&[&format!("{limit}/minute")])], SyncMode::Gossip);
         let failed = AtomicU64::new(0);
         let barrier = Barrier::new(threads);
         thread::scope(|scope| {

@@ -11,21 +11,21 @@ use crate::table::RowRef;
 use crate::table::tokens::Shortfall;
 
 /// The most requests at the front of a queue that can be deciding at once: one per worker thread.
-const DECIDING_MAX: usize = 64;
+const DECIDING_WAITERS_MAX: usize = 64;
 
 /// The hits that requests wait for in one row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct LeaseDemand {
     /// The hits of the requests that fit the current lease.
-    pub(crate) covered: u64,
+    pub(crate) covered_hits: u64,
     /// The hits of the requests that do not fit the current lease.
-    pub(crate) uncovered: u64,
+    pub(crate) uncovered_hits: u64,
     /// The cost of the first request that does not fit.
     pub(crate) next_cost: u64,
     /// Whether the requests that do not fit have different costs.
     pub(crate) has_mixed_costs: bool,
     /// Whether any request also waits for other rows, and spends nothing if one of those denies it.
-    pub(crate) is_conditional: bool,
+    pub(crate) needs_other_rows: bool,
 }
 
 /// Deducts the cost of `waiter` from the `unused` hits of a lease, and returns whether it fits.
@@ -41,10 +41,10 @@ impl WaitQueues {
     #[must_use]
     pub fn is_spoken_for(&self, row: RowRef, left: u64) -> bool {
         self.shard(row).get(&row).is_some_and(|queue| {
-            let front = queue.waiters.iter().take(DECIDING_MAX);
+            let front = queue.waiters.iter().take(DECIDING_WAITERS_MAX);
             let deciding = front.filter(|waiter| waiter.is_deciding());
-            queue.certain_hits >= left
-                && queue.certain_hits - deciding.map(Waiter::certain_hits).sum::<u64>() >= left
+            queue.single_row_hits >= left
+                && queue.single_row_hits - deciding.map(Waiter::single_row_hits).sum::<u64>() >= left
         })
     }
 
@@ -71,7 +71,7 @@ impl WaitQueues {
     pub fn remain(&self, row: RowRef, mut left: u64) {
         self.deny_unless(row, |waiter| {
             let fits = waiter.hits <= left;
-            left -= if fits { waiter.certain_hits() } else { 0 };
+            left -= if fits { waiter.single_row_hits() } else { 0 };
             fits
         });
     }
@@ -90,7 +90,7 @@ impl WaitQueues {
             }
             stays
         });
-        queue.certain_hits -= denied.iter().map(Waiter::certain_hits).sum::<u64>();
+        queue.single_row_hits -= denied.iter().map(Waiter::single_row_hits).sum::<u64>();
         drop(shard);
         denied.iter().for_each(|waiter| waiter.deny(Some(row)));
     }
@@ -99,15 +99,15 @@ impl WaitQueues {
     pub(crate) fn demand(&self, row: RowRef, mut unused: u64) -> LeaseDemand {
         let mut demand = LeaseDemand::default();
         for waiter in waiters(&self.shard(row), row).filter(|waiter| !waiter.is_deciding()) {
-            demand.is_conditional |= !waiter.is_certain;
+            demand.needs_other_rows |= !waiter.is_single_row;
             if try_deduct(&mut unused, waiter) {
-                demand.covered += waiter.hits;
+                demand.covered_hits += waiter.hits;
             } else {
-                if demand.uncovered == 0 {
+                if demand.uncovered_hits == 0 {
                     demand.next_cost = waiter.hits;
                 }
                 demand.has_mixed_costs |= waiter.hits != demand.next_cost;
-                demand.uncovered += waiter.hits;
+                demand.uncovered_hits += waiter.hits;
             }
         }
         demand
@@ -121,7 +121,7 @@ impl WaitQueues {
     pub(crate) fn take_demand_change(&self) -> Option<RowRef> {
         let row = self.changed_rows.pop()?;
         if let Some(queue) = self.shard(row).get_mut(&row) {
-            queue.is_announced = false;
+            queue.is_demand_listed = false;
         }
         Some(row)
     }
@@ -132,7 +132,7 @@ impl WaitHandle<'_> {
     pub(crate) fn announce_demand(&self) {
         for row in &self.rows {
             if let Some(queue) = self.queues.shard(*row).get_mut(row)
-                && !std::mem::replace(&mut queue.is_announced, true)
+                && !std::mem::replace(&mut queue.is_demand_listed, true)
             {
                 self.queues.changed_rows.push(*row);
             }

@@ -45,7 +45,7 @@ pub struct WaitQueues {
     /// The number of requests that wait for leases.
     lease_waiter_count: AtomicUsize,
     next_sequence: AtomicU64,
-    rejected: AtomicU64,
+    rejected_requests: AtomicU64,
     /// The rows whose demand for a lease has changed. A row is listed once until it is taken.
     changed_rows: SegQueue<RowRef>,
 }
@@ -62,7 +62,7 @@ enum WaitKind {
 }
 
 impl WaitKind {
-    fn row_max(self) -> usize {
+    fn row_waiters_max(self) -> usize {
         match self {
             Self::Tokens => ROW_WAITERS_MAX,
             Self::Lease | Self::TentativeLease => LEASE_WAITERS_MAX,
@@ -78,12 +78,12 @@ type Shard = HashMap<RowRef, RowQueue>;
 struct RowQueue {
     /// The requests in order of arrival.
     waiters: VecDeque<Waiter>,
-    /// The total hits of the requests with [`Waiter::is_certain`] set.
-    certain_hits: u64,
+    /// The total hits of the requests with [`Waiter::is_single_row`] set.
+    single_row_hits: u64,
     /// The largest cost of any request that has entered this queue.
     largest_cost: u64,
     /// Whether the row is in [`WaitQueues::changed_rows`].
-    is_announced: bool,
+    is_demand_listed: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -91,7 +91,7 @@ struct Waiter {
     sequence: u64,
     hits: u64,
     /// Whether the request waits for no other row, so that it spends its hits as soon as it can.
-    is_certain: bool,
+    is_single_row: bool,
     signal: Arc<WakeSignal>,
 }
 
@@ -171,7 +171,7 @@ impl Default for WaitQueues {
             waiter_count: AtomicUsize::new(0),
             lease_waiter_count: AtomicUsize::new(0),
             next_sequence: AtomicU64::new(0),
-            rejected: AtomicU64::new(0),
+            rejected_requests: AtomicU64::new(0),
             changed_rows: SegQueue::new(),
         }
     }
@@ -220,7 +220,7 @@ impl WaitQueues {
         let (count, max) = self.waiter_count(kind);
         let one_more = |count| (count < max).then_some(count + 1);
         if count.fetch_update(Relaxed, Relaxed, one_more).is_err() {
-            self.rejected.fetch_add(1, Relaxed);
+            self.rejected_requests.fetch_add(1, Relaxed);
             return None;
         }
         let mut handle = WaitHandle {
@@ -235,11 +235,11 @@ impl WaitQueues {
         let is_alone = shortfall.len() == 1 && kind != WaitKind::TentativeLease;
         if shortfall
             .iter()
-            .all(|shortfall| handle.push_to_row(*shortfall, is_alone, kind.row_max()))
+            .all(|shortfall| handle.push_to_row(*shortfall, is_alone, kind.row_waiters_max()))
         {
             return Some(handle);
         }
-        self.rejected.fetch_add(1, Relaxed);
+        self.rejected_requests.fetch_add(1, Relaxed);
         // Dropping the handle leaves the rows that it has entered.
         None
     }
@@ -257,7 +257,7 @@ impl WaitQueues {
     pub fn stats(&self) -> WaitingStats {
         WaitingStats {
             waiting: self.waiter_count.load(Relaxed),
-            turned_away: self.rejected.load(Relaxed),
+            turned_away: self.rejected_requests.load(Relaxed),
         }
     }
 }
@@ -329,8 +329,8 @@ fn waiters(shard: &Shard, row: RowRef) -> impl Iterator<Item = &Waiter> {
 }
 
 impl Waiter {
-    fn certain_hits(&self) -> u64 {
-        if self.is_certain { self.hits } else { 0 }
+    fn single_row_hits(&self) -> u64 {
+        if self.is_single_row { self.hits } else { 0 }
     }
 
     fn is_deciding(&self) -> bool {
@@ -407,12 +407,12 @@ impl WaitHandle<'_> {
         let queue = shard.entry(shortfall.row).or_default();
         let has_room = queue.waiters.len() < max;
         if has_room {
-            queue.certain_hits += if is_alone { shortfall.hits } else { 0 };
+            queue.single_row_hits += if is_alone { shortfall.hits } else { 0 };
             queue.largest_cost = queue.largest_cost.max(shortfall.hits);
             queue.waiters.push_back(Waiter {
                 sequence: self.sequence,
                 hits: shortfall.hits,
-                is_certain: is_alone,
+                is_single_row: is_alone,
                 signal: Arc::clone(&self.signal),
             });
             drop(shard);
@@ -432,7 +432,7 @@ impl WaitHandle<'_> {
                 if let Some(at) = waiters.position(|waiter| waiter.sequence == self.sequence)
                     && let Some(left) = queue.waiters.remove(at)
                 {
-                    queue.certain_hits -= left.certain_hits();
+                    queue.single_row_hits -= left.single_row_hits();
                 }
                 if queue.waiters.is_empty() {
                     shard.remove(row);

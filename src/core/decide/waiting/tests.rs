@@ -78,7 +78,7 @@ fn a_request_is_denied_if_earlier_ones_take_all_hits() {
     waiting[0].set_deciding(true);
     assert!(!queues.is_spoken_for(row(1), 3));
     let demand = queues.demand(row(1), 1);
-    assert_eq!((demand.covered, demand.uncovered), (1, 1));
+    assert_eq!((demand.covered_hits, demand.uncovered_hits), (1, 1));
     queues.remain(row(1), 2);
     assert_eq!(were_woken(&flags)[..4], [false, true, false, false]);
     drop(waiting);

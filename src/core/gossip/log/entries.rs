@@ -9,14 +9,14 @@ const CHUNK_LEN: usize = 256;
 /// A nonempty run of consecutive entries.
 #[derive(Debug)]
 struct Chunk {
-    base: Version,
+    base_version: Version,
     entries: Vec<PackedEntry>,
 }
 
 /// A log entry whose version is stored as an `offset` from the base of its chunk.
 #[derive(Clone, Copy, Debug)]
 struct PackedEntry {
-    offset: u32,
+    version_offset: u32,
     row: PackedRow,
 }
 
@@ -30,18 +30,18 @@ impl Chunk {
     fn new(entry: LogEntry, capacity: usize) -> Self {
         let mut entries = Vec::with_capacity(capacity);
         entries.push(PackedEntry {
-            offset: 0,
+            version_offset: 0,
             row: entry.row,
         });
         Self {
-            base: entry.version,
+            base_version: entry.version,
             entries,
         }
     }
 
     fn unpack(&self, packed: PackedEntry) -> LogEntry {
         LogEntry {
-            version: self.base + Version::from(packed.offset),
+            version: self.base_version + Version::from(packed.version_offset),
             row: packed.row,
         }
     }
@@ -49,7 +49,7 @@ impl Chunk {
     fn last_version(&self) -> Version {
         self.entries
             .last()
-            .map_or(self.base, |last| self.unpack(*last).version)
+            .map_or(self.base_version, |last| self.unpack(*last).version)
     }
 
     /// The index of the first entry that is not below `version`.
@@ -60,21 +60,21 @@ impl Chunk {
 
     /// Returns the offset of `version` from the base, or `None` if it is out of range.
     fn offset(&self, version: Version) -> Option<u32> {
-        u32::try_from(version.checked_sub(self.base)?).ok()
+        u32::try_from(version.checked_sub(self.base_version)?).ok()
     }
 
     /// Lowers the base to `version` if necessary. Returns false if the offset of the newest entry would overflow.
     fn rebase(&mut self, version: Version) -> bool {
-        let Some(by) = self.base.checked_sub(version) else {
+        let Some(by) = self.base_version.checked_sub(version) else {
             return true;
         };
         if self.last_version() - version > Version::from(u32::MAX) {
             return false;
         }
         for packed in &mut self.entries {
-            packed.offset += u32::try_from(by).expect("no more than to the newest, which was just looked at");
+            packed.version_offset += u32::try_from(by).expect("no more than to the newest, which was just looked at");
         }
-        self.base = version;
+        self.base_version = version;
         true
     }
 }
@@ -111,7 +111,7 @@ impl LogEntries {
             && let Some(offset) = chunk.offset(entry.version)
         {
             let rest = entry.row;
-            chunk.entries.push(PackedEntry { offset, row: rest });
+            chunk.entries.push(PackedEntry { version_offset: offset, row: rest });
             return;
         }
         // Most logs are short, so the first chunk starts small. Longer logs fill their chunks.
@@ -141,17 +141,17 @@ impl LogEntries {
             unreachable!("not above the newest of its chunk, and the base is not above it");
         };
         let rest = entry.row;
-        let at = within.entries.partition_point(|packed| packed.offset <= offset);
-        within.entries.insert(at, PackedEntry { offset, row: rest });
+        let at = within.entries.partition_point(|packed| packed.version_offset <= offset);
+        within.entries.insert(at, PackedEntry { version_offset: offset, row: rest });
         if within.entries.len() > CHUNK_LEN {
             let upper = within.entries.split_off(CHUNK_LEN / 2);
-            let base = within.base;
-            self.chunks.insert(chunk + 1, Chunk { base, entries: upper });
+            let base = within.base_version;
+            self.chunks.insert(chunk + 1, Chunk { base_version: base, entries: upper });
         }
     }
 
     /// The entries above `after`, ascending.
-    pub(super) fn above(&self, after: Version) -> impl Iterator<Item = LogEntry> {
+    pub(super) fn entries_after(&self, after: Version) -> impl Iterator<Item = LogEntry> {
         let first = after.checked_add(1).map(|version| self.lower_bound(version));
         first
             .into_iter()
@@ -167,9 +167,9 @@ impl LogEntries {
         let mut upper = Self::default();
         if let Some(chunk) = self.chunks.get_mut(first.chunk) {
             let entries = chunk.entries.split_off(first.index);
-            let base = chunk.base;
+            let base = chunk.base_version;
             let whole = self.chunks.split_off(first.chunk + 1);
-            upper.chunks = vec![Chunk { base, entries }];
+            upper.chunks = vec![Chunk { base_version: base, entries }];
             upper.chunks.extend(whole);
             self.chunks.retain(|chunk| !chunk.entries.is_empty());
         }
@@ -224,7 +224,7 @@ impl IntoIterator for LogEntries {
     type IntoIter = std::vec::IntoIter<LogEntry>;
 
     fn into_iter(self) -> Self::IntoIter {
-        let entries: Vec<_> = self.above(0).collect();
+        let entries: Vec<_> = self.entries_after(0).collect();
         entries.into_iter()
     }
 }
@@ -295,12 +295,12 @@ mod tests {
                         list.retain(|known| known.slot() != slot);
                     }
                 }
-                prop_assert_eq!(entries.above(0).collect::<Vec<_>>(), &list[..]);
+                prop_assert_eq!(entries.entries_after(0).collect::<Vec<_>>(), &list[..]);
                 prop_assert_eq!(entries.len(), list.len());
                 prop_assert_eq!(entries.last_version(), list.last().map(|entry| entry.version()));
                 let middle = list.get(list.len() / 2).map_or(0, |entry| entry.version());
                 let above = list.iter().filter(|entry| entry.version() > middle);
-                prop_assert!(entries.above(middle).eq(above.copied()));
+                prop_assert!(entries.entries_after(middle).eq(above.copied()));
             }
         }
     }

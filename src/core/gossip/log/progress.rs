@@ -17,7 +17,7 @@ const SEGMENTS_MAX: usize = 256;
 
 /// The maximum number of distinct `complete_at` values in a condensed contiguous range. Each sender has its own value, which
 /// changes with each compaction.
-const CONDITIONS_MAX: usize = 12;
+const COMPLETE_AT_VALUES_MAX: usize = 12;
 
 type Segment = ReceivedInterval;
 
@@ -26,7 +26,7 @@ type Segment = ReceivedInterval;
 pub(crate) struct LogProgress<T> {
     confirmed: Version,
     segments: Vec<Segment>,
-    pending: BTreeMap<Version, T>,
+    pending_rows: BTreeMap<Version, T>,
 }
 
 impl<T> Default for LogProgress<T> {
@@ -34,7 +34,7 @@ impl<T> Default for LogProgress<T> {
         Self {
             confirmed: 0,
             segments: Vec::new(),
-            pending: BTreeMap::new(),
+            pending_rows: BTreeMap::new(),
         }
     }
 }
@@ -45,10 +45,10 @@ impl<T> LogProgress<T> {
         self.confirmed
     }
 
-    /// Returns the first `max` received ranges above the confirmed version. `max` should exceed [`CONDITIONS_MAX`], so that a
+    /// Returns the first `max` received ranges above the confirmed version. `max` should exceed [`COMPLETE_AT_VALUES_MAX`], so that a
     /// repair based on them starts with missing data.
-    pub(crate) fn received(&self, max: usize) -> Vec<ReceivedInterval> {
-        let mut received = condense(&self.segments);
+    pub(crate) fn received_ranges(&self, max: usize) -> Vec<ReceivedInterval> {
+        let mut received = condense_segments(&self.segments);
         received.truncate(max);
         received
     }
@@ -77,9 +77,9 @@ impl<T> LogProgress<T> {
         if continues || interval.to <= self.confirmed {
             return true;
         }
-        let is_fresh = |version: &&Version| **version > self.confirmed && !self.pending.contains_key(version);
+        let is_fresh = |version: &&Version| **version > self.confirmed && !self.pending_rows.contains_key(version);
         let fresh = versions.iter().filter(is_fresh).count();
-        self.segments.len() + 2 <= SEGMENTS_MAX && self.pending.len() + fresh <= pending_max
+        self.segments.len() + 2 <= SEGMENTS_MAX && self.pending_rows.len() + fresh <= pending_max
     }
 
     /// Discards the highest ranges above `range` until it fits, and returns their pending rows. The confirmed version advances
@@ -92,14 +92,14 @@ impl<T> LogProgress<T> {
     ) -> Vec<T> {
         let mut evicted = Vec::new();
         if self.segments.len() + 2 > SEGMENTS_MAX {
-            self.segments = condense(&self.segments);
+            self.segments = condense_segments(&self.segments);
         }
         while !self.has_room(range, versions, pending_max) {
             let beyond = |last: &mut Segment| last.interval.after >= range.interval.to;
             let Some(last) = self.segments.pop_if(beyond) else {
                 break;
             };
-            let removed = self.pending.split_off(&last.interval.after.saturating_add(1));
+            let removed = self.pending_rows.split_off(&last.interval.after.saturating_add(1));
             evicted.extend(removed.into_values());
         }
         evicted
@@ -116,18 +116,18 @@ impl<T> LogProgress<T> {
     ) -> Vec<(Version, T)> {
         let confirmed = self.confirmed;
         for (version, row) in rows.into_iter().filter(|(version, _)| *version > confirmed) {
-            let row = match self.pending.remove(&version) {
+            let row = match self.pending_rows.remove(&version) {
                 Some(known) => join(known, row),
                 None => row,
             };
-            self.pending.insert(version, row);
+            self.pending_rows.insert(version, row);
         }
         if interval.to > confirmed {
             let clipped = Interval {
                 after: interval.after.max(confirmed),
                 to: interval.to,
             };
-            self.overlay(Segment {
+            self.merge_segment(Segment {
                 interval: clipped,
                 complete_at,
             });
@@ -137,35 +137,35 @@ impl<T> LogProgress<T> {
 
     /// Lowers the confirmed version to `to` and discards the ranges above it, because rows are missing there. Returns the
     /// pending rows of those ranges.
-    pub(crate) fn retract(&mut self, to: Version) -> Vec<T> {
+    pub(crate) fn lower_confirmed(&mut self, to: Version) -> Vec<T> {
         self.confirmed = self.confirmed.min(to);
         self.segments.retain_mut(|segment| {
             segment.interval.to = segment.interval.to.min(to);
             segment.interval.after < segment.interval.to
         });
-        let beyond = to.checked_add(1).map(|from| self.pending.split_off(&from));
+        let beyond = to.checked_add(1).map(|from| self.pending_rows.split_off(&from));
         beyond.unwrap_or_default().into_values().collect()
     }
 
     /// Returns whether any rows are pending above the confirmed version.
     pub(crate) fn has_pending(&self) -> bool {
-        !self.pending.is_empty()
+        !self.pending_rows.is_empty()
     }
 
     /// Returns the number of pending rows above the confirmed version.
-    pub(crate) fn pending(&self) -> usize {
-        self.pending.len()
+    pub(crate) fn pending_rows(&self) -> usize {
+        self.pending_rows.len()
     }
 
     /// Discards all ranges above the confirmed version, and returns their pending rows.
     pub(crate) fn take_pending(&mut self) -> Vec<T> {
         self.segments.clear();
-        std::mem::take(&mut self.pending).into_values().collect()
+        std::mem::take(&mut self.pending_rows).into_values().collect()
     }
 
     /// Merges `new` into the received ranges. Where they overlap, the lower `complete_at` applies, because the rows of both
     /// transmissions were received.
-    fn overlay(&mut self, new: Segment) {
+    fn merge_segment(&mut self, new: Segment) {
         let mut merged = Vec::with_capacity(self.segments.len() + 2);
         let mut cursor = new.interval.after;
         for old in std::mem::take(&mut self.segments) {
@@ -221,8 +221,8 @@ impl<T> LogProgress<T> {
         self.segments.retain(|segment| segment.interval.to > closed);
         // A hostile peer may send the maximum version.
         let next = closed.checked_add(1);
-        let later = next.map(|next| self.pending.split_off(&next)).unwrap_or_default();
-        std::mem::replace(&mut self.pending, later).into_iter().collect()
+        let later = next.map(|next| self.pending_rows.split_off(&next)).unwrap_or_default();
+        std::mem::replace(&mut self.pending_rows, later).into_iter().collect()
     }
 }
 
@@ -232,7 +232,7 @@ impl<T> LogProgress<T> {
 /// Confirming a segment requires all earlier values to be satisfied anyway, so a segment can take the highest of them and join
 /// its predecessor. The values in a contiguous range then increase strictly. If there are too many, the lowest are dropped:
 /// they matter only to the senders that hold the least.
-fn condense(segments: &[Segment]) -> Vec<Segment> {
+fn condense_segments(segments: &[Segment]) -> Vec<Segment> {
     let mut condensed: Vec<Segment> = Vec::new();
     let mut run = 0;
     for segment in segments {
@@ -242,7 +242,7 @@ fn condense(segments: &[Segment]) -> Vec<Segment> {
                     last.interval.to = segment.interval.to;
                     continue;
                 }
-                if condensed.len() - run >= CONDITIONS_MAX
+                if condensed.len() - run >= COMPLETE_AT_VALUES_MAX
                     && let [first, second, ..] = &mut condensed[run..]
                 {
                     second.interval.after = first.interval.after;
@@ -284,7 +284,7 @@ mod tests {
         assert!(progress.has_gap());
         let interval = Interval { after: 2, to: 4 };
         assert_eq!(
-            progress.received(8),
+            progress.received_ranges(8),
             [ReceivedInterval {
                 interval,
                 complete_at: 4
@@ -338,7 +338,7 @@ mod tests {
         assert_eq!(progress.make_room(range(2, 4, 4), &[3], 4), [9]);
         assert_eq!(progress.make_room(range(2, 4, 4), &[3, 4], 4), [7]);
         assert_eq!(record(&mut progress, 2, 4, 4), [1, 2, 3, 4]);
-        assert!(progress.received(8).is_empty() && !progress.has_pending());
+        assert!(progress.received_ranges(8).is_empty() && !progress.has_pending());
     }
 
     #[test]
@@ -358,9 +358,9 @@ mod tests {
         let mut progress = LogProgress::default();
         assert_eq!(record(&mut progress, 0, 4, 4), [1, 2, 3, 4]);
         assert!(record(&mut progress, 6, 9, 9).is_empty());
-        assert_eq!(progress.retract(7), [8, 9]);
-        assert_eq!((progress.confirmed(), progress.pending()), (4, 1));
-        assert_eq!(progress.retract(2), [7]);
+        assert_eq!(progress.lower_confirmed(7), [8, 9]);
+        assert_eq!((progress.confirmed(), progress.pending_rows()), (4, 1));
+        assert_eq!(progress.lower_confirmed(2), [7]);
         assert_eq!((progress.confirmed(), progress.has_gap()), (2, false));
         // Once what is missing has come, so has what lay beyond it: not before.
         assert_eq!(record(&mut progress, 2, 6, 6), [3, 4, 5, 6]);
@@ -395,7 +395,7 @@ mod tests {
             let claimed = progress.record(range.interval, range.complete_at, [(to, to)], |_, new| new);
             let is_last = frame + 1 == frames;
             assert_eq!(claimed.len() as u64, if is_last { frames } else { 0 });
-            let told = progress.received(16);
+            let told = progress.received_ranges(16);
             assert!(is_last || told.last().is_some_and(|last| last.interval.to == to));
         }
         assert_eq!(progress.confirmed(), frames * 50);
@@ -412,7 +412,7 @@ mod tests {
             for (after, len, later) in sends {
                 record(&mut progress, after, after + len, after + len + later);
             }
-            let told = progress.received(usize::MAX);
+            let told = progress.received_ranges(usize::MAX);
             for piece in &told {
                 let mut covered = piece.interval.after;
                 for segment in progress.segments.iter().filter(|s| s.interval.to > piece.interval.after) {
@@ -429,7 +429,7 @@ mod tests {
             };
             let (true_gap, told_gap) = (first_gap(&progress.segments), first_gap(&told));
             prop_assert_eq!(true_gap.map(|gap| gap.1), told_gap.map(|gap| gap.1));
-            prop_assert!(told_gap.is_none_or(|(pieces, _)| pieces <= CONDITIONS_MAX));
+            prop_assert!(told_gap.is_none_or(|(pieces, _)| pieces <= COMPLETE_AT_VALUES_MAX));
         }
 
         /// The reference keeps, for each single version, the least condition it was received under.
@@ -459,7 +459,7 @@ mod tests {
                 prop_assert_eq!(progress.confirmed(), closed);
                 confirmed = progress.confirmed();
                 conditions.retain(|version, _| *version > confirmed);
-                let held: u64 = progress.received(usize::MAX).iter().map(|r| r.interval.to - r.interval.after).sum();
+                let held: u64 = progress.received_ranges(usize::MAX).iter().map(|r| r.interval.to - r.interval.after).sum();
                 prop_assert_eq!(held as usize, conditions.len());
             }
         }

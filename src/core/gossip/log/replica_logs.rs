@@ -8,7 +8,7 @@ use std::time::Duration;
 use weir_rules::{Now, UnixMillis};
 
 use super::progress::LogProgress;
-use super::version_log::{COMPACT_MIN, LogEntry, OriginIndex, VersionLog};
+use super::version_log::{COMPACT_ENTRIES_MIN, LogEntry, OriginIndex, VersionLog};
 use crate::gossip::codec::{Delta, DigestEntry, Interval, ReceivedInterval, Version};
 use crate::gossip::rows::origin::{LOCAL, Origin};
 use crate::gossip::rows::store::RowStore;
@@ -22,16 +22,16 @@ const GAP_TIMEOUT: Duration = Duration::from_millis(3);
 const ORPHANED_AFTER: Duration = Duration::from_secs(1);
 
 /// The maximum number of unlogged rows per log. Further rows cause adoption even while the owner is alive.
-const UNLOGGED_MAX: usize = 4096;
+const UNLOGGED_ROWS_MAX: usize = 4096;
 
 /// The maximum log entries scanned per tick for a live row. It takes a millisecond after a large window has ended.
-const SCANNED_MAX: usize = 1 << 16;
+const SCANNED_ENTRIES_MAX: usize = 1 << 16;
 
 /// The maximum number of received ranges that a digest lists per log.
 const DIGEST_RANGES_MAX: usize = 16;
 
 /// The minimum interval between requests for rows that were rejected because the table was full.
-const RETRACT_INTERVAL: Duration = Duration::from_secs(1);
+const HOLE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The delay before a row is requested again if its window started too far in the future.
 const FUTURE_ROW_RETRY: Duration = Duration::from_secs(10);
@@ -42,14 +42,14 @@ pub(crate) struct PendingRow {
     pub(crate) row: RowRef,
     pub(crate) subject: OriginIndex,
     /// Whether the merge raised the count. If not, the count was already known and is still covered as before.
-    pub(crate) is_raised: bool,
+    pub(crate) has_raised_count: bool,
 }
 
 impl PendingRow {
     /// Combines two copies of the row that were received for the same version.
     fn join(self, newer: Self) -> Self {
         Self {
-            is_raised: self.is_raised || newer.is_raised,
+            has_raised_count: self.has_raised_count || newer.has_raised_count,
             ..newer
         }
     }
@@ -88,10 +88,10 @@ pub(crate) struct ReplicaLog {
     /// The confirmed version as of the last tick. The log of a live owner is relayed only up to this version.
     confirmed_at_tick: Version,
     /// The lowest version with a live row, updated on each tick and by new deltas.
-    first_row: Option<Version>,
+    first_live_version: Option<Version>,
     hole: Option<Hole>,
     /// Rows whose count rose without a log position that covers the increase.
-    unlogged: Vec<PendingRow>,
+    unlogged_rows: Vec<PendingRow>,
     /// The arrival time of the last delta of this log, from any sender.
     last_delta_at: Duration,
     /// The time at which to request the missing range before a received one from the owner.
@@ -106,9 +106,9 @@ impl ReplicaLog {
             progress: LogProgress::default(),
             local_version: 0,
             confirmed_at_tick: 0,
-            first_row: None,
+            first_live_version: None,
             hole: None,
-            unlogged: Vec::new(),
+            unlogged_rows: Vec::new(),
             last_delta_at: Duration::ZERO,
             gap_deadline: None,
         }
@@ -124,54 +124,54 @@ impl ReplicaLog {
     }
 
     /// Returns the version up to which no row is missing: the confirmed version, capped below any hole.
-    pub(crate) fn complete_to(&self) -> Version {
-        self.before_hole(self.confirmed())
+    pub(crate) fn complete_version(&self) -> Version {
+        self.cap_before_hole(self.confirmed())
     }
 
     /// Returns the version up to which this node may send the log, never past a hole. For a live peer's log, that is the
     /// confirmed version as of the last tick, since the owner repairs the rest. Otherwise it is the current one.
-    pub(crate) fn relayable_to(&self, is_owner_live: bool) -> Version {
+    pub(crate) fn relayable_version(&self, is_owner_live: bool) -> Version {
         let held = self.confirmed();
         let relayed = if self.owner != LOCAL && is_owner_live {
             self.confirmed_at_tick.min(held)
         } else {
             held
         };
-        self.before_hole(relayed)
+        self.cap_before_hole(relayed)
     }
 
     /// Returns the version that a peer can confirm from what this node relays. It is 0 if a hole truncates the log and rows may
     /// have moved to versions above the hole.
-    pub(crate) fn claimable_to(&self, is_owner_live: bool) -> Version {
-        let relayed = self.relayable_to(is_owner_live);
+    pub(crate) fn confirmable_version(&self, is_owner_live: bool) -> Version {
+        let relayed = self.relayable_version(is_owner_live);
         let is_whole =
             self.hole.is_none() || self.entries.complete_at(0, relayed, self.confirmed()) <= relayed;
         if is_whole { relayed } else { 0 }
     }
 
-    fn before_hole(&self, limit: Version) -> Version {
+    fn cap_before_hole(&self, limit: Version) -> Version {
         self.hole
             .map_or(limit, |hole| limit.min(hole.version.saturating_sub(1)))
     }
 
     /// Returns the lowest rejected version, if the log has a hole.
-    pub(crate) fn hole_at(&self) -> Option<Version> {
+    pub(crate) fn hole_version(&self) -> Option<Version> {
         self.hole.map(|hole| hole.version)
     }
 
     /// Returns whether the log has an entry at or below `version`.
     pub(crate) fn has_entries_up_to(&self, version: Version) -> bool {
-        let first = self.entries.above(0).next();
+        let first = self.entries.entries_after(0).next();
         first.is_some_and(|first| first.version() <= version)
     }
 
     /// Returns the sizes of the log's collections.
     pub(crate) fn sizes(&self) -> LogSizes {
         LogSizes {
-            entries: self.entries.above(0).count(),
-            pending: self.progress.pending(),
-            ranges: self.progress.received(usize::MAX).len(),
-            unlogged: self.unlogged.len(),
+            entries: self.entries.entries_after(0).count(),
+            pending_rows: self.progress.pending_rows(),
+            ranges: self.progress.received_ranges(usize::MAX).len(),
+            unlogged_rows: self.unlogged_rows.len(),
         }
     }
 
@@ -183,14 +183,14 @@ impl ReplicaLog {
             self.local_version > 0
         } else {
             let matters = owner.is_live() || self.has_live_rows() || self.hole.is_some();
-            self.progress.confirmed() > 0 && matters || !self.progress.received(1).is_empty()
+            self.progress.confirmed() > 0 && matters || !self.progress.received_ranges(1).is_empty()
         };
-        is_listed.then(|| self.describe(owner))
+        is_listed.then(|| self.to_digest_entry(owner))
     }
 
     /// Returns whether the confirmed part of the log has a live row.
     pub(crate) fn has_live_rows(&self) -> bool {
-        self.first_row.is_some()
+        self.first_live_version.is_some()
     }
 
     /// Returns the arrival time of the last delta of this log, from any sender.
@@ -203,42 +203,42 @@ impl ReplicaLog {
         self.progress.count_received(to)
     }
 
-    /// Advances `first_row` to the first live row, skipping at most `budget` entries. Skipped rows never become live again, so
+    /// Advances `first_live_version` to the first live row, skipping at most `budget` entries. Skipped rows never become live again, so
     /// each entry is skipped only once.
     fn find_first_row(&mut self, rows: &RowStore, budget: &mut usize) {
-        let Some(from) = self.first_row else { return };
-        for entry in self.entries.above(from.saturating_sub(1)) {
+        let Some(from) = self.first_live_version else { return };
+        for entry in self.entries.entries_after(from.saturating_sub(1)) {
             if *budget == 0 || rows.by_entry(entry).is_some() {
-                self.first_row = Some(entry.version());
+                self.first_live_version = Some(entry.version());
                 return;
             }
             *budget -= 1;
         }
-        self.first_row = None;
+        self.first_live_version = None;
     }
 
     /// Returns the digest entry of the log, even if it has no live row.
-    pub(crate) fn describe(&self, owner: &Origin) -> DigestEntry {
+    pub(crate) fn to_digest_entry(&self, owner: &Origin) -> DigestEntry {
         DigestEntry {
             log: owner.id().clone(),
             confirmed: self.confirmed(),
-            received: self.progress.received(DIGEST_RANGES_MAX),
+            received: self.progress.received_ranges(DIGEST_RANGES_MAX),
         }
     }
 
     /// Returns the digest entry that requests the missing range from the owner, or `None` if the gap has been filled.
-    pub(crate) fn describe_gap(&self, owner: &Origin) -> Option<DigestEntry> {
-        self.progress.has_gap().then(|| self.describe(owner))
+    pub(crate) fn gap_digest_entry(&self, owner: &Origin) -> Option<DigestEntry> {
+        self.progress.has_gap().then(|| self.to_digest_entry(owner))
     }
 
     /// The entries above `after`, ascending.
-    pub(crate) fn above(&self, after: Version) -> impl Iterator<Item = LogEntry> {
-        self.entries.above(after)
+    pub(crate) fn entries_after(&self, after: Version) -> impl Iterator<Item = LogEntry> {
+        self.entries.entries_after(after)
     }
 
     /// Returns the version up to which a receiver must hold the log for the range `(after, to]` to be complete.
     pub(crate) fn complete_at(&self, after: Version, to: Version) -> Version {
-        self.entries.complete_at(after, to, self.complete_to())
+        self.entries.complete_at(after, to, self.complete_version())
     }
 
     /// Returns whether the last version of `interval` has not been received.
@@ -264,7 +264,7 @@ impl ReplicaLog {
             complete_at: delta.complete_at,
         };
         let mut dropped = self.progress.make_room(range, &versions, pending_max);
-        dropped.retain(|pending| pending.is_raised);
+        dropped.retain(|pending| pending.has_raised_count);
         let has_room = self.progress.has_room(range, &versions, pending_max);
         (has_room, dropped)
     }
@@ -279,7 +279,7 @@ impl ReplicaLog {
         let interval = delta.interval;
         // The row of an empty position can be anywhere up to `complete_at`, also in a later delta.
         if interval.to - interval.after != delta.rows.len() as u64 {
-            self.entries.record_moved(delta.complete_at);
+            self.entries.record_moved_rows(delta.complete_at);
         }
         let claimed = self
             .progress
@@ -292,7 +292,7 @@ impl ReplicaLog {
                     peer.raise_version(version);
                 }
                 self.entries.insert(LogEntry::new(version, row, subject));
-                self.first_row = Some(self.first_row.map_or(version, |first| first.min(version)));
+                self.first_live_version = Some(self.first_live_version.map_or(version, |first| first.min(version)));
             }
         }
     }
@@ -319,24 +319,24 @@ impl ReplicaLog {
 
     /// Records a count that rose without a log position to cover it, because a relay sent a newer count at a confirmed version.
     /// This node must relay it if the owner dies. Returns false if there are too many such rows to wait for that.
-    pub(crate) fn push_unlogged(&mut self, pending: PendingRow) -> bool {
-        self.unlogged.push(pending);
-        self.unlogged.len() < UNLOGGED_MAX
+    pub(crate) fn add_unlogged_row(&mut self, pending: PendingRow) -> bool {
+        self.unlogged_rows.push(pending);
+        self.unlogged_rows.len() < UNLOGGED_ROWS_MAX
     }
 
     /// Removes and returns the rows that no claim covers. Once the owner is dead, no node relays them in this log.
-    pub(crate) fn take_unclaimed(&mut self, rows: &RowStore) -> Vec<PendingRow> {
+    pub(crate) fn take_unclaimed_rows(&mut self, rows: &RowStore) -> Vec<PendingRow> {
         let received = self.progress.take_pending().into_iter();
-        let mut orphans: Vec<_> = received.filter(|pending| pending.is_raised).collect();
-        orphans.append(&mut self.unlogged);
+        let mut orphans: Vec<_> = received.filter(|pending| pending.has_raised_count).collect();
+        orphans.append(&mut self.unlogged_rows);
         // Entries above a claim that was retracted to a hole are not relayed either.
-        let unclaimed = self.entries.take_above(self.progress.confirmed());
+        let unclaimed = self.entries.take_entries_after(self.progress.confirmed());
         orphans.extend(unclaimed.filter_map(|entry| {
             let (row, _) = rows.by_entry(entry)?;
             Some(PendingRow {
                 row,
                 subject: entry.subject(),
-                is_raised: true,
+                has_raised_count: true,
             })
         }));
         orphans
@@ -344,8 +344,8 @@ impl ReplicaLog {
 
     /// Returns whether the log has unclaimed rows and has received no delta for [`ORPHANED_AFTER`].
     pub(crate) fn is_orphaned(&self, now: Duration) -> bool {
-        let holds_unclaimed = || self.entries.above(self.progress.confirmed()).next().is_some();
-        let waits = self.progress.has_pending() || !self.unlogged.is_empty() || holds_unclaimed();
+        let holds_unclaimed = || self.entries.entries_after(self.progress.confirmed()).next().is_some();
+        let waits = self.progress.has_pending() || !self.unlogged_rows.is_empty() || holds_unclaimed();
         waits && self.last_delta_at + ORPHANED_AFTER <= now
     }
 
@@ -377,11 +377,11 @@ impl ReplicaLog {
 pub(crate) struct LogSizes {
     pub(crate) entries: usize,
     /// The number of pending rows above the confirmed version.
-    pub(crate) pending: usize,
+    pub(crate) pending_rows: usize,
     /// The number of received ranges above the confirmed version.
     pub(crate) ranges: usize,
     /// The number of rows without a log position.
-    pub(crate) unlogged: usize,
+    pub(crate) unlogged_rows: usize,
 }
 
 /// The logs of all replicas, by the index of their owner.
@@ -389,26 +389,26 @@ pub(crate) struct LogSizes {
 pub(crate) struct ReplicaLogs {
     logs: Vec<ReplicaLog>,
     /// The empty log that is returned for unknown replicas.
-    empty: ReplicaLog,
+    empty_log: ReplicaLog,
     /// The earliest deadline for requesting a missing range.
-    next_gap: Option<Duration>,
+    next_gap_deadline: Option<Duration>,
     /// The last time that a claim was retracted to request rejected rows again.
-    retracted_at: Duration,
+    holes_retried_at: Duration,
 }
 
 impl ReplicaLogs {
     pub(crate) fn new() -> Self {
         Self {
             logs: vec![ReplicaLog::new(LOCAL)],
-            empty: ReplicaLog::new(OriginIndex(u16::MAX)),
-            next_gap: None,
-            retracted_at: Duration::ZERO,
+            empty_log: ReplicaLog::new(OriginIndex(u16::MAX)),
+            next_gap_deadline: None,
+            holes_retried_at: Duration::ZERO,
         }
     }
 
     /// Returns the log of `owner`, which is empty if the replica is unknown.
     pub(crate) fn get(&self, owner: OriginIndex) -> &ReplicaLog {
-        self.logs.get(usize::from(owner.0)).unwrap_or(&self.empty)
+        self.logs.get(usize::from(owner.0)).unwrap_or(&self.empty_log)
     }
 
     /// Returns the log of `owner` for modification, creating it if necessary.
@@ -436,7 +436,7 @@ impl ReplicaLogs {
         } else if can_request && log.gap_deadline.is_none() {
             let at = now + GAP_TIMEOUT;
             log.gap_deadline = Some(at);
-            self.next_gap = Some(self.next_gap.map_or(at, |next| next.min(at)));
+            self.next_gap_deadline = Some(self.next_gap_deadline.map_or(at, |next| next.min(at)));
         }
     }
 
@@ -445,14 +445,14 @@ impl ReplicaLogs {
         self.get_mut(owner).gap_deadline = None;
     }
 
-    /// Returns when [`ReplicaLogs::take_gaps`] must be called.
+    /// Returns when [`ReplicaLogs::take_overdue_gaps`] must be called.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
-        self.next_gap
+        self.next_gap_deadline
     }
 
     /// Returns the `live` owners whose gap deadline has passed, and clears those deadlines.
-    pub(crate) fn take_gaps(&mut self, live: &[OriginIndex], now: Duration) -> Vec<OriginIndex> {
-        if self.next_gap.is_none_or(|at| at > now) {
+    pub(crate) fn take_overdue_gaps(&mut self, live: &[OriginIndex], now: Duration) -> Vec<OriginIndex> {
+        if self.next_gap_deadline.is_none_or(|at| at > now) {
             return Vec::new();
         }
         let is_old = |owner: &OriginIndex| self.get(*owner).gap_deadline.is_some_and(|at| at <= now);
@@ -461,13 +461,13 @@ impl ReplicaLogs {
             self.get_mut(*owner).gap_deadline = None;
         }
         let deadlines = live.iter().filter_map(|owner| self.get(*owner).gap_deadline);
-        self.next_gap = deadlines.min();
+        self.next_gap_deadline = deadlines.min();
         old
     }
 
     /// Makes the confirmed versions available for relaying, and finds the first live row of each log, if any.
     pub(crate) fn handle_tick(&mut self, owners: &[OriginIndex], rows: &RowStore) {
-        let mut budget = SCANNED_MAX;
+        let mut budget = SCANNED_ENTRIES_MAX;
         for owner in owners {
             let log = self.get_mut(*owner);
             log.confirmed_at_tick = log.progress.confirmed();
@@ -483,7 +483,7 @@ impl ReplicaLogs {
         has_room: bool,
         now: Now,
     ) -> Vec<(OriginIndex, PendingRow)> {
-        let may_retract = has_room && now.monotonic >= self.retracted_at + RETRACT_INTERVAL;
+        let may_retract = has_room && now.monotonic >= self.holes_retried_at + HOLE_RETRY_INTERVAL;
         let mut dropped = Vec::new();
         for owner in owners {
             let log = self.get_mut(*owner);
@@ -492,10 +492,10 @@ impl ReplicaLogs {
                 log.hole = None;
             } else if may_retract && hole.retry_at <= now.wall {
                 log.hole = None;
-                let waited = log.progress.retract(hole.version.saturating_sub(1));
-                let orphans = waited.into_iter().filter(|pending| pending.is_raised);
+                let waited = log.progress.lower_confirmed(hole.version.saturating_sub(1));
+                let orphans = waited.into_iter().filter(|pending| pending.has_raised_count);
                 dropped.extend(orphans.map(|pending| (*owner, pending)));
-                self.retracted_at = now.monotonic;
+                self.holes_retried_at = now.monotonic;
             }
         }
         dropped
@@ -505,7 +505,7 @@ impl ReplicaLogs {
 /// Returns the maximum number of pending rows per log. It equals the maximum log length for a table of `capacity` rows, because
 /// a compacted range can only be confirmed as a whole.
 fn pending_max(capacity: usize) -> usize {
-    2 * (capacity + COMPACT_MIN)
+    2 * (capacity + COMPACT_ENTRIES_MIN)
 }
 
 #[cfg(test)]

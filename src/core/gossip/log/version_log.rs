@@ -71,13 +71,13 @@ fn low_epoch(row: RowRef) -> u16 {
 #[derive(Debug, Default)]
 pub(crate) struct VersionLog {
     entries: LogEntries,
-    compacted_to: Version,
-    moved_to: Version,
+    compacted_version: Version,
+    rows_moved_up_to: Version,
     compact_threshold: usize,
 }
 
 /// A log this short is not worth compacting.
-pub(crate) const COMPACT_MIN: usize = 1024;
+pub(crate) const COMPACT_ENTRIES_MIN: usize = 1024;
 
 impl VersionLog {
     /// Inserts `entry` in version order. It normally goes at the end, but the repair of a hole may repeat older entries.
@@ -92,21 +92,21 @@ impl VersionLog {
 
     /// Truncates the log at `after`, and returns the removed entries. The caller relays them in another log, so earlier ranges
     /// no longer depend on them.
-    pub(crate) fn take_above(&mut self, after: Version) -> impl Iterator<Item = LogEntry> {
-        self.compacted_to = self.compacted_to.min(after);
-        self.moved_to = self.moved_to.min(after);
+    pub(crate) fn take_entries_after(&mut self, after: Version) -> impl Iterator<Item = LogEntry> {
+        self.compacted_version = self.compacted_version.min(after);
+        self.rows_moved_up_to = self.rows_moved_up_to.min(after);
         self.entries.split_off(after).into_iter()
     }
 
     /// The entries above `after`, ascending.
-    pub(crate) fn above(&self, after: Version) -> impl Iterator<Item = LogEntry> {
-        self.entries.above(after)
+    pub(crate) fn entries_after(&self, after: Version) -> impl Iterator<Item = LogEntry> {
+        self.entries.entries_after(after)
     }
 
     /// Returns the version up to which a receiver must hold the log for the range `(after, to]` to be complete. This node holds
     /// the log up to `held`.
     pub(crate) fn complete_at(&self, after: Version, to: Version, held: Version) -> Version {
-        let left_behind = self.compacted_to.max(self.moved_to.min(held));
+        let left_behind = self.compacted_version.max(self.rows_moved_up_to.min(held));
         if after < left_behind {
             to.max(left_behind)
         } else {
@@ -116,19 +116,19 @@ impl VersionLog {
 
     /// Records that rows in a range up to `to` may be at later versions than they were released at, so that a part of the range
     /// is not complete by itself.
-    pub(crate) fn record_moved(&mut self, to: Version) {
-        self.moved_to = self.moved_to.max(to);
+    pub(crate) fn record_moved_rows(&mut self, to: Version) {
+        self.rows_moved_up_to = self.rows_moved_up_to.max(to);
     }
 
     /// Returns whether the log has grown enough for [`VersionLog::compact`] to be worthwhile.
     pub(crate) fn wants_compaction(&self) -> bool {
-        self.entries.len() >= self.compact_threshold.max(COMPACT_MIN)
+        self.entries.len() >= self.compact_threshold.max(COMPACT_ENTRIES_MIN)
     }
 
-    /// Removes the entries for which `is_current` returns false. `newest` is the highest version held.
+    /// Removes the entries for which `is_window_current` returns false. `newest` is the highest version held.
     pub(crate) fn compact(&mut self, newest: Version, is_current: impl Fn(&LogEntry) -> bool) {
         self.entries.retain(is_current);
-        self.compacted_to = newest;
+        self.compacted_version = newest;
         self.compact_threshold = self.entries.len() * 2;
     }
 }

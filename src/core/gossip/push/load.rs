@@ -14,7 +14,7 @@ pub(crate) const UNBATCHED_NODES_MAX: u64 = 5;
 const PUSH_INTERVAL: Duration = Duration::from_millis(100);
 const PUSH_BURST: u32 = 16;
 /// A node counts as loaded for this long after the rate was exceeded.
-const COOLDOWN: Duration = Duration::from_secs(1);
+const LOAD_COOLDOWN: Duration = Duration::from_secs(1);
 
 /// Detects when so many clients cause urgent pushes that batching them is cheaper.
 pub(crate) struct PushLoad {
@@ -33,9 +33,9 @@ impl PushLoad {
     }
 
     /// Records an urgent change for `client`. A single client causes no load, so it sees an exact countdown at any rate.
-    pub(crate) fn record_urgent(&mut self, client: KeyHash, now: Duration) {
+    pub(crate) fn record_urgent_push(&mut self, client: KeyHash, now: Duration) {
         if self.last_client.replace(client) != Some(client) && !self.pacer.try_acquire(now) {
-            self.loaded_until = now + COOLDOWN;
+            self.loaded_until = now + LOAD_COOLDOWN;
         }
     }
 

@@ -15,46 +15,46 @@ use crate::table::{RowRef, RowView};
 /// Small counts of windows of at least this length are deferred instead of held back, because operators look them up.
 pub(crate) const LONG_WINDOW: Duration = Duration::from_secs(3600);
 /// With repair, such counts reach all nodes within ten seconds.
-const DEFERRAL: Duration = Duration::from_secs(5);
+const SMALL_COUNT_DELAY: Duration = Duration::from_secs(5);
 
 /// The inputs, other than the row itself, that determine the urgency of a change.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PushContext {
     /// All known hits that currently count against the row's limit.
-    pub(crate) total: u64,
+    pub(crate) total_hits: u64,
     /// How many replicas share the limit.
     pub(crate) replicas: u32,
     /// Whether any peer is live.
     pub(crate) has_peers: bool,
     /// Whether this replica has granted tokens of the row to a peer.
-    pub(crate) has_granted: bool,
+    pub(crate) has_granted_tokens: bool,
 }
 
 /// The rows that wait for a push: urgent rows, rows for the next tick, and adopted rows.
 pub(crate) struct PushQueue {
-    significance: SendThresholds,
+    thresholds: SendThresholds,
     /// Whether this node is shutting down, so that no row is held back.
     is_leaving: bool,
-    urgent: Vec<RowRef>,
-    dirty: Vec<RowRef>,
+    urgent_rows: Vec<RowRef>,
+    dirty_rows: Vec<RowRef>,
     /// Small counts of long windows, with the time to send each.
-    deferred: VecDeque<(Duration, RowRef)>,
+    deferred_rows: VecDeque<(Duration, RowRef)>,
     /// Counts of dead replicas that no other node relays.
-    adopted: Vec<PendingRow>,
-    coalesce: Duration,
+    adopted_rows: Vec<PendingRow>,
+    coalesce_interval: Duration,
     pacer: Pacer,
 }
 
 impl PushQueue {
     pub(crate) fn new(config: &ReplicationConfig) -> Self {
         Self {
-            significance: config.significance,
+            thresholds: config.significance,
             is_leaving: false,
-            urgent: Vec::new(),
-            dirty: Vec::new(),
-            deferred: VecDeque::new(),
-            adopted: Vec::new(),
-            coalesce: config.coalesce,
+            urgent_rows: Vec::new(),
+            dirty_rows: Vec::new(),
+            deferred_rows: VecDeque::new(),
+            adopted_rows: Vec::new(),
+            coalesce_interval: config.coalesce,
             pacer: Pacer::new(config.coalesce, config.bursts),
         }
     }
@@ -73,19 +73,19 @@ impl PushQueue {
         };
         let is_over = row.key.window.end <= wall;
         let change = RowChange {
-            unsent: row.own - row.published,
+            unsent_hits: row.own - row.published,
             local_count: Some(row.own),
-            used: context.total,
+            used_hits: context.total_hits,
             limit,
             replicas: context.replicas,
         };
-        let urgency = change.urgency(self.significance);
+        let urgency = change.urgency(self.thresholds);
         if self.is_leaving {
             PushUrgency::Now
         } else if row.mode == Some(SyncMode::Local) {
             // Sent only for the audit: no peer's decision depends on it.
             PushUrgency::NextTick
-        } else if row.bounded && context.has_granted {
+        } else if row.bounded && context.has_granted_tokens {
             PushUrgency::NextTick
         } else if urgency == PushUrgency::HeldBack || !is_over && !row.bounded && has_peers {
             // A held row is discarded when its window ends (docs/internals/adr/0005). No peer decides by a bounded row.
@@ -101,28 +101,28 @@ impl PushQueue {
             return;
         };
         let queue = match urgency {
-            PushUrgency::Now if state.mark_urgent() => &mut self.urgent,
-            PushUrgency::NextTick if state.mark_dirty() => &mut self.dirty,
+            PushUrgency::Now if state.mark_urgent() => &mut self.urgent_rows,
+            PushUrgency::NextTick if state.mark_dirty() => &mut self.dirty_rows,
             _ => return,
         };
         // If rows are created and removed faster than they are pushed, purging the removed ones keeps the queue proportional
         // to the number of rows.
-        if queue.len() >= 2 * rows.row_count() + STALE_MAX {
+        if queue.len() >= 2 * rows.row_count() + STALE_ROWS_MAX {
             queue.retain(|row| rows.get(*row).is_some());
         }
         queue.push(row);
     }
 
-    /// Schedules a held-back row to be sent after [`DEFERRAL`], with all hits that it gets until then.
+    /// Schedules a held-back row to be sent after [`SMALL_COUNT_DELAY`], with all hits that it gets until then.
     pub(crate) fn defer(&mut self, row: RowRef, now: Duration, rows: &mut RowStore) {
         if rows.get_mut(row).is_some_and(|state| state.set_deferred(true)) {
-            self.deferred.push_back((now + DEFERRAL, row));
+            self.deferred_rows.push_back((now + SMALL_COUNT_DELAY, row));
         }
     }
 
     /// Queues the deferred rows whose delay has elapsed for the next push.
     pub(crate) fn enqueue_deferred(&mut self, now: Duration, rows: &mut RowStore) {
-        while let Some((_, row)) = self.deferred.pop_front_if(|(at, _)| *at <= now) {
+        while let Some((_, row)) = self.deferred_rows.pop_front_if(|(at, _)| *at <= now) {
             if rows.get_mut(row).is_some_and(|state| state.set_deferred(false)) {
                 self.enqueue(row, PushUrgency::NextTick, rows);
             }
@@ -131,7 +131,7 @@ impl PushQueue {
 
     /// Adds counts that no other node relays to the next push.
     pub(crate) fn adopt(&mut self, rows: impl IntoIterator<Item = PendingRow>) {
-        self.adopted.extend(rows);
+        self.adopted_rows.extend(rows);
     }
 
     /// Stops holding back rows, because this node is shutting down.
@@ -141,49 +141,49 @@ impl PushQueue {
 
     /// Sets the interval between urgent pushes to `factor` times the configured one, for large clusters.
     pub(crate) fn scale_interval(&mut self, factor: u32) {
-        self.pacer.set_interval(self.coalesce * factor);
+        self.pacer.set_interval(self.coalesce_interval * factor);
     }
 
     /// Removes and returns the urgent rows if the pacer allows a push now.
-    pub(crate) fn take_urgent(&mut self, now: Duration) -> Option<Vec<RowRef>> {
+    pub(crate) fn take_urgent_rows(&mut self, now: Duration) -> Option<Vec<RowRef>> {
         let is_ready = self.needs_push() && self.pacer.try_acquire(now);
-        is_ready.then(|| std::mem::take(&mut self.urgent))
+        is_ready.then(|| std::mem::take(&mut self.urgent_rows))
     }
 
     /// Removes and returns the urgent and the dirty rows, regardless of the pacer.
     pub(crate) fn take_all(&mut self) -> (Vec<RowRef>, Vec<RowRef>) {
-        (std::mem::take(&mut self.urgent), std::mem::take(&mut self.dirty))
+        (std::mem::take(&mut self.urgent_rows), std::mem::take(&mut self.dirty_rows))
     }
 
     /// Removes and returns the adopted rows.
-    pub(crate) fn take_adopted(&mut self) -> Vec<PendingRow> {
-        std::mem::take(&mut self.adopted)
+    pub(crate) fn take_adopted_rows(&mut self) -> Vec<PendingRow> {
+        std::mem::take(&mut self.adopted_rows)
     }
 
-    /// Returns when [`PushQueue::take_urgent`] must be called.
+    /// Returns when [`PushQueue::take_urgent_rows`] must be called.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         self.needs_push().then(|| self.pacer.ready_at())
     }
 
     /// Returns whether an urgent row waits for the pacer.
-    pub(crate) fn has_urgent(&self) -> bool {
-        !self.urgent.is_empty()
+    pub(crate) fn has_urgent_rows(&self) -> bool {
+        !self.urgent_rows.is_empty()
     }
 
     /// Returns whether no urgent, dirty or adopted row is queued.
     pub(crate) fn is_empty(&self) -> bool {
-        self.urgent.is_empty() && self.dirty.is_empty() && self.adopted.is_empty()
+        self.urgent_rows.is_empty() && self.dirty_rows.is_empty() && self.adopted_rows.is_empty()
     }
 
     /// Returns the number of rows that wait for a push, and of adopted rows that wait for a position in the local log.
     pub(crate) fn sizes(&self) -> (usize, usize) {
-        (self.urgent.len() + self.dirty.len(), self.adopted.len())
+        (self.urgent_rows.len() + self.dirty_rows.len(), self.adopted_rows.len())
     }
 
     fn needs_push(&self) -> bool {
-        !self.urgent.is_empty() || !self.adopted.is_empty()
+        !self.urgent_rows.is_empty() || !self.adopted_rows.is_empty()
     }
 }
 
 /// The number of removed rows that a queue may contain before a purge is worthwhile.
-const STALE_MAX: usize = 64;
+const STALE_ROWS_MAX: usize = 64;

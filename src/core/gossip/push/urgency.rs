@@ -20,11 +20,11 @@ pub(crate) enum PushUrgency {
 /// A row with hits that peers do not know of.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RowChange {
-    pub(crate) unsent: u64,
+    pub(crate) unsent_hits: u64,
     /// The count of this node; `None` for refunds, which are never held back.
     pub(crate) local_count: Option<u64>,
     /// All hits that count against the limit, including the unsent ones.
-    pub(crate) used: u64,
+    pub(crate) used_hits: u64,
     pub(crate) limit: u64,
     pub(crate) replicas: u32,
 }
@@ -33,9 +33,9 @@ impl RowChange {
     /// Returns the change for `unsent` refunds, after which `used` hits count. Peers still count the refunded hits.
     pub(crate) fn from_refunds(unsent: u64, used: u64, limit: u64, replicas: u32) -> Self {
         Self {
-            unsent,
+            unsent_hits: unsent,
             local_count: None,
-            used: used.saturating_add(unsent).min(limit),
+            used_hits: used.saturating_add(unsent).min(limit),
             limit,
             replicas,
         }
@@ -44,9 +44,9 @@ impl RowChange {
     #[inline]
     pub(crate) fn urgency(self, significance: SendThresholds) -> PushUrgency {
         let Self {
-            unsent,
+            unsent_hits: unsent,
             local_count: own,
-            used,
+            used_hits: used,
             limit,
             replicas,
         } = self;

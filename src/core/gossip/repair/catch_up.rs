@@ -23,40 +23,40 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 const PEERS_MAX: usize = 8;
 
 /// The maximum number of out-of-order pages buffered per peer: more than a digest of 32,768 logs usually has.
-const EARLY_PAGES_MAX: usize = 4_096;
+const REORDERED_PAGES_MAX: usize = 4_096;
 
 /// The log versions that a peer claimed in its first complete digest.
 #[derive(Debug, Default)]
 struct PeerClaims {
     /// The end of the contiguous range that pages have covered; `None` before the first.
-    covered_to: Option<ReplicaId>,
+    last_covered_log: Option<ReplicaId>,
     /// The ranges of the pages that arrived out of order, keyed by their lower bound.
-    early_pages: BTreeMap<Option<ReplicaId>, Option<ReplicaId>>,
+    reordered_pages: BTreeMap<Option<ReplicaId>, Option<ReplicaId>>,
     is_complete: bool,
     /// The peer's claims, starting with the first one that this node does not hold.
-    missing: BTreeMap<ReplicaId, Version>,
+    missing_versions: BTreeMap<ReplicaId, Version>,
 }
 
 impl PeerClaims {
     /// Adds a page of the first digest, in any order. A later digest supplies a lost page. Returns whether more logs are
     /// covered than before.
     fn add_page(&mut self, page: &Digest) -> bool {
-        let is_covered = page.up_to.is_some() && page.up_to <= self.covered_to;
-        if is_covered || page.above > self.covered_to && self.early_pages.len() >= EARLY_PAGES_MAX {
+        let is_covered = page.up_to.is_some() && page.up_to <= self.last_covered_log;
+        if is_covered || page.above > self.last_covered_log && self.reordered_pages.len() >= REORDERED_PAGES_MAX {
             return false;
         }
         for entry in &page.entries {
-            let claimed = self.missing.entry(entry.log.clone()).or_insert(entry.confirmed);
+            let claimed = self.missing_versions.entry(entry.log.clone()).or_insert(entry.confirmed);
             *claimed = entry.confirmed.min(*claimed);
         }
-        self.early_pages.insert(page.above.clone(), page.up_to.clone());
+        self.reordered_pages.insert(page.above.clone(), page.up_to.clone());
         let mut has_advanced = false;
-        while let Some(next) = self.early_pages.first_entry()
-            && *next.key() <= self.covered_to
+        while let Some(next) = self.reordered_pages.first_entry()
+            && *next.key() <= self.last_covered_log
         {
             let up_to = next.remove();
             self.is_complete |= up_to.is_none();
-            self.covered_to = self.covered_to.take().max(up_to);
+            self.last_covered_log = self.last_covered_log.take().max(up_to);
             has_advanced = true;
         }
         has_advanced
@@ -65,7 +65,7 @@ impl PeerClaims {
     /// Lowers the claims to those in a page of a later digest. The peer cannot supply rows whose windows have ended since.
     fn lower_claims(&mut self, page: &Digest) {
         let above = page.above.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-        for (log, claimed) in self.missing.range_mut((above, Bound::Unbounded)) {
+        for (log, claimed) in self.missing_versions.range_mut((above, Bound::Unbounded)) {
             if page.up_to.as_ref().is_some_and(|up_to| log > up_to) {
                 break;
             }
@@ -81,7 +81,7 @@ pub(crate) struct CatchUp {
     first_peer_at: Option<Duration>,
     peers: BTreeMap<ReplicaId, PeerClaims>,
     /// The lowest number of missing versions so far, and the time at which it was reached.
-    min_remaining: Option<Version>,
+    fewest_missing_versions: Option<Version>,
     progressed_at: Duration,
     is_done: bool,
     /// Whether catching up ended because the missing versions did not arrive.
@@ -110,13 +110,13 @@ impl CatchUp {
 
     /// Returns the peers that claim versions that this node still lacks.
     pub(crate) fn peers_ahead(&self) -> impl Iterator<Item = &ReplicaId> {
-        let lacking = self.peers.iter().filter(|(_, claims)| !claims.missing.is_empty());
+        let lacking = self.peers.iter().filter(|(_, claims)| !claims.missing_versions.is_empty());
         lacking.map(|(peer, _)| peer)
     }
 
     /// Records the claims in one digest page from `sender`.
     pub(crate) fn handle_digest(&mut self, sender: &ReplicaId, page: &Digest) {
-        if self.is_done || digest::is_list(page) {
+        if self.is_done || digest::is_list_page(page) {
             return;
         }
         let has_room = self.peers.len() < PEERS_MAX;
@@ -129,7 +129,7 @@ impl CatchUp {
             return claims.lower_claims(page);
         }
         if claims.add_page(page) {
-            self.min_remaining = None;
+            self.fewest_missing_versions = None;
         }
     }
 
@@ -141,13 +141,13 @@ impl CatchUp {
         let (mut has_digest, mut lacks) = (false, false);
         for claims in self.peers.values_mut().filter(|claims| claims.is_complete) {
             // Only the first missing claim is checked, because this runs for every frame.
-            while let Some(first) = claims.missing.first_entry()
-                && !digest::lacks(first.key(), *first.get(), origins, logs)
+            while let Some(first) = claims.missing_versions.first_entry()
+                && !digest::lacks_versions(first.key(), *first.get(), origins, logs)
             {
                 first.remove();
             }
             has_digest = true;
-            lacks |= !claims.missing.is_empty();
+            lacks |= !claims.missing_versions.is_empty();
         }
         let is_discovered = self.first_peer_at.is_some_and(|at| at + DISCOVERY_TIME <= now);
         self.is_done = has_digest && !lacks && is_discovered;
@@ -171,17 +171,17 @@ impl CatchUp {
             return;
         }
         self.check(origins, logs, now);
-        let remaining = self.remaining(origins, logs);
-        if self.min_remaining.is_none_or(|least| remaining < least) {
-            (self.min_remaining, self.progressed_at) = (Some(remaining), now);
+        let remaining = self.count_missing_versions(origins, logs);
+        if self.fewest_missing_versions.is_none_or(|least| remaining < least) {
+            (self.fewest_missing_versions, self.progressed_at) = (Some(remaining), now);
         }
         self.has_timed_out = !self.is_done && self.progressed_at + PROGRESS_TIMEOUT <= now;
         self.is_done |= self.has_timed_out;
     }
 
     /// Returns the number of versions that peers claim and that have not been received.
-    fn remaining(&self, origins: &Origins, logs: &ReplicaLogs) -> Version {
-        let lacking = self.peers.values().flat_map(|claims| &claims.missing);
+    fn count_missing_versions(&self, origins: &Origins, logs: &ReplicaLogs) -> Version {
+        let lacking = self.peers.values().flat_map(|claims| &claims.missing_versions);
         let remaining = lacking.map(|(log, claimed)| {
             let received = origins
                 .index_of(log)

@@ -15,13 +15,13 @@ use crate::replica::ReplicaId;
 
 /// Received ranges shorter than this are resent instead of skipped, because an extra frame costs more than the rows of a few
 /// versions.
-const SKIPPED_MIN: Version = 32;
+const SKIPPED_VERSIONS_MIN: Version = 32;
 
 /// The interval between digests for nodes that hold the same versions.
-const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_DIGEST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// With more former replicas than this, each tick lists the active logs and covers the others round robin.
-const SHORT_HISTORY_MAX: usize = 16;
+const FORMER_REPLICAS_LISTED_MAX: usize = 16;
 
 /// Builds the pages of digests. Each page fits in one frame.
 #[derive(Debug)]
@@ -62,13 +62,13 @@ impl DigestWriter {
 
     /// Returns the pages that cover the same logs as the `page` of a peer.
     pub(crate) fn reply_to(&self, page: &Digest, origins: &Origins, logs: &ReplicaLogs) -> Vec<Digest> {
-        if !is_list(page) {
+        if !is_list_page(page) {
             let range = (page.above.as_ref(), page.up_to.as_ref());
             return self.range_pages((origins, logs), range, usize::MAX);
         }
         let entries = page.entries.iter().map(|entry| {
             let known = origins.index_of(&entry.log);
-            let known = known.and_then(|index| Some(logs.get(index).describe(origins.get(index)?)));
+            let known = known.and_then(|index| Some(logs.get(index).to_digest_entry(origins.get(index)?)));
             known.unwrap_or_else(|| DigestEntry {
                 log: entry.log.clone(),
                 confirmed: 0,
@@ -81,12 +81,12 @@ impl DigestWriter {
 
     /// Returns one range page that begins with `log`.
     pub(crate) fn page_from(&self, log: &ReplicaId, origins: &Origins, logs: &ReplicaLogs) -> Vec<Digest> {
-        self.range_pages((origins, logs), (origins.before(log), None), 1)
+        self.range_pages((origins, logs), (origins.previous_id(log), None), 1)
     }
 
     /// Returns the pages of this tick. The next tick continues after them.
     pub(crate) fn next_pages(&mut self, origins: &Origins, logs: &ReplicaLogs, now: Duration) -> Vec<Digest> {
-        let pages = if origins.inactive_count() <= SHORT_HISTORY_MAX {
+        let pages = if origins.inactive_count() <= FORMER_REPLICAS_LISTED_MAX {
             let pages = self.range_pages((origins, logs), (self.cursor.as_ref(), None), self.pages_per_tick);
             self.cursor = pages.last().and_then(|page| page.up_to.clone());
             pages
@@ -105,7 +105,7 @@ impl DigestWriter {
             .filter(|(_, origin)| Some(origin.id()) > self.cursor.as_ref());
         let entries = remaining.filter_map(|(index, origin)| {
             if index == LOCAL || origin.is_live() {
-                Some(logs.get(index).describe(origin))
+                Some(logs.get(index).to_digest_entry(origin))
             } else {
                 logs.get(index).digest_entry(origin)
             }
@@ -117,15 +117,15 @@ impl DigestWriter {
     }
 
     /// Returns the next range page, if [`DigestWriter::next_pages`] omits the logs of former replicas: one per tick, or one per
-    /// [`IDLE_INTERVAL`] while nothing changes.
+    /// [`IDLE_DIGEST_INTERVAL`] while nothing changes.
     pub(crate) fn next_history_page(
         &mut self,
         origins: &Origins,
         logs: &ReplicaLogs,
         now: Duration,
     ) -> Vec<Digest> {
-        if origins.inactive_count() <= SHORT_HISTORY_MAX
-            || self.is_idle(now) && now < self.history_sent_at + IDLE_INTERVAL
+        if origins.inactive_count() <= FORMER_REPLICAS_LISTED_MAX
+            || self.is_idle(now) && now < self.history_sent_at + IDLE_DIGEST_INTERVAL
         {
             return Vec::new();
         }
@@ -144,13 +144,13 @@ impl DigestWriter {
     /// identical one, and the peer was sent one recently. Any new count on either node changes its digest and ends this.
     pub(crate) fn is_redundant(&self, peer: &Origin, now: Duration) -> bool {
         let agrees = peer.in_sync_at().is_some_and(|at| at > self.unchanged_since);
-        let was_sent = peer.digest_sent_at().is_some_and(|at| now < at + IDLE_INTERVAL);
+        let was_sent = peer.digest_sent_at().is_some_and(|at| now < at + IDLE_DIGEST_INTERVAL);
         self.is_idle(now) && agrees && was_sent
     }
 
-    /// Returns whether this node's digest has not changed for [`IDLE_INTERVAL`].
+    /// Returns whether this node's digest has not changed for [`IDLE_DIGEST_INTERVAL`].
     pub(crate) fn is_idle(&self, now: Duration) -> bool {
-        now >= self.unchanged_since + IDLE_INTERVAL
+        now >= self.unchanged_since + IDLE_DIGEST_INTERVAL
     }
 
     /// Returns the first `max` pages that cover the logs in `(above, up_to]`.
@@ -160,7 +160,7 @@ impl DigestWriter {
         (above, up_to): (Option<&ReplicaId>, Option<&ReplicaId>),
         max: usize,
     ) -> Vec<Digest> {
-        let entries = in_range(origins, above, up_to)
+        let entries = origins_in_range(origins, above, up_to)
             .filter_map(|(index, origin)| logs.get(index).digest_entry(origin));
         let (mut pages, is_truncated) = self.paginate(entries, max);
         if pages.is_empty() {
@@ -218,7 +218,7 @@ pub(crate) fn list_page(entries: Vec<DigestEntry>) -> Digest {
 }
 
 /// Returns whether `page` covers only the logs that it lists.
-pub(crate) fn is_list(page: &Digest) -> bool {
+pub(crate) fn is_list_page(page: &Digest) -> bool {
     page.above.is_some() && page.above == page.up_to
 }
 
@@ -229,36 +229,36 @@ pub(crate) fn missing_ranges<'a>(
     origins: &'a Origins,
     logs: &'a ReplicaLogs,
 ) -> impl Iterator<Item = (OriginIndex, Interval)> + 'a {
-    let (listed, ranged) = if is_list(page) {
+    let (listed, ranged) = if is_list_page(page) {
         let entries = page.entries.iter();
         let known = entries.filter_map(|entry| origins.index_of(&entry.log));
         let listed = known.filter_map(|index| Some((index, origins.get(index)?)));
         (Some(listed), None)
     } else {
-        let ranged = in_range(origins, page.above.as_ref(), page.up_to.as_ref());
+        let ranged = origins_in_range(origins, page.above.as_ref(), page.up_to.as_ref());
         (None, Some(ranged))
     };
     let covered = listed.into_iter().flatten().chain(ranged.into_iter().flatten());
     covered
         .filter(move |(index, _)| *index != peer)
         .flat_map(|(index, origin)| {
-            let relayable = logs.get(index).relayable_to(origin.is_live());
+            let relayable = logs.get(index).relayable_version(origin.is_live());
             let gaps = find_gaps(relayable, entry_of(page, origin.id()));
             gaps.into_iter().map(move |gap| (index, gap))
         })
 }
 
-fn in_range<'a>(
+fn origins_in_range<'a>(
     origins: &'a Origins,
     above: Option<&'a ReplicaId>,
     up_to: Option<&'a ReplicaId>,
 ) -> impl Iterator<Item = (OriginIndex, &'a Origin)> {
     let is_within = move |(_, origin): &(_, &Origin)| up_to.is_none_or(|up_to| origin.id() <= up_to);
-    origins.above(above).take_while(is_within)
+    origins.iter_after(above).take_while(is_within)
 }
 
 /// Returns whether this node lacks any version of `log` up to `claimed`.
-pub(crate) fn lacks(log: &ReplicaId, claimed: Version, origins: &Origins, logs: &ReplicaLogs) -> bool {
+pub(crate) fn lacks_versions(log: &ReplicaId, claimed: Version, origins: &Origins, logs: &ReplicaLogs) -> bool {
     match origins.index_of(log) {
         Some(LOCAL) => false,
         Some(index) => logs.get(index).confirmed() < claimed,
@@ -289,7 +289,7 @@ fn find_gaps(relayable: Version, entry: Option<&DigestEntry>) -> Vec<Interval> {
     let mut missing = Vec::new();
     for received in entry.into_iter().flat_map(|entry| &entry.received) {
         let interval = received.interval;
-        if received.complete_at > relayable || interval.to - interval.after < SKIPPED_MIN {
+        if received.complete_at > relayable || interval.to - interval.after < SKIPPED_VERSIONS_MIN {
             continue;
         }
         if after < interval.after {

@@ -16,15 +16,15 @@ const REORDERING_WAIT: Duration = Duration::from_millis(2);
 
 /// The receiver's side: decides which truncated replies to continue.
 #[derive(Debug, Default)]
-pub(crate) struct Continuations {
+pub(crate) struct RepairContinuations {
     /// The number of frames that brought new versions since the last continuation.
     useful_frames: usize,
     /// The sender of the last truncated reply, the log in which it ended, and the end of the wait for its frames.
-    truncated: Option<(OriginIndex, ReplicaId, Duration)>,
+    truncated_reply: Option<(OriginIndex, ReplicaId, Duration)>,
     has_continued: bool,
 }
 
-impl Continuations {
+impl RepairContinuations {
     /// Counts a frame that brought new versions.
     pub(crate) fn record_useful_frame(&mut self) {
         self.useful_frames += 1;
@@ -32,19 +32,19 @@ impl Continuations {
 
     /// Records that a frame with new versions from `peer` ended a truncated reply in `log`.
     pub(crate) fn record_truncation(&mut self, peer: OriginIndex, log: ReplicaId, now: Duration) {
-        self.truncated = Some((peer, log, now + REORDERING_WAIT));
+        self.truncated_reply = Some((peer, log, now + REORDERING_WAIT));
     }
 
-    /// Returns when [`Continuations::take_ready`] must be called.
+    /// Returns when [`RepairContinuations::take_ready`] must be called.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
-        self.truncated.as_ref().map(|(.., at)| *at)
+        self.truncated_reply.as_ref().map(|(.., at)| *at)
     }
 
     /// Returns the peer and the log of a truncated reply to continue, once it has arrived and if most of it was new. Of several
     /// replies with the same rows, only one is therefore continued.
     pub(crate) fn take_ready(&mut self, now: Duration) -> Option<(OriginIndex, ReplicaId)> {
         let is_complete = self.useful_frames >= REPLY_FRAMES_MAX;
-        let (peer, log, _) = self.truncated.take_if(|(.., at)| is_complete || *at <= now)?;
+        let (peer, log, _) = self.truncated_reply.take_if(|(.., at)| is_complete || *at <= now)?;
         if self.useful_frames <= REPLY_FRAMES_MAX / 2 {
             return None;
         }
@@ -54,7 +54,7 @@ impl Continuations {
 
     /// Returns whether a reply was continued since the last call, or is about to be.
     pub(crate) fn take_has_continued(&mut self) -> bool {
-        std::mem::take(&mut self.has_continued) || self.truncated.is_some()
+        std::mem::take(&mut self.has_continued) || self.truncated_reply.is_some()
     }
 }
 

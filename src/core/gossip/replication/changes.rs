@@ -10,32 +10,32 @@ use crate::gossip::rows::row::RowState;
 use crate::table::{RowRef, RowView};
 
 /// The maximum changed rows processed per call, so that frames from peers are not delayed.
-const CHANGES_MAX: usize = 1 << 14;
+const CHANGES_PER_CALL_MAX: usize = 1 << 14;
 
 /// The maximum token or lease demands processed per call: the capacity of their queue.
-const DEMANDS_MAX: usize = 1 << 12;
+const DEMANDS_PER_CALL_MAX: usize = 1 << 12;
 
 impl Replication {
     /// Processes the rows that request threads have changed.
-    pub(super) fn take_changes(&mut self, now: Now) {
-        self.take_changes_with(false, now);
+    pub(super) fn process_changes(&mut self, now: Now) {
+        self.process_changes_with(false, now);
     }
 
-    /// Like [`Replication::take_changes`]. Bucket levels are pushed immediately if `push_levels` is true, else on the tick.
-    pub(super) fn take_changes_with(&mut self, push_levels: bool, now: Now) {
-        for _ in 0..CHANGES_MAX {
+    /// Like [`Replication::process_changes`]. Bucket levels are pushed immediately if `push_levels` is true, else on the tick.
+    pub(super) fn process_changes_with(&mut self, push_levels: bool, now: Now) {
+        for _ in 0..CHANGES_PER_CALL_MAX {
             let Some(row) = self.counters.take_changed() else {
                 self.has_more_changes = false;
                 return;
             };
             if let Some(view) = self.counters.view(row) {
                 self.track_row(row, view.until);
-                self.queue_unsent(row, &view, now);
+                self.queue_unsent_hits(row, &view, now);
                 let is_level = || view.key.rule.companion_kind() == Some(CompanionKind::BucketLevel);
                 if push_levels && is_level() && view.replicated && view.own > view.published {
-                    self.unsent.enqueue(row, PushUrgency::Now, &mut self.rows);
+                    self.push_queue.enqueue(row, PushUrgency::Now, &mut self.rows);
                 }
-                self.release_previous(&view, now);
+                self.queue_previous_window(&view, now);
                 if view.bounded {
                     let (transfers, known) = self.borrow_transfers();
                     transfers.prefetch_tokens(known, row, &view, now);
@@ -49,8 +49,8 @@ impl Replication {
     }
 
     /// Requests the tokens that requests lacked, and the leases that they are waiting for.
-    pub(super) fn take_demands(&mut self, now: Now) {
-        for _ in 0..DEMANDS_MAX {
+    pub(super) fn process_demands(&mut self, now: Now) {
+        for _ in 0..DEMANDS_PER_CALL_MAX {
             let Some(row) = self.counters.waiting().take_demand_change() else {
                 break;
             };
@@ -61,7 +61,7 @@ impl Replication {
         }
         self.leases.handle_pool_changes(&self.counters, now);
         let mut rows = Vec::new();
-        for _ in 0..DEMANDS_MAX {
+        for _ in 0..DEMANDS_PER_CALL_MAX {
             let Some(shortfall) = self.counters.take_wanted() else {
                 break;
             };
@@ -76,7 +76,7 @@ impl Replication {
                 rows.push(shortfall.row);
             }
         }
-        self.has_backlog |= rows.len() == DEMANDS_MAX;
+        self.has_backlog |= rows.len() == DEMANDS_PER_CALL_MAX;
         rows.sort_unstable();
         rows.dedup();
         let (transfers, known) = self.borrow_transfers();
@@ -86,22 +86,22 @@ impl Replication {
     }
 
     /// Queues `row` for a push according to the urgency of its unsent hits.
-    pub(super) fn queue_unsent(&mut self, row: RowRef, view: &RowView, now: Now) {
+    pub(super) fn queue_unsent_hits(&mut self, row: RowRef, view: &RowView, now: Now) {
         if !view.replicated || view.own <= view.published {
             return;
         }
         let kind = view.key.rule.companion_kind();
         if let Some(kind) = kind.filter(|kind| *kind != CompanionKind::Holds) {
             let urgency = self.companion_urgency(kind, view, now);
-            return self.unsent.enqueue(row, urgency, &mut self.rows);
+            return self.push_queue.enqueue(row, urgency, &mut self.rows);
         }
         let context = PushContext {
-            total: self.counters.weight(view, now.wall),
+            total_hits: self.counters.weight(view, now.wall),
             replicas: self.replicas(),
             has_peers: self.origins.has_peers(),
-            has_granted: view.bounded && self.transfers.has_granted(row),
+            has_granted_tokens: view.bounded && self.transfers.has_granted(row),
         };
-        let urgency = match self.unsent.urgency(view, context, now.wall) {
+        let urgency = match self.push_queue.urgency(view, context, now.wall) {
             urgency @ (PushUrgency::Now | PushUrgency::Batchable) => {
                 let is_loaded = !self.is_leaving && self.record_push(view, now);
                 let is_leased = || {
@@ -116,18 +116,18 @@ impl Replication {
                 }
             }
             PushUrgency::HeldBack
-                if view.until > view.key.window.end && self.counters.is_reported(view.key.rule) =>
+                if view.until > view.key.window.end && self.counters.is_usage_reported(view.key.rule) =>
             {
                 PushUrgency::NextTick
             }
             PushUrgency::HeldBack
                 if context.replicas > 1 && view.key.window.end >= view.key.window.start.plus(LONG_WINDOW) =>
             {
-                return self.unsent.defer(row, now.monotonic, &mut self.rows);
+                return self.push_queue.defer(row, now.monotonic, &mut self.rows);
             }
             urgency => urgency,
         };
-        self.unsent.enqueue(row, urgency, &mut self.rows);
+        self.push_queue.enqueue(row, urgency, &mut self.rows);
     }
 
     /// Counts an urgent row toward the load, and returns whether pushes are batched.
@@ -135,7 +135,7 @@ impl Replication {
         if view.limit.is_none() || self.counters.lead().nodes() <= UNBATCHED_NODES_MAX {
             return false;
         }
-        self.push_load.record_urgent(view.key.key, now.monotonic);
+        self.push_load.record_urgent_push(view.key.key, now.monotonic);
         self.update_batching(now);
         self.counters.is_batching()
     }
@@ -150,7 +150,7 @@ impl Replication {
     /// Returns how soon a companion row is pushed. It is never held back.
     fn companion_urgency(&self, kind: CompanionKind, view: &RowView, now: Now) -> PushUrgency {
         let is_significant = || {
-            let parent = self.counters.find(&self.counters.parent(&view.key)?)?;
+            let parent = self.counters.find(&self.counters.parent_row(&view.key)?)?;
             let parent = self.counters.view(parent)?;
             let unsent = view.own - view.published;
             let used = self.counters.weight(&parent, now.wall);
@@ -161,7 +161,7 @@ impl Replication {
             CompanionKind::Refunds => is_significant().unwrap_or(false),
             CompanionKind::Holds | CompanionKind::HoldGeneration => true,
             CompanionKind::Denials | CompanionKind::Ban | CompanionKind::Unban => true,
-            CompanionKind::BucketLevel | CompanionKind::RequestLimit | CompanionKind::Metered => false,
+            CompanionKind::BucketLevel | CompanionKind::RequestLimit | CompanionKind::ServedHits => false,
         };
         if self.is_leaving || is_urgent && self.origins.has_peers() && view.mode != Some(SyncMode::Local) {
             PushUrgency::Now
@@ -172,7 +172,7 @@ impl Replication {
 
     /// Queues the held-back row of the previous sliding window once the client has used half of its limit. Until then, neither
     /// row can affect a decision.
-    pub(super) fn release_previous(&mut self, view: &RowView, now: Now) {
+    pub(super) fn queue_previous_window(&mut self, view: &RowView, now: Now) {
         let Some(limit) = view.limit.filter(|_| view.slides()) else {
             return;
         };
@@ -184,7 +184,7 @@ impl Replication {
         };
         let previous = self.counters.view(row).filter(|previous| previous.replicated);
         if previous.is_some_and(|previous| previous.own > previous.published) {
-            self.unsent.enqueue(row, PushUrgency::NextTick, &mut self.rows);
+            self.push_queue.enqueue(row, PushUrgency::NextTick, &mut self.rows);
         }
     }
 

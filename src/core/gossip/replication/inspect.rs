@@ -34,13 +34,13 @@ impl Replication {
     /// Returns whether an urgent push is waiting for the pacer.
     #[must_use]
     pub fn has_due(&self) -> bool {
-        self.unsent.has_urgent()
+        self.push_queue.has_urgent_rows()
     }
 
     /// Returns whether any rows restored from a snapshot have yet to be sent to peers.
     #[must_use]
     pub fn has_untold(&self) -> bool {
-        !self.restored.is_empty()
+        !self.restored_rows.is_empty()
     }
 
     /// Returns whether requests may be decided by the known counts of peers. It is false after a stall of this node, until it
@@ -67,16 +67,16 @@ impl Replication {
     #[must_use]
     pub fn is_acknowledged(&self) -> bool {
         let newest = self.logs.get(LOCAL).confirmed();
-        let is_sent = self.unsent.is_empty() && !self.has_untold();
+        let is_sent = self.push_queue.is_empty() && !self.has_untold();
         let mut live = self.origins.live();
-        is_sent && live.all(|(_, origin)| origin.acknowledged() >= newest)
+        is_sent && live.all(|(_, origin)| origin.acknowledged_version() >= newest)
     }
 
     /// Returns the final version of the local log for the handoff record, once the log contains all hits counted before
     /// [`Replication::handle_leave`]. Returns `None` until then, or if the node is not leaving.
     #[must_use]
     pub fn released_version(&self) -> Option<Version> {
-        let is_released = self.is_leaving && !self.has_more_changes && self.unsent.is_empty();
+        let is_released = self.is_leaving && !self.has_more_changes && self.push_queue.is_empty();
         is_released.then(|| self.logs.get(LOCAL).confirmed())
     }
 
@@ -85,7 +85,7 @@ impl Replication {
     pub fn held(&self, replica: &ReplicaId) -> Version {
         match self.origins.index_of(replica) {
             Some(LOCAL) => self.logs.get(LOCAL).confirmed(),
-            Some(index) => self.logs.get(index).complete_to(),
+            Some(index) => self.logs.get(index).complete_version(),
             None => 0,
         }
     }
@@ -159,7 +159,7 @@ impl Replication {
     #[doc(hidden)]
     #[must_use]
     pub fn handovers(&self) -> u64 {
-        self.leases.handovers()
+        self.leases.handover_count()
     }
 
     /// Returns this replica's claim on each log, the local log first.
@@ -172,7 +172,7 @@ impl Replication {
     #[must_use]
     pub fn kept(&self) -> StateSizes {
         let sizes = self.view().sizes();
-        let (unsent, unplaced) = self.unsent.sizes();
+        let (unsent, unplaced) = self.push_queue.sizes();
         StateSizes {
             unsent,
             unplaced: sizes.unplaced + unplaced,

@@ -33,7 +33,7 @@ impl Replication {
         };
         let confirmations = frame.confirmations.iter();
         let requests = confirmations.filter(|request| request.heard.is_none());
-        let answers = Vec::from_iter(requests.filter_map(|request| self.confirm(sender, request, now)));
+        let answers = Vec::from_iter(requests.filter_map(|request| self.answer_confirmation(sender, request, now)));
         if let Some(address) = self.origins.get(sender).and_then(Origin::address) {
             self.outbox.send_confirmations(&answers, address, now);
         }
@@ -41,7 +41,7 @@ impl Replication {
     }
 
     /// Merges the count in a confirmation request, and returns the answer.
-    fn confirm(&mut self, sender: OriginIndex, request: &Confirmation, now: Now) -> Option<Confirmation> {
+    fn answer_confirmation(&mut self, sender: OriginIndex, request: &Confirmation, now: Now) -> Option<Confirmation> {
         let Confirmation { key, count, .. } = *request;
         if key.window.start > now.wall.plus(self.config.max_clock_skew) {
             return None;
@@ -55,7 +55,7 @@ impl Replication {
             && count > 0
             && self.merge_count(row, sender, count, now) != MergeResult::Unchanged
         {
-            self.confirmations.record_unlogged(sender, row);
+            self.confirmations.record_unlogged_count(sender, row);
         }
         let own = row
             .and_then(|row| self.counters.view(row))

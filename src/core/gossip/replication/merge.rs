@@ -42,7 +42,7 @@ impl Replication {
         let is_new = self.logs.get(log).lacks_end_of(delta.interval);
         let (has_room, dropped) = self.logs.get_mut(log).make_room(delta, self.counters.capacity());
         for pending in dropped {
-            self.add_unlogged(log, pending);
+            self.add_unlogged_row(log, pending);
         }
         self.counters.prefetch_rows(delta.rows.iter().map(|row| &row.key));
         let mut pending = Vec::with_capacity(delta.rows.len());
@@ -50,13 +50,13 @@ impl Replication {
             let Some(merged) = self.merge_row(sender, log, row, now) else {
                 continue;
             };
-            if !merged.is_raised && self.is_ahead_of_relay(log, row, merged) {
-                self.add_unlogged(log, merged);
+            if !merged.has_raised_count && self.is_ahead_of_relay(log, row, merged) {
+                self.add_unlogged_row(log, merged);
             }
             if has_room && row.version > confirmed {
                 pending.push((row.version, merged));
-            } else if merged.is_raised {
-                self.add_unlogged(log, merged);
+            } else if merged.has_raised_count {
+                self.add_unlogged_row(log, merged);
             }
         }
         if has_room {
@@ -114,19 +114,19 @@ impl Replication {
             return None;
         };
         let merge = self.merge_count(found, subject, row.count, now);
-        let was_unlogged = self.confirmations.record_logged(subject, found);
+        let was_unlogged = self.confirmations.record_logged_count(subject, found);
         let (transfers, known) = self.borrow_transfers();
         transfers.merge_grants(known, found, subject, &row.grants);
         if merge != MergeResult::Unchanged
             && known.origins.get(subject).is_some_and(|origin| !origin.is_live())
             && let Some(view) = known.counters.view(found)
         {
-            transfers.charge_departed(known, found, &view);
+            transfers.deduct_departed_hits(known, found, &view);
         }
         Some(PendingRow {
             row: found,
             subject,
-            is_raised: merge != MergeResult::Unchanged || was_unlogged,
+            has_raised_count: merge != MergeResult::Unchanged || was_unlogged,
         })
     }
 
@@ -143,7 +143,7 @@ impl Replication {
         };
         let merge = state.merge(subject, count);
         self.origins.record_merge(subject, merge);
-        self.restored.record_reported(row, subject, count);
+        self.restored_rows.record_peer_count(row, subject, count);
         if merge != MergeResult::Unchanged {
             self.stats.rows_merged += 1;
             let (transfers, known) = self.borrow_transfers();
@@ -154,8 +154,8 @@ impl Replication {
                     self.counters.record_hit(row.slot, view.key.window, now.wall);
                 }
                 self.check_holds(&view.key, subject, now);
-                self.queue_unsent(row, &view, now);
-                self.release_previous(&view, now);
+                self.queue_unsent_hits(row, &view, now);
+                self.queue_previous_window(&view, now);
                 if !view.bounded {
                     self.leases.handle_count(&self.counters, row, &view, false, now);
                 }
@@ -196,16 +196,16 @@ impl Replication {
 
     /// Records a count that rose without a position in `log`. It is adopted when the log's owner dies, or when there are too
     /// many such counts.
-    pub(super) fn add_unlogged(&mut self, log: OriginIndex, pending: PendingRow) {
-        if !self.logs.get_mut(log).push_unlogged(pending) {
-            self.adopt(log);
+    pub(super) fn add_unlogged_row(&mut self, log: OriginIndex, pending: PendingRow) {
+        if !self.logs.get_mut(log).add_unlogged_row(pending) {
+            self.adopt_unclaimed_rows(log);
         }
     }
 
     /// Adopts the rows of `log` that no claim covers, so that they are relayed in the local log.
-    pub(super) fn adopt(&mut self, log: OriginIndex) {
-        let orphans = self.logs.get_mut(log).take_unclaimed(&self.rows);
-        self.unsent.adopt(orphans);
+    pub(super) fn adopt_unclaimed_rows(&mut self, log: OriginIndex) {
+        let orphans = self.logs.get_mut(log).take_unclaimed_rows(&self.rows);
+        self.push_queue.adopt(orphans);
     }
 
     /// Adopts the count of the dead replica `subject` in `row`, if the row still exists.
@@ -213,17 +213,17 @@ impl Replication {
         let adopted = self.rows.get(row).map(|_| PendingRow {
             row,
             subject,
-            is_raised: true,
+            has_raised_count: true,
         });
-        self.unsent.adopt(adopted);
+        self.push_queue.adopt(adopted);
     }
 
     /// Handles the death of a replica. Its rows remain. Those that no claim covers are added to the local log, because their
     /// owner can no longer repair them.
     pub(super) fn handle_death(&mut self, index: OriginIndex) {
         self.logs.handle_death(index);
-        self.adopt(index);
-        for row in self.confirmations.take_unlogged(index) {
+        self.adopt_unclaimed_rows(index);
+        for row in self.confirmations.take_unlogged_rows(index) {
             self.adopt_row(row, index);
         }
         if let Some(origin) = self.origins.get(index) {

@@ -33,7 +33,7 @@ use super::push::load::PushLoad;
 use super::push::unsent::PushQueue;
 use super::repair::catch_up::CatchUp;
 use super::repair::digest::DigestWriter;
-use super::repair::flow_control::{Continuations, DeferredDigests};
+use super::repair::flow_control::{RepairContinuations, DeferredDigests};
 use super::rows::context::KnownState;
 use super::rows::origin::Origins;
 use super::rows::store::RowStore;
@@ -60,12 +60,12 @@ pub struct Replication {
     /// The version log of each replica, and its gaps.
     logs: ReplicaLogs,
     /// The rows that wait for a push.
-    unsent: PushQueue,
+    push_queue: PushQueue,
     push_load: PushLoad,
     /// The outgoing frames.
     outbox: Outbox,
     digests: DigestWriter,
-    continuations: Continuations,
+    continuations: RepairContinuations,
     deferred_digests: DeferredDigests,
     catch_up: CatchUp,
     /// The token transfers of bounded mode.
@@ -74,12 +74,12 @@ pub struct Replication {
     leases: Leases,
     confirmations: Confirmations,
     /// The counts from a snapshot that have yet to be sent to peers.
-    restored: RestoredRows,
+    restored_rows: RestoredRows,
     hold_scan: abandoned_holds::HoldScan,
     /// The audit of finished windows.
     audit: Audit,
     /// Detects steps of this node's wall clock.
-    clock_watch: ClockMonitor,
+    clock_monitor: ClockMonitor,
     rng: SmallRng,
     next_tick: Duration,
     /// Whether work was left for the next call.
@@ -98,20 +98,20 @@ impl Replication {
         Self {
             rows: RowStore::default(),
             logs: ReplicaLogs::new(),
-            unsent: PushQueue::new(&config),
+            push_queue: PushQueue::new(&config),
             outbox: Outbox::new(me.clone(), &config),
             digests: DigestWriter::new(&me, &config),
-            continuations: Continuations::default(),
+            continuations: RepairContinuations::default(),
             deferred_digests: DeferredDigests::default(),
             push_load: PushLoad::new(),
             catch_up: CatchUp::default(),
             transfers: TokenTransfers::new(),
             leases: Leases::default(),
             confirmations: Confirmations::default(),
-            restored: RestoredRows::default(),
+            restored_rows: RestoredRows::default(),
             hold_scan: abandoned_holds::HoldScan::default(),
             audit: Audit::default(),
-            clock_watch: ClockMonitor::default(),
+            clock_monitor: ClockMonitor::default(),
             rng: SmallRng::seed_from_u64(seed),
             next_tick: Duration::ZERO,
             has_backlog: false,
@@ -139,8 +139,8 @@ impl Replication {
             .handle_membership(self.origins.has_peers(), now.monotonic);
         self.transfers.reset_peers(&self.origins, &diff.joined);
         self.greet_peers(diff.joined, now);
-        self.unsent.scale_interval(self.origins.fanout_ratio().max(1));
-        self.origins.update_sharing(now.monotonic);
+        self.push_queue.scale_interval(self.origins.fanout_ratio().max(1));
+        self.origins.recount_replicas(now.monotonic);
         if self.replicas() > replicas {
             // With more replicas, each may hold back fewer hits.
             self.rows.rescan_all();
@@ -170,7 +170,7 @@ impl Replication {
             return handled;
         }
         self.stats.frames_received += 1;
-        self.flush_urgent(now);
+        self.flush_urgent_rows(now);
         self.flush_transfers(now);
         Ok(())
     }
@@ -186,7 +186,7 @@ impl Replication {
             return Err(FrameError::Bounds("sent by ourselves"));
         }
         // A frame that has waited in the socket would make the sender's clock seem slow.
-        let sent_at = (!self.leases.is_behind(now)).then_some(sent_at);
+        let sent_at = (!self.leases.has_socket_backlog(now)).then_some(sent_at);
         Ok(self.origins.record_frame(sender, sent_at, now))
     }
 
@@ -206,7 +206,7 @@ impl Replication {
     /// a peer has been heard from again. Returns the events to log.
     pub fn handle_turn(&mut self, is_drained: bool, now: Now) -> Vec<TimeNotice> {
         let has_peers = self.origins.has_peers();
-        let mut turn = self.clock_watch.poll(self.config.grace, now);
+        let mut turn = self.clock_monitor.poll(self.config.grace, now);
         if let Some(ends) = turn.retained_range {
             self.counters.keep_ended(ends);
         }
@@ -232,25 +232,25 @@ impl Replication {
 
     /// Processes the hits that request threads have counted since the last call, and pushes the urgent ones.
     pub fn handle_local_change(&mut self, now: Now) {
-        self.take_changes(now);
-        self.take_demands(now);
-        self.flush_urgent(now);
+        self.process_changes(now);
+        self.process_demands(now);
+        self.flush_urgent_rows(now);
         self.flush_transfers(now);
     }
 
     /// Runs the timers. Call it when the time from [`Replication::poll_timeout`] has passed.
     pub fn handle_timeout(&mut self, now: Now) {
-        self.take_changes(now);
-        self.take_demands(now);
+        self.process_changes(now);
+        self.process_demands(now);
         let (transfers, known) = self.borrow_transfers();
         transfers.retry(known, now);
         let (leases, known) = self.borrow_leases();
         leases.handle_timeout(known, now);
-        self.flush_urgent(now);
+        self.flush_urgent_rows(now);
         self.flush_transfers(now);
         self.request_gaps(now);
         self.continue_repair(now);
-        self.reply_to_deferred(now);
+        self.answer_deferred_digests(now);
         self.sweep_rows(now);
         if now.monotonic >= self.next_tick {
             self.tick(now);
@@ -263,11 +263,11 @@ impl Replication {
     pub fn handle_leave(&mut self, now: Now) {
         self.leases.handle_leave(&self.counters, now);
         self.flush_transfers(now);
-        self.take_changes(now);
+        self.process_changes(now);
         self.is_leaving = true;
-        self.unsent.handle_leave();
+        self.push_queue.handle_leave();
         self.transfers.handle_leave();
-        self.adopt_restored(now);
+        self.adopt_restored_rows(now);
         let unsent: Vec<RowRef> = self.rows.all().collect();
         let peers = Arc::clone(self.origins.peer_addrs());
         self.push_rows(unsent, &peers, now);
@@ -286,13 +286,13 @@ impl Replication {
     #[must_use]
     pub fn poll_timeout(&self) -> Duration {
         let deadlines = [
-            self.unsent.poll_timeout(),
+            self.push_queue.poll_timeout(),
             self.logs.poll_timeout(),
             self.continuations.poll_timeout(),
             (!self.deferred_digests.is_empty()).then(|| self.outbox.repairs_ready_at()),
             (self.has_backlog
                 || self.counters.waiting().has_demand_changes()
-                || self.counters.pools().has_urgent())
+                || self.counters.pools().has_urgent_reports())
             .then_some(Duration::ZERO),
             self.transfers.poll_timeout(),
             self.leases.poll_timeout(),
@@ -307,7 +307,7 @@ impl Replication {
     /// versions that this node supports.
     pub fn set_frame_version(&mut self, version: u8) {
         self.outbox.set_frame_version(version);
-        self.transfers.set_supported(self.outbox.supports_transfers());
+        self.transfers.set_peer_support(self.outbox.supports_transfers());
         let support = match version {
             FRAME_VERSION_LEASES.. => LeaseSupport::AllExcept(BTreeSet::new()),
             _ => LeaseSupport::None,
@@ -319,7 +319,7 @@ impl Replication {
     /// As [`Replication::set_frame_version`], but the nodes that understand leases use them even if others do not.
     pub fn set_frame_versions(&mut self, view: &ClusterView) {
         self.outbox.set_frame_version(view.frame_version);
-        self.transfers.set_supported(self.outbox.supports_transfers());
+        self.transfers.set_peer_support(self.outbox.supports_transfers());
         let live = view.members.iter().filter(|member| member.live);
         let legacy = live.filter(|member| member.attributes.frame_version < Some(FRAME_VERSION_LEASES));
         let legacy: BTreeSet<_> = legacy.map(|member| member.replica.clone()).collect();

@@ -24,15 +24,15 @@ impl Replication {
     /// the reported counts that this node has now. Returns `None` while some counts are in no log yet.
     #[doc(hidden)]
     pub fn push_all(&mut self, now: Now) -> Option<Digest> {
-        self.take_changes(now);
-        self.flush_dirty(now);
+        self.process_changes(now);
+        self.flush_dirty_rows(now);
         let logs = self.origins.sorted();
         let logs = logs.filter(|(index, origin)| {
             *index == LOCAL || origin.is_live() || self.logs.get(*index).has_live_rows()
         });
         let entries = logs.map(|(index, origin)| DigestEntry {
             log: origin.id().clone(),
-            confirmed: self.logs.get(index).complete_to(),
+            confirmed: self.logs.get(index).complete_version(),
             received: Vec::new(),
         });
         let mut entries: Vec<_> = entries.collect();
@@ -43,8 +43,8 @@ impl Replication {
     }
 
     /// Pushes the urgent rows if the pacer allows it.
-    pub(super) fn flush_urgent(&mut self, now: Now) {
-        if let Some(urgent) = self.unsent.take_urgent(now.monotonic) {
+    pub(super) fn flush_urgent_rows(&mut self, now: Now) {
+        if let Some(urgent) = self.push_queue.take_urgent_rows(now.monotonic) {
             self.stats.pushes_due += 1;
             let peers = Arc::clone(self.origins.peer_addrs());
             self.push_rows(urgent, &peers, now);
@@ -53,8 +53,8 @@ impl Replication {
 
     /// Pushes all unsent rows that are not held back: urgent rows to every peer, and the others to at most `push_fanout` peers,
     /// which keeps bulk traffic cheap.
-    pub(super) fn flush_dirty(&mut self, now: Now) {
-        let (urgent, dirty) = self.unsent.take_all();
+    pub(super) fn flush_dirty_rows(&mut self, now: Now) {
+        let (urgent, dirty) = self.push_queue.take_all();
         self.stats.pushes_tick += u64::from(!urgent.is_empty() || !dirty.is_empty());
         let peers = Arc::clone(self.origins.peer_addrs());
         self.push_rows(urgent, &peers, now);
@@ -68,15 +68,15 @@ impl Replication {
         for row in rows {
             self.publish_row(row);
         }
-        for pending in self.unsent.take_adopted() {
-            self.publish_adopted(pending);
+        for pending in self.push_queue.take_adopted_rows() {
+            self.publish_adopted_row(pending);
         }
         let newest = self.logs.get(LOCAL).confirmed();
         if newest > after {
             let interval = Interval { after, to: newest };
             // The outbox drops and counts the one excess frame. Peers get the rest by repair.
             let max = self.outbox.free_slots() + 1;
-            for SizedDelta { delta, .. } in self.compose(LOCAL, interval, max) {
+            for SizedDelta { delta, .. } in self.build_deltas(LOCAL, interval, max) {
                 self.outbox.push_delta(delta, to, now);
             }
             self.logs.get_mut(LOCAL).compact(&self.rows);
@@ -124,7 +124,7 @@ impl Replication {
         }
     }
 
-    fn publish_adopted(&mut self, pending: PendingRow) {
+    fn publish_adopted_row(&mut self, pending: PendingRow) {
         let state = self.rows.get_mut(pending.row);
         let peer = state.and_then(|state| state.peer_mut(pending.subject));
         // If this count was adopted before, the local log already carries it.
@@ -136,9 +136,9 @@ impl Replication {
     }
 
     /// Returns a range of a log as at most `max` deltas, each of which fits in a frame.
-    pub(super) fn compose(&self, log: OriginIndex, interval: Interval, max: usize) -> Vec<SizedDelta> {
+    pub(super) fn build_deltas(&self, log: OriginIndex, interval: Interval, max: usize) -> Vec<SizedDelta> {
         let composer = DeltaBuilder::new(self.view(), log, self.outbox.body_bytes_max());
-        composer.map_or_else(Vec::new, |composer| composer.compose(interval, max))
+        composer.map_or_else(Vec::new, |composer| composer.build(interval, max))
     }
 
     /// Sends the token transfers and lease messages that were queued since the last call.
@@ -158,8 +158,8 @@ impl Replication {
             self.next_tick = now.monotonic;
         }
         if self.leases.take_urgent_levels() {
-            self.take_changes_with(true, now);
-            self.flush_urgent(now);
+            self.process_changes_with(true, now);
+            self.flush_urgent_rows(now);
         }
     }
 }

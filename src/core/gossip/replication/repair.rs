@@ -36,7 +36,7 @@ impl Replication {
         self.reply_to_digest(peer, digest, now);
         let mut entries = digest.entries.iter();
         let lacks =
-            entries.any(|entry| digest::lacks(&entry.log, entry.confirmed, &self.origins, &self.logs));
+            entries.any(|entry| digest::lacks_versions(&entry.log, entry.confirmed, &self.origins, &self.logs));
         let origin = self.origins.get(peer);
         let was_sent = origin.is_some_and(|origin| origin.has_recent_digest(now.monotonic));
         // A node that is catching up sends requests at its own pace.
@@ -48,7 +48,7 @@ impl Replication {
 
     fn reply_to_digest(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {
         if now.monotonic >= self.outbox.repairs_ready_at() && self.deferred_digests.is_empty() {
-            self.send_missing(peer, digest, now);
+            self.send_missing_rows(peer, digest, now);
         } else if digest::missing_ranges(peer, digest, &self.origins, &self.logs)
             .next()
             .is_some()
@@ -58,19 +58,19 @@ impl Replication {
     }
 
     /// Answers the digests that have waited for the repair rate limit.
-    pub(super) fn reply_to_deferred(&mut self, now: Now) {
+    pub(super) fn answer_deferred_digests(&mut self, now: Now) {
         while now.monotonic >= self.outbox.repairs_ready_at()
             && let Some((peer, digest)) = self.deferred_digests.pop()
         {
-            self.send_missing(peer, &digest, now);
+            self.send_missing_rows(peer, &digest, now);
         }
     }
 
-    fn send_missing(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {
+    fn send_missing_rows(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {
         let mut frames = FramePacker::new(self.outbox.body_bytes_max(), self.outbox.frame_version());
         let mut is_truncated = false;
         for (log, gap) in digest::missing_ranges(peer, digest, &self.origins, &self.logs) {
-            let composed = self.compose(log, gap, REPLY_FRAMES_MAX - frames.len());
+            let composed = self.build_deltas(log, gap, REPLY_FRAMES_MAX - frames.len());
             // An empty prefix of a dead replica's log is of use only to a peer that holds something beyond it.
             let is_known = |origin: &Origin| origin.is_live() || digest::has_entry(digest, origin.id());
             let is_awaited = log == LOCAL || self.origins.get(log).is_some_and(is_known);
@@ -162,7 +162,7 @@ impl Replication {
 
     /// Asks every peer how much it holds of this node's log, in one page.
     fn request_acknowledgments(&mut self, now: Now) {
-        let own = self.logs.get(LOCAL).describe(self.origins.local());
+        let own = self.logs.get(LOCAL).to_digest_entry(self.origins.local());
         let mut pages = self.digests.next_pages(&self.origins, &self.logs, now.monotonic);
         if pages.len() > 1 || !pages.iter().any(|page| digest::has_entry(page, &own.log)) {
             pages = vec![digest::list_page(vec![own])];
@@ -197,9 +197,9 @@ impl Replication {
             return;
         }
         let live: Vec<_> = self.origins.live().map(|(index, _)| index).collect();
-        for owner in self.logs.take_gaps(&live, now.monotonic) {
+        for owner in self.logs.take_overdue_gaps(&live, now.monotonic) {
             if let Some(origin) = self.origins.get(owner)
-                && let Some(entry) = self.logs.get(owner).describe_gap(origin)
+                && let Some(entry) = self.logs.get(owner).gap_digest_entry(origin)
                 && let Some(address) = origin.address()
             {
                 self.outbox
@@ -212,7 +212,7 @@ impl Replication {
     pub(super) fn repair_holes(&mut self, owners: &[OriginIndex], now: Now) {
         let has_room = self.counters.live_rows() < self.counters.capacity() / 8 * 7;
         for (log, pending) in self.logs.repair_holes(owners, has_room, now) {
-            self.add_unlogged(log, pending);
+            self.add_unlogged_row(log, pending);
         }
     }
 }

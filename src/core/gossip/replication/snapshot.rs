@@ -64,7 +64,7 @@ impl Replication {
         transfers.add_peer_count(known, found, merge.increase());
         transfers.merge_grants(known, found, subject, &row.grants);
         self.check_holds(&row.key, subject, now);
-        self.restored.insert(found, subject, row.count);
+        self.restored_rows.insert(found, subject, row.count);
         true
     }
 }

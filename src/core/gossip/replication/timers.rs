@@ -12,7 +12,7 @@ use crate::gossip::rows::origin::{LOCAL, Origin};
 use crate::table::capacity_loss::CapacityLoss;
 
 /// The maximum ended rows processed per call, so that frames from peers are not delayed.
-const SWEEP_MAX: usize = 1 << 12;
+const SWEEP_ROWS_MAX: usize = 1 << 12;
 
 /// The tick interval while leaving, at which peers are asked how much of the local log they hold.
 const LEAVE_TICK: Duration = Duration::from_millis(20);
@@ -20,13 +20,13 @@ const LEAVE_TICK: Duration = Duration::from_millis(20);
 impl Replication {
     /// Runs the periodic work of one tick, and schedules the next.
     pub(super) fn tick(&mut self, now: Now) {
-        self.origins.update_sharing(now.monotonic);
-        let maintained = self.origins.next_maintained();
-        self.adopt_orphans(&maintained, now);
-        self.adopt_restored(now);
+        self.origins.recount_replicas(now.monotonic);
+        let maintained = self.origins.next_maintenance_batch();
+        self.adopt_orphaned_rows(&maintained, now);
+        self.adopt_restored_rows(now);
         self.refund_abandoned_holds(now);
-        self.unsent.enqueue_deferred(now.monotonic, &mut self.rows);
-        self.flush_dirty(now);
+        self.push_queue.enqueue_deferred(now.monotonic, &mut self.rows);
+        self.flush_dirty_rows(now);
         self.update_batching(now);
         self.catch_up
             .handle_tick(&self.origins, &self.logs, now.monotonic);
@@ -42,8 +42,8 @@ impl Replication {
             self.logs.forget(forgotten);
         }
         let losses = self.counters.losses();
-        losses.add(CapacityLoss::ReplicaIgnored, self.origins.take_ignored());
-        losses.add(CapacityLoss::FrameDropped, self.outbox.take_dropped());
+        losses.add(CapacityLoss::ReplicaIgnored, self.origins.take_ignored_count());
+        losses.add(CapacityLoss::FrameDropped, self.outbox.take_dropped_count());
         self.transfers.prune_predecessors(&self.origins);
         let (leases, known) = self.borrow_leases();
         leases.handle_tick(known, now);
@@ -63,20 +63,20 @@ impl Replication {
 
     /// Adopts the unclaimed rows of dead replicas whose logs no relay has continued for a while. They come from late frames, or
     /// from a partial repair whose relay has died too.
-    fn adopt_orphans(&mut self, logs: &[OriginIndex], now: Now) {
+    fn adopt_orphaned_rows(&mut self, logs: &[OriginIndex], now: Now) {
         for &log in logs.iter().filter(|log| **log != LOCAL) {
             let is_live = self.origins.get(log).is_some_and(Origin::is_live);
             if !is_live && self.logs.get(log).is_orphaned(now.monotonic) {
-                self.adopt(log);
+                self.adopt_unclaimed_rows(log);
             }
         }
     }
 
     /// Adds the restored rows that no peer has reported to the local log. Their replicas are dead, and this node may have the
     /// only copy.
-    pub(super) fn adopt_restored(&mut self, now: Now) {
+    pub(super) fn adopt_restored_rows(&mut self, now: Now) {
         let is_caught_up = self.is_caught_up();
-        let restored = &mut self.restored;
+        let restored = &mut self.restored_rows;
         for (row, subject) in restored.take_unreported(is_caught_up, self.is_leaving, now.monotonic) {
             let is_live = self.origins.get(subject).is_none_or(Origin::is_live);
             if !is_live {
@@ -90,19 +90,19 @@ impl Replication {
     pub(super) fn sweep_rows(&mut self, now: Now) {
         let expired = now.wall.minus(self.config.grace);
         self.counters.note_time(now.wall);
-        let ended = self.rows.take_ended(now.wall, SWEEP_MAX);
-        for row in ended.into_iter().chain(self.rows.take_rescan(SWEEP_MAX)) {
+        let ended = self.rows.take_ended_rows(now.wall, SWEEP_ROWS_MAX);
+        for row in ended.into_iter().chain(self.rows.next_rescan_rows(SWEEP_ROWS_MAX)) {
             if let Some(view) = self.counters.view(row) {
-                self.queue_unsent(row, &view, now);
+                self.queue_unsent_hits(row, &view, now);
             }
         }
         let counters = Arc::clone(&self.counters);
         let is_retained = |end| counters.keeps_ended(end);
-        for row in self.rows.take_expired(expired, is_retained, SWEEP_MAX) {
+        for row in self.rows.take_expired(expired, is_retained, SWEEP_ROWS_MAX) {
             let view = self.counters.view(row);
             if let Some(view) = view.filter(|view| view.until > expired) {
                 // Its rule has begun to report usage.
-                self.rows.postpone(row, view.until);
+                self.rows.postpone_expiry(row, view.until);
                 continue;
             }
             self.drop_row(row);
@@ -123,12 +123,12 @@ impl Replication {
 
     /// Incrementally removes the rows of windows that have not started yet, after the wall clock was set back.
     fn drop_future_rows(&mut self, now: Now) {
-        let Some(from) = self.clock_watch.purge_cursor(now.monotonic) else {
+        let Some(from) = self.clock_monitor.purge_cursor(now.monotonic) else {
             return;
         };
         let begun_by = now.wall.plus(self.config.max_clock_skew);
         let mut future = Vec::new();
-        let next = self.counters.for_live_in(from, SWEEP_MAX as u32, |row, view| {
+        let next = self.counters.for_live_in(from, SWEEP_ROWS_MAX as u32, |row, view| {
             if view.key.window.start > begun_by {
                 future.push(row);
             }
@@ -138,6 +138,6 @@ impl Replication {
                 self.drop_row(row);
             }
         }
-        self.clock_watch.set_purge_cursor(next);
+        self.clock_monitor.set_purge_cursor(next);
     }
 }

@@ -21,7 +21,7 @@ use crate::replica::ReplicaId;
 pub(crate) const LOCAL: OriginIndex = OriginIndex(0);
 
 /// A pseudo-index for the count that a row inherited after an eviction. No replica has this index.
-pub(crate) const INHERITED: OriginIndex = OriginIndex(u16::MAX);
+pub(crate) const EVICTED_COUNT_ORIGIN: OriginIndex = OriginIndex(u16::MAX);
 
 /// The maximum number of known replicas, including dead ones with live rows: 89 new pods a day under a yearly quota.
 pub(crate) const ORIGINS_MAX: usize = 1 << 15;
@@ -30,19 +30,19 @@ pub(crate) const ORIGINS_MAX: usize = 1 << 15;
 const RESERVED_FOR_MEMBERS: usize = 2_048;
 
 /// A dead replica is part of every round of repair for this long. Its log rarely changes afterwards.
-const RECENTLY_ACTIVE: Duration = Duration::from_secs(60);
+const ACTIVE_AFTER_DEATH: Duration = Duration::from_secs(60);
 
 /// The maximum number of inactive replicas that one tick maintains.
-const MAINTAINED_PER_TICK: usize = 128;
+const INACTIVE_REPLICAS_PER_TICK: usize = 128;
 
 /// How long a dead replica without rows is remembered, so that a late frame finds it.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// A dead replica still counts as sharing the limit for this long, because it may only be slow.
-const RECENTLY_LIVE: Duration = Duration::from_secs(10);
+const SHARING_AFTER_DEATH: Duration = Duration::from_secs(10);
 
 /// Two buckets of this length hold the clock offset samples.
-const OFFSET_BUCKET: Duration = Duration::from_secs(10);
+const CLOCK_SAMPLE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The minimum interval between digests to one peer, except to continue a truncated reply. Without it, two nodes that each lack
 /// rows of the other would exchange digests at network speed.
@@ -57,14 +57,14 @@ pub(crate) struct Origin {
     /// The replica's address; `None` unless it is live.
     address: Option<SocketAddr>,
     live_until: Option<Duration>,
-    last_heard: Option<Duration>,
+    last_frame_at: Option<Duration>,
     clock_offset: ClockOffset,
     /// The number of rows with a count from this replica.
     row_count: usize,
     /// The number of rows from this replica that were rejected.
     rejected_rows: u64,
     /// The version of the local log that the replica has acknowledged in a digest.
-    acknowledged: Version,
+    acknowledged_version: Version,
     digest_sent_at: Option<Duration>,
     /// The arrival time of the replica's last digest, if it equaled this node's.
     in_sync_at: Option<Duration>,
@@ -77,11 +77,11 @@ impl Origin {
             id,
             address: None,
             live_until: None,
-            last_heard: None,
+            last_frame_at: None,
             clock_offset: ClockOffset::default(),
             row_count: 0,
             rejected_rows: 0,
-            acknowledged: 0,
+            acknowledged_version: 0,
             digest_sent_at: None,
             in_sync_at: None,
         }
@@ -107,8 +107,8 @@ impl Origin {
     }
 
     /// Returns the arrival time of the replica's last frame.
-    pub(crate) fn last_heard(&self) -> Option<Duration> {
-        self.last_heard
+    pub(crate) fn last_frame_at(&self) -> Option<Duration> {
+        self.last_frame_at
     }
 
     /// Returns how many milliseconds the replica's wall clock is ahead of the local one.
@@ -127,13 +127,13 @@ impl Origin {
     }
 
     /// Returns the version of the local log that the replica has acknowledged in a digest.
-    pub(crate) fn acknowledged(&self) -> Version {
-        self.acknowledged
+    pub(crate) fn acknowledged_version(&self) -> Version {
+        self.acknowledged_version
     }
 
     /// Records that the replica holds the local log up to `version`.
     pub(crate) fn acknowledge(&mut self, version: Version) {
-        self.acknowledged = self.acknowledged.max(version);
+        self.acknowledged_version = self.acknowledged_version.max(version);
     }
 
     /// Returns when the replica was last sent a digest.
@@ -179,7 +179,7 @@ struct ClockOffset {
 impl ClockOffset {
     /// Adds a sample from the timestamp `sent_at` in a peer's frame.
     fn sample(&mut self, sent_at: UnixMillis, now: Now) {
-        let bucket = now.monotonic.as_secs() / OFFSET_BUCKET.as_secs();
+        let bucket = now.monotonic.as_secs() / CLOCK_SAMPLE_PERIOD.as_secs();
         if bucket != self.bucket {
             self.previous = self.current.take().filter(|_| bucket == self.bucket + 1);
             self.bucket = bucket;
@@ -210,13 +210,13 @@ pub(crate) struct Origins {
     slots: Vec<Option<Origin>>,
     by_id: BTreeMap<ReplicaId, OriginIndex>,
     vacant: Vec<OriginIndex>,
-    /// This node, the live replicas and those that died within [`RECENTLY_ACTIVE`], in the order of IDs. The work of a
+    /// This node, the live replicas and those that died within [`ACTIVE_AFTER_DEATH`], in the order of IDs. The work of a
     /// tick is in proportion to these, however many replicas have died before.
     active: Vec<OriginIndex>,
-    /// The slot at which [`Origins::next_maintained`] continues.
+    /// The slot at which [`Origins::next_maintenance_batch`] continues.
     maintenance_cursor: usize,
-    /// The number of times that a replica was ignored because the registry was full, since [`Origins::take_ignored`].
-    ignored: u64,
+    /// The number of times that a replica was ignored because the registry was full, since [`Origins::take_ignored_count`].
+    ignored_replicas: u64,
     /// The addresses of all live peers, and of the subset that nonurgent changes are pushed to.
     peer_addrs: Arc<[SocketAddr]>,
     push_addrs: Arc<[SocketAddr]>,
@@ -235,7 +235,7 @@ impl Origins {
             vacant: Vec::new(),
             active: vec![LOCAL],
             maintenance_cursor: 0,
-            ignored: 0,
+            ignored_replicas: 0,
             peer_addrs: Arc::from([]),
             push_addrs: Arc::from([]),
             push_fanout: config.push_fanout,
@@ -325,18 +325,18 @@ impl Origins {
     }
 
     /// Recounts the replicas that share the limits: this one, the live ones and the recently live ones.
-    pub(crate) fn update_sharing(&mut self, now: Duration) {
+    pub(crate) fn recount_replicas(&mut self, now: Duration) {
         let lived_within =
             |origin: &Origin, time| origin.is_live() || origin.live_until.is_some_and(|at| at + time > now);
         let mut active = std::mem::take(&mut self.active);
         active.retain(|index| {
             let origin = self.get(*index);
-            *index == LOCAL || origin.is_some_and(|origin| lived_within(origin, RECENTLY_ACTIVE))
+            *index == LOCAL || origin.is_some_and(|origin| lived_within(origin, ACTIVE_AFTER_DEATH))
         });
         self.active = active;
         let others = self
             .active()
-            .filter(|(_, origin)| lived_within(origin, RECENTLY_LIVE));
+            .filter(|(_, origin)| lived_within(origin, SHARING_AFTER_DEATH));
         self.sharing_replicas = u32::try_from(1 + others.count()).unwrap_or(u32::MAX);
     }
 
@@ -358,7 +358,7 @@ impl Origins {
     ) -> Option<OriginIndex> {
         let sender = self.index_of(id)?;
         if let Some(origin) = self.get_mut(sender) {
-            origin.last_heard = Some(now.monotonic);
+            origin.last_frame_at = Some(now.monotonic);
             if let Some(sent_at) = sent_at {
                 origin.clock_offset.sample(sent_at, now);
             }
@@ -376,7 +376,7 @@ impl Origins {
             return Some(index);
         }
         if self.by_id.len() >= max {
-            self.ignored += 1;
+            self.ignored_replicas += 1;
             return None;
         }
         let index = match self.vacant.pop() {
@@ -393,8 +393,8 @@ impl Origins {
     }
 
     /// Returns how often a replica was ignored because the registry was full, since the last call.
-    pub(crate) fn take_ignored(&mut self) -> u64 {
-        std::mem::take(&mut self.ignored)
+    pub(crate) fn take_ignored_count(&mut self) -> u64 {
+        std::mem::take(&mut self.ignored_replicas)
     }
 
     pub(crate) fn get(&self, index: OriginIndex) -> Option<&Origin> {
@@ -429,9 +429,9 @@ impl Origins {
     }
 
     /// Returns the replicas to maintain in this tick: the active ones, and some of the others, round robin.
-    pub(crate) fn next_maintained(&mut self) -> Vec<OriginIndex> {
+    pub(crate) fn next_maintenance_batch(&mut self) -> Vec<OriginIndex> {
         let from = self.maintenance_cursor;
-        let to = self.slots.len().min(from + MAINTAINED_PER_TICK);
+        let to = self.slots.len().min(from + INACTIVE_REPLICAS_PER_TICK);
         self.maintenance_cursor = to % self.slots.len();
         let in_turn = (from..to)
             .filter_map(|at| u16::try_from(at).ok())
@@ -444,7 +444,7 @@ impl Origins {
     }
 
     /// Returns the known replica that precedes `id`.
-    pub(crate) fn before(&self, id: &ReplicaId) -> Option<&ReplicaId> {
+    pub(crate) fn previous_id(&self, id: &ReplicaId) -> Option<&ReplicaId> {
         self.by_id.range(..id).next_back().map(|(id, _)| id)
     }
 
@@ -456,7 +456,7 @@ impl Origins {
     }
 
     /// Returns the replicas with an ID greater than `id`, in order, or all replicas for `None`.
-    pub(crate) fn above(&self, id: Option<&ReplicaId>) -> impl Iterator<Item = (OriginIndex, &Origin)> {
+    pub(crate) fn iter_after(&self, id: Option<&ReplicaId>) -> impl Iterator<Item = (OriginIndex, &Origin)> {
         let from = id.map_or(Bound::Unbounded, Bound::Excluded);
         self.by_id
             .range((from, Bound::Unbounded))
@@ -495,7 +495,7 @@ impl Origins {
         last_delta_at: impl Fn(OriginIndex) -> Option<Duration>,
     ) -> Vec<OriginIndex> {
         let is_expired = |index, origin: &Origin| {
-            let heard = origin.live_until.max(origin.last_heard).unwrap_or_default();
+            let heard = origin.live_until.max(origin.last_frame_at).unwrap_or_default();
             let is_over = |delta_at: Duration| delta_at.max(heard) + FORGET_AFTER < now;
             !origin.is_live() && origin.row_count == 0 && last_delta_at(index).is_some_and(is_over)
         };
@@ -530,25 +530,25 @@ mod tests {
         let mut origins = Origins::new(replica(0), &ReplicationConfig::default());
         let former = (ORIGINS_MAX - RESERVED_FOR_MEMBERS) as u64;
         assert!((1..former).all(|generation| origins.register(&replica(generation)).is_some()));
-        assert_eq!(origins.take_ignored(), 0);
+        assert_eq!(origins.take_ignored_count(), 0);
         assert_eq!(origins.register(&replica(former)), None);
-        assert_eq!(origins.take_ignored(), 1);
+        assert_eq!(origins.take_ignored_count(), 1);
 
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let members: Vec<_> = (former..=ORIGINS_MAX as u64)
             .map(|at| (replica(at), address))
             .collect();
         let fresh = origins.handle_membership(&members, Duration::ZERO).joined;
-        assert_eq!((fresh.len(), origins.take_ignored()), (RESERVED_FOR_MEMBERS, 1));
+        assert_eq!((fresh.len(), origins.take_ignored_count()), (RESERVED_FOR_MEMBERS, 1));
     }
 
     #[test]
     fn dead_replicas_are_maintained_in_turn_and_their_places_serve_again() {
         let mut origins = Origins::new(replica(0), &ReplicationConfig::default());
         (1..1_000).for_each(|generation| _ = origins.register(&replica(generation)));
-        for _ in 0..1_000_usize.div_ceil(MAINTAINED_PER_TICK) {
-            let maintained = origins.next_maintained();
-            assert!(maintained.len() <= MAINTAINED_PER_TICK + 1);
+        for _ in 0..1_000_usize.div_ceil(INACTIVE_REPLICAS_PER_TICK) {
+            let maintained = origins.next_maintenance_batch();
+            assert!(maintained.len() <= INACTIVE_REPLICAS_PER_TICK + 1);
             origins.remove_expired(&maintained, 2 * FORGET_AFTER, |_| Some(Duration::ZERO));
         }
         assert_eq!(origins.inactive_count(), 0);

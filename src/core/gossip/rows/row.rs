@@ -18,8 +18,8 @@ pub(crate) struct PeerRow {
 }
 
 /// The flag in [`PeerRow::packed`] that marks an adopted count. It is cleared when the count rises.
-const ADOPTED: u64 = 1 << 15;
-const ORIGIN_MASK: u64 = ADOPTED - 1;
+const ADOPTED_FLAG: u64 = 1 << 15;
+const ORIGIN_MASK: u64 = ADOPTED_FLAG - 1;
 const _: () = assert!(ORIGINS_MAX <= 1 << 15, "an origin fits beside the mark");
 
 impl PeerRow {
@@ -36,12 +36,12 @@ impl PeerRow {
 
     /// Returns whether this count of a dead replica was adopted into the local log.
     pub(crate) fn is_adopted(self) -> bool {
-        self.packed & ADOPTED != 0
+        self.packed & ADOPTED_FLAG != 0
     }
 
     /// Marks this count as adopted into the local log.
     pub(crate) fn set_adopted(&mut self) {
-        self.packed |= ADOPTED;
+        self.packed |= ADOPTED_FLAG;
     }
 
     pub(crate) fn count(self) -> u64 {
@@ -66,9 +66,9 @@ pub(crate) struct RowState {
     /// Whether the row is queued for the next tick.
     is_dirty: bool,
     /// Whether the row is queued for an urgent push.
-    is_urgent: bool,
+    needs_urgent_push: bool,
     /// Whether the row is queued as a small count that is sent after a delay.
-    is_deferred: bool,
+    is_push_deferred: bool,
     /// The time until which the row counts: the end of its window, or of the next one for sliding windows.
     window_end: UnixMillis,
     /// The row's newest version in the local log; 0 if it was never released.
@@ -117,17 +117,17 @@ impl RowState {
 
     /// Marks the row as urgent. Returns false if it already was.
     pub(crate) fn mark_urgent(&mut self) -> bool {
-        !std::mem::replace(&mut self.is_urgent, true)
+        !std::mem::replace(&mut self.needs_urgent_push, true)
     }
 
     /// Marks the row for the next tick. Returns false if it is already dirty or urgent.
     pub(crate) fn mark_dirty(&mut self) -> bool {
-        !self.is_urgent && !std::mem::replace(&mut self.is_dirty, true)
+        !self.needs_urgent_push && !std::mem::replace(&mut self.is_dirty, true)
     }
 
     /// Sets whether the row is in the deferred queue, and returns whether that is a change.
     pub(crate) fn set_deferred(&mut self, is_deferred: bool) -> bool {
-        std::mem::replace(&mut self.is_deferred, is_deferred) != is_deferred
+        std::mem::replace(&mut self.is_push_deferred, is_deferred) != is_deferred
     }
 
     pub(crate) fn set_window_end(&mut self, window_end: UnixMillis) {
@@ -136,7 +136,7 @@ impl RowState {
 
     /// Clears the urgent and dirty flags.
     pub(crate) fn clear_queued(&mut self) {
-        (self.is_urgent, self.is_dirty) = (false, false);
+        (self.needs_urgent_push, self.is_dirty) = (false, false);
     }
 
     /// Returns the counts of all peers.

@@ -14,11 +14,11 @@ use crate::table::RowRef;
 #[derive(Debug, Default)]
 pub(crate) struct RowStore {
     /// For each slot, the arena index of its state plus one, or zero if it has none.
-    indices: Vec<u32>,
+    arena_indices: Vec<u32>,
     states: RowArena,
     windows: BTreeMap<UnixMillis, WindowRows>,
     /// The slots below this one have yet to be rescanned.
-    rescan_below: usize,
+    rescan_cursor: usize,
 }
 
 /// The rows of all windows that end together.
@@ -26,13 +26,13 @@ pub(crate) struct RowStore {
 struct WindowRows {
     slots: Vec<u32>,
     /// The number of slots that were processed since the window ended.
-    visited: usize,
+    visited_slots: usize,
     /// The number of slots whose row has been removed.
-    vacant: usize,
+    vacant_slots: usize,
 }
 
 /// The number of vacant slots that a window may list before a purge is worthwhile.
-const VACANT_MAX: usize = 256;
+const VACANT_SLOTS_MAX: usize = 256;
 
 impl RowStore {
     /// Returns the number of rows.
@@ -73,7 +73,7 @@ impl RowStore {
     }
 
     fn state_index(&self, slot: u32) -> Option<u32> {
-        self.indices.get(slot as usize)?.checked_sub(1)
+        self.arena_indices.get(slot as usize)?.checked_sub(1)
     }
 
     /// Creates the state of `row` if it has none. Returns the state of the row that it replaces in its slot, if any.
@@ -85,22 +85,22 @@ impl RowStore {
         self.windows.entry(window_end).or_default().slots.push(row.slot);
         if let Some(state) = self.state_index(row.slot).and_then(|at| self.states.get_mut(at)) {
             let old = std::mem::replace(state, fresh);
-            self.vacate(old.window_end());
+            self.record_vacant_slot(old.window_end());
             return Some(old);
         }
         let at = row.slot as usize;
-        if at >= self.indices.len() {
-            self.indices.resize(at + 1, 0);
+        if at >= self.arena_indices.len() {
+            self.arena_indices.resize(at + 1, 0);
         }
         let index = self.states.insert(fresh);
-        if let Some(stored) = self.indices.get_mut(at) {
+        if let Some(stored) = self.arena_indices.get_mut(at) {
             *stored = index + 1;
         }
         None
     }
 
     /// Postpones the expiry of `row` in [`RowStore::take_expired`] to `window_end`.
-    pub(crate) fn postpone(&mut self, row: RowRef, window_end: UnixMillis) {
+    pub(crate) fn postpone_expiry(&mut self, row: RowRef, window_end: UnixMillis) {
         if let Some(state) = self.get_mut(row) {
             state.set_window_end(window_end);
             self.windows.entry(window_end).or_default().slots.push(row.slot);
@@ -109,16 +109,16 @@ impl RowStore {
 
     /// Counts a removed row of a window, and purges vacant slots once there are many. Otherwise short-lived rows would stay
     /// listed for the whole length of a long window.
-    fn vacate(&mut self, window_end: UnixMillis) {
+    fn record_vacant_slot(&mut self, window_end: UnixMillis) {
         let Some(rows) = self.windows.get_mut(&window_end) else {
             return;
         };
-        rows.vacant += 1;
-        if rows.vacant < VACANT_MAX.max(rows.slots.len() / 2) {
+        rows.vacant_slots += 1;
+        if rows.vacant_slots < VACANT_SLOTS_MAX.max(rows.slots.len() / 2) {
             return;
         }
         // All rows of an ended window are processed again, because late rows are added and removed there too.
-        (rows.vacant, rows.visited) = (0, 0);
+        (rows.vacant_slots, rows.visited_slots) = (0, 0);
         let mut slots = std::mem::take(&mut rows.slots);
         slots.sort_unstable();
         slots.dedup();
@@ -132,34 +132,34 @@ impl RowStore {
     pub(crate) fn remove(&mut self, row: RowRef) -> Option<RowState> {
         self.get(row)?;
         let old = self.states.remove(self.state_index(row.slot)?)?;
-        if let Some(stored) = self.indices.get_mut(row.slot as usize) {
+        if let Some(stored) = self.arena_indices.get_mut(row.slot as usize) {
             *stored = 0;
         }
-        self.vacate(old.window_end());
+        self.record_vacant_slot(old.window_end());
         Some(old)
     }
 
     /// Starts a rescan of all rows.
     pub(crate) fn rescan_all(&mut self) {
-        self.rescan_below = self.indices.len();
+        self.rescan_cursor = self.arena_indices.len();
     }
 
     /// Returns the next rows of the rescan, from at most `max` slots.
-    pub(crate) fn take_rescan(&mut self, max: usize) -> Vec<RowRef> {
-        let to = self.rescan_below;
-        self.rescan_below = to.saturating_sub(max);
-        self.rows_in(self.rescan_below..to).collect()
+    pub(crate) fn next_rescan_rows(&mut self, max: usize) -> Vec<RowRef> {
+        let to = self.rescan_cursor;
+        self.rescan_cursor = to.saturating_sub(max);
+        self.rows_in(self.rescan_cursor..to).collect()
     }
 
     /// Returns at most `max` rows of windows that ended by `now`, skipping those that were already returned.
-    pub(crate) fn take_ended(&mut self, now: UnixMillis, max: usize) -> Vec<RowRef> {
+    pub(crate) fn take_ended_rows(&mut self, now: UnixMillis, max: usize) -> Vec<RowRef> {
         let mut ended = Vec::new();
         for (end, rows) in self.windows.range_mut(..=now) {
-            let unvisited = rows.slots.len().saturating_sub(rows.visited);
+            let unvisited = rows.slots.len().saturating_sub(rows.visited_slots);
             let take = unvisited.min(max - ended.len());
-            let slots = rows.slots.iter().skip(rows.visited).take(take);
+            let slots = rows.slots.iter().skip(rows.visited_slots).take(take);
             ended.extend(slots.map(|slot| (*slot, *end)));
-            rows.visited += take;
+            rows.visited_slots += take;
             if ended.len() >= max {
                 break;
             }
@@ -212,18 +212,18 @@ impl RowStore {
         is_retained: impl Fn(UnixMillis) -> bool,
     ) -> bool {
         let mut windows = self.windows.range(..=ended);
-        self.rescan_below > 0
+        self.rescan_cursor > 0
             || windows
-                .any(|(end, rows)| *end <= expired && !is_retained(*end) || rows.visited < rows.slots.len())
+                .any(|(end, rows)| *end <= expired && !is_retained(*end) || rows.visited_slots < rows.slots.len())
     }
 
     /// Returns all rows.
     pub(crate) fn all(&self) -> impl Iterator<Item = RowRef> {
-        self.rows_in(0..self.indices.len())
+        self.rows_in(0..self.arena_indices.len())
     }
 
     fn rows_in(&self, slots: Range<usize>) -> impl Iterator<Item = RowRef> {
-        let indices = (0_u32..).zip(&self.indices).take(slots.end).skip(slots.start);
+        let indices = (0_u32..).zip(&self.arena_indices).take(slots.end).skip(slots.start);
         indices.filter_map(|(slot, _)| self.by_slot(slot).map(|(row, _)| row))
     }
 }

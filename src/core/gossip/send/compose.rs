@@ -28,10 +28,10 @@ pub(crate) struct DeltaBuilder<'a> {
     log: &'a ReplicaLog,
     /// The bytes available for the rows of a delta, and the bytes of its header.
     row_bytes_max: usize,
-    overhead: usize,
+    header_bytes: usize,
     /// The remaining range, `(after, to]`.
-    after: Version,
-    to: Version,
+    after_version: Version,
+    to_version: Version,
     /// The delta under construction: its rows, their indices by slot and subject, and their groups.
     rows: Vec<DeltaRow>,
     row_indices: HashMap<(u32, OriginIndex), usize>,
@@ -51,9 +51,9 @@ impl<'a> DeltaBuilder<'a> {
             owner_id,
             log: parts.logs.get(owner),
             row_bytes_max: bytes_max.saturating_sub(overhead),
-            overhead,
-            after: 0,
-            to: 0,
+            header_bytes: overhead,
+            after_version: 0,
+            to_version: 0,
             rows: Vec::new(),
             row_indices: HashMap::new(),
             groups: SmallVec::new(),
@@ -66,16 +66,16 @@ impl<'a> DeltaBuilder<'a> {
     ///
     /// A row that has moved to a later position is still sent at the position that it left, until the log is compacted. The
     /// position of an evicted row is empty.
-    pub(crate) fn compose(mut self, interval: Interval, max: usize) -> Vec<SizedDelta> {
-        (self.after, self.to) = (interval.after, interval.to);
+    pub(crate) fn build(mut self, interval: Interval, max: usize) -> Vec<SizedDelta> {
+        (self.after_version, self.to_version) = (interval.after, interval.to);
         self.add_entries(max);
         self.deltas
     }
 
     fn add_entries(&mut self, max: usize) {
         let (log, parts) = (self.log, self.state);
-        let end = self.to;
-        for entry in log.above(self.after).take_while(|entry| entry.version() <= end) {
+        let end = self.to_version;
+        for entry in log.entries_after(self.after_version).take_while(|entry| entry.version() <= end) {
             let Some((row, state)) = parts.rows.by_entry(entry) else {
                 continue;
             };
@@ -129,7 +129,7 @@ impl<'a> DeltaBuilder<'a> {
 
     fn row_bytes(&self, entry: &LogEntry, count: u64, grants: &[Grant], view: &RowView) -> usize {
         // A row may move to a later version within its delta, so its size is computed for the last version.
-        let row = codec::row_bytes(self.to - self.after, count) + codec::grants_bytes(grants);
+        let row = codec::row_bytes(self.to_version - self.after_version, count) + codec::grants_bytes(grants);
         let is_known = self.groups.contains(&Self::group(entry, view));
         if is_known {
             row
@@ -162,27 +162,27 @@ impl<'a> DeltaBuilder<'a> {
 
     /// Ends the current delta at `to`.
     fn finish_delta(&mut self, to: Version) {
-        if to <= self.after {
+        if to <= self.after_version {
             return;
         }
         let mut rows = std::mem::take(&mut self.rows);
         rows.sort_by_key(|row| row.version);
         let interval = Interval {
-            after: self.after,
+            after: self.after_version,
             to,
         };
         let delta = Delta {
             log: self.owner_id.clone(),
             interval,
-            complete_at: self.log.complete_at(self.after, to),
+            complete_at: self.log.complete_at(self.after_version, to),
             paused: false,
             rows,
         };
         self.deltas.push(SizedDelta {
             delta,
-            bytes: self.overhead + self.bytes,
+            bytes: self.header_bytes + self.bytes,
         });
-        self.after = to;
+        self.after_version = to;
         self.row_indices.clear();
         self.groups.clear();
         self.bytes = 0;
@@ -194,7 +194,7 @@ pub(crate) struct FramePacker {
     frames: Vec<Vec<Delta>>,
     bytes_max: usize,
     bytes_left: usize,
-    can_pack: bool,
+    allows_multiple_deltas: bool,
 }
 
 impl FramePacker {
@@ -204,7 +204,7 @@ impl FramePacker {
             frames: Vec::new(),
             bytes_max,
             bytes_left: 0,
-            can_pack: frame_version > 1,
+            allows_multiple_deltas: frame_version > 1,
         }
     }
 
@@ -214,7 +214,7 @@ impl FramePacker {
 
     pub(crate) fn push(&mut self, composed: SizedDelta) {
         let SizedDelta { delta, bytes } = composed;
-        let fits = self.can_pack && bytes <= self.bytes_left;
+        let fits = self.allows_multiple_deltas && bytes <= self.bytes_left;
         match self.frames.last_mut().filter(|_| fits) {
             Some(frame) => frame.push(delta),
             None => {

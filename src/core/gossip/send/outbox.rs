@@ -51,8 +51,8 @@ pub(crate) struct Outbox {
     repair_pacer: Pacer,
     repairs_sent: u64,
     digests_sent: u64,
-    /// Frames dropped since [`Outbox::take_dropped`].
-    dropped: u64,
+    /// Frames dropped since [`Outbox::take_dropped_count`].
+    dropped_frames: u64,
 }
 
 impl Outbox {
@@ -66,7 +66,7 @@ impl Outbox {
             repair_pacer: Pacer::new(frame_time, repair_rate / 10),
             repairs_sent: 0,
             digests_sent: 0,
-            dropped: 0,
+            dropped_frames: 0,
             me,
         }
     }
@@ -107,8 +107,8 @@ impl Outbox {
     }
 
     /// Returns how many frames were dropped since the last call.
-    pub(crate) fn take_dropped(&mut self) -> u64 {
-        std::mem::take(&mut self.dropped)
+    pub(crate) fn take_dropped_count(&mut self) -> u64 {
+        std::mem::take(&mut self.dropped_frames)
     }
 
     /// Returns when the rate limit of repairs allows the next reply.
@@ -241,7 +241,7 @@ impl Outbox {
         if self.frames.len() < FRAMES_MAX {
             self.frames.push_back(Transmit { to, payload });
         } else {
-            self.dropped += 1;
+            self.dropped_frames += 1;
         }
     }
 }
@@ -278,6 +278,6 @@ mod tests {
         for _ in 0..=outbox.free_slots() {
             outbox.push_delta(delta.clone(), &Arc::from([to]), now);
         }
-        assert_eq!((outbox.len(), outbox.take_dropped()), (FRAMES_MAX, 1));
+        assert_eq!((outbox.len(), outbox.take_dropped_count()), (FRAMES_MAX, 1));
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::balance::{PoolShape, SAVE_THRESHOLD};
+use super::balance::{PoolShape, SAVED_REFILL_TIME_MIN};
 use crate::lease::pool::ledger::PoolLedger;
 use crate::table::register::Registers;
 
@@ -37,12 +37,12 @@ impl PoolLedger {
     /// takes longer than `timeout`, and the level has fallen significantly or determines the peers' `Retry-After`.
     pub(crate) fn take_urgent_level(&mut self, timeout: Duration, now: UnixMillis) -> bool {
         let (level, shape) = (self.balance.without_holds(), self.shape);
-        let is_empty = level.wait_time(shape, 1) > SAVE_THRESHOLD;
+        let is_empty = level.wait_time(shape, 1) > SAVED_REFILL_TIME_MIN;
         let full_at = level.full_at(shape);
         let step = shape.refill_time(shape.report_threshold() * u64::from(!is_empty));
-        let is_urgent = full_at > now.plus(timeout) && full_at > self.pushed_full_at.max(now).plus(step);
-        if is_urgent || full_at < self.pushed_full_at {
-            self.pushed_full_at = full_at;
+        let is_urgent = full_at > now.plus(timeout) && full_at > self.last_pushed_full_at.max(now).plus(step);
+        if is_urgent || full_at < self.last_pushed_full_at {
+            self.last_pushed_full_at = full_at;
         }
         is_urgent
     }

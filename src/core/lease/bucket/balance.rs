@@ -13,12 +13,12 @@ use crate::table::register::BucketLevel;
 
 /// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
 /// key for at least as long.
-pub(crate) const SAVE_THRESHOLD: Duration = Duration::from_secs(1);
+pub(crate) const SAVED_REFILL_TIME_MIN: Duration = Duration::from_secs(1);
 
 /// The tolerance for threads that read the clock at slightly different times. A clock further behind was set back.
 const CLOCK_JITTER: Duration = Duration::from_secs(1);
 /// Queued requests may use up to this many milliseconds of refill that overflows a full bucket, because timers fire late.
-const CATCH_UP_MILLIS: i128 = 50;
+const LATE_TIMER_GRACE_MS: i128 = 50;
 /// The maximum debt of a bucket as refill time: 31 days, which a register can record. At least one burst is allowed.
 const DEBT_MILLIS_MAX: i128 = 31 * 86_400_000;
 
@@ -50,11 +50,11 @@ impl PoolShape {
     }
 
     pub(crate) fn refill_nanos(self, tokens: u64) -> u64 {
-        self.nanos_for(self.units(tokens))
+        self.units_to_nanos(self.tokens_to_units(tokens))
     }
 
     pub(crate) fn refill_time(self, tokens: u64) -> Duration {
-        self.time_for(self.units(tokens))
+        self.units_to_time(self.tokens_to_units(tokens))
     }
 
     /// Returns the tokens that a node may leave unreported, and its arbiter unreplicated: together a quarter of the burst.
@@ -63,7 +63,7 @@ impl PoolShape {
     }
 
     /// Converts `tokens` to balance units. A token is `period_millis` units, so each millisecond adds exactly `rate` units.
-    fn units(self, tokens: u64) -> i128 {
+    fn tokens_to_units(self, tokens: u64) -> i128 {
         i128::from(tokens) * i128::from(self.period_millis)
     }
 
@@ -76,11 +76,11 @@ impl PoolShape {
     }
 
     /// Returns the nanoseconds needed to refill `units`, rounded down.
-    fn nanos_for(self, units: i128) -> u64 {
+    fn units_to_nanos(self, units: i128) -> u64 {
         u64::try_from(units.max(0) * 1_000_000 / i128::from(self.rate.max(1))).unwrap_or(u64::MAX)
     }
 
-    fn time_for(self, units: i128) -> Duration {
+    fn units_to_time(self, units: i128) -> Duration {
         let millis = units.max(0).cast_unsigned().div_ceil(self.rate.max(1).into());
         Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
     }
@@ -90,24 +90,24 @@ impl PoolShape {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Balance {
     /// The deficit from final costs, in units. Negative while queued requests have yet to take tokens refilled for them.
-    missing: i128,
+    deficit: i128,
     /// The units of the open holds that the refill has not covered yet.
-    held: i128,
+    held_units: i128,
     refilled_at: UnixMillis,
     /// The replicated level as it was last read or written.
-    pub(crate) saved: BucketLevel,
+    pub(crate) saved_level: BucketLevel,
     /// Whether a reset, a new shape or the refund of a final cost has made the replicated level obsolete.
-    pub(crate) needs_epoch: bool,
+    pub(crate) needs_new_epoch: bool,
 }
 
 impl Balance {
     /// Refills the bucket up to `now`. `queued` is the total cost of the requests that were queued since the last refill.
     pub(crate) fn refill(&mut self, shape: PoolShape, queued: u64, now: UnixMillis) {
-        self.missing -= shape.refill_units(now.0.saturating_sub(self.refilled_at.0));
-        if self.missing < 0 {
-            let paid = self.held.min(-self.missing);
-            let overflow = shape.units(queued).min(CATCH_UP_MILLIS * i128::from(shape.rate));
-            (self.held, self.missing) = (self.held - paid, (self.missing + paid).max(-overflow));
+        self.deficit -= shape.refill_units(now.0.saturating_sub(self.refilled_at.0));
+        if self.deficit < 0 {
+            let paid = self.held_units.min(-self.deficit);
+            let overflow = shape.tokens_to_units(queued).min(LATE_TIMER_GRACE_MS * i128::from(shape.rate));
+            (self.held_units, self.deficit) = (self.held_units - paid, (self.deficit + paid).max(-overflow));
         }
         if now > self.refilled_at || self.refilled_at.since(now) > CLOCK_JITTER {
             self.refilled_at = now;
@@ -120,70 +120,70 @@ impl Balance {
     }
 
     pub(crate) fn hold(&mut self, shape: PoolShape, tokens: u64) {
-        self.held += shape.units(tokens);
+        self.held_units += shape.tokens_to_units(tokens);
     }
 
     /// Converts held `tokens` to final costs. The available tokens do not change.
     pub(crate) fn commit(&mut self, shape: PoolShape, tokens: u64) {
-        let unpaid = self.held.min(shape.units(tokens));
-        self.held -= unpaid;
-        self.add_missing(shape, unpaid);
+        let unpaid = self.held_units.min(shape.tokens_to_units(tokens));
+        self.held_units -= unpaid;
+        self.add_deficit(shape, unpaid);
     }
 
     /// Refunds all holds except for `open` tokens. A hold that the refill has covered returns nothing, or the burst would grow.
     pub(crate) fn cap_holds(&mut self, shape: PoolShape, open: u64) {
-        self.held = self.held.min(shape.units(open));
+        self.held_units = self.held_units.min(shape.tokens_to_units(open));
     }
 
     /// Takes `tokens` without a hold, even if the bucket lacks them. A negative value refunds final costs.
     pub(crate) fn charge(&mut self, shape: PoolShape, tokens: i64) {
-        let units = shape.units(tokens.unsigned_abs());
+        let units = shape.tokens_to_units(tokens.unsigned_abs());
         if tokens < 0 {
-            (self.missing, self.needs_epoch) = ((self.missing - units).max(self.missing.min(0)), true);
+            (self.deficit, self.needs_new_epoch) = ((self.deficit - units).max(self.deficit.min(0)), true);
         } else {
-            self.add_missing(shape, units);
+            self.add_deficit(shape, units);
         }
     }
 
-    fn add_missing(&mut self, shape: PoolShape, units: i128) {
-        let burst = shape.units(shape.capacity);
+    fn add_deficit(&mut self, shape: PoolShape, units: i128) {
+        let burst = shape.tokens_to_units(shape.capacity);
         let debt_max = burst.max(DEBT_MILLIS_MAX * i128::from(shape.rate));
-        self.missing = (self.missing + units).min(burst + debt_max);
+        self.deficit = (self.deficit + units).min(burst + debt_max);
     }
 
     /// Applies the replicated `level`: a later epoch replaces this one, and within an epoch the emptier bucket wins.
     pub(crate) fn merge(&mut self, shape: PoolShape, level: BucketLevel) {
         // An epoch is forgotten when its row expires.
-        self.saved.epoch = self.saved.epoch.min(level.epoch);
-        if level > self.saved {
+        self.saved_level.epoch = self.saved_level.epoch.min(level.epoch);
+        if level > self.saved_level {
             let missing = shape.refill_units(level.full_at.0.saturating_sub(self.refilled_at.0));
-            if level.epoch > self.saved.epoch || missing > self.missing.max(0) {
-                self.missing = missing;
+            if level.epoch > self.saved_level.epoch || missing > self.deficit.max(0) {
+                self.deficit = missing;
             }
-            self.saved = level;
+            self.saved_level = level;
         }
     }
 
     /// Lowers the level to that of a holder whose bucket is full in `nanos`, ignoring the holder's `uncharged` tokens.
     pub(crate) fn lower_to(&mut self, shape: PoolShape, nanos: u64, uncharged: u64, now: UnixMillis) {
-        let missing = shape.units_in_nanos(nanos) - shape.units(uncharged);
+        let missing = shape.units_in_nanos(nanos) - shape.tokens_to_units(uncharged);
         // The holder may not know of an epoch that has just begun.
-        if missing > 0 && now > UnixMillis(self.saved.epoch).plus(SAVE_THRESHOLD) {
+        if missing > 0 && now > UnixMillis(self.saved_level.epoch).plus(SAVED_REFILL_TIME_MIN) {
             let since = shape.refill_units(now.0.saturating_sub(self.refilled_at.0));
-            self.missing = self.missing.max(missing + since);
+            self.deficit = self.deficit.max(missing + since);
         }
     }
 
     /// Replaces the deficit and the holds with the arbiter's, each given as its refill time in nanoseconds.
     pub(crate) fn replace(&mut self, shape: PoolShape, [missing, held]: [u64; 2], now: UnixMillis) {
-        (self.missing, self.held, self.refilled_at) =
+        (self.deficit, self.held_units, self.refilled_at) =
             (shape.units_in_nanos(missing), shape.units_in_nanos(held), now);
-        self.needs_epoch = false;
+        self.needs_new_epoch = false;
     }
 
     /// Returns the arguments of [`Balance::replace`], with `queued` tokens added to the holds.
     pub(crate) fn to_nanos(self, shape: PoolShape, queued: u64) -> [u64; 2] {
-        [self.missing, self.held + shape.units(queued)].map(|units| shape.nanos_for(units))
+        [self.deficit, self.held_units + shape.tokens_to_units(queued)].map(|units| shape.units_to_nanos(units))
     }
 
     /// Keeps the missing tokens when the shape changes. A smaller burst can empty the bucket, but causes no debt.
@@ -191,10 +191,10 @@ impl Balance {
         // At most 76 and 35 bits.
         let convert =
             |units: i128| units * i128::from(to.period_millis) / i128::from(from.period_millis.max(1));
-        let missing = convert(self.missing.max(0));
-        let debt = (missing - to.units(from.capacity)).max(0);
-        (self.missing, self.held, self.needs_epoch) = (0, convert(self.held), true);
-        self.add_missing(to, missing.min(to.units(to.capacity) + debt));
+        let missing = convert(self.deficit.max(0));
+        let debt = (missing - to.tokens_to_units(from.capacity)).max(0);
+        (self.deficit, self.held_units, self.needs_new_epoch) = (0, convert(self.held_units), true);
+        self.add_deficit(to, missing.min(to.tokens_to_units(to.capacity) + debt));
     }
 
     /// Resets to a full bucket, keeping the time of the last refill.
@@ -206,29 +206,29 @@ impl Balance {
     }
 
     pub(crate) fn without_holds(self) -> Self {
-        Self { held: 0, ..self }
+        Self { held_units: 0, ..self }
     }
 
     pub(crate) fn full_at(self, shape: PoolShape) -> UnixMillis {
-        self.refilled_at.plus(shape.time_for(self.missing + self.held))
+        self.refilled_at.plus(shape.units_to_time(self.deficit + self.held_units))
     }
 
     /// Returns the number of whole tokens available.
     pub(crate) fn tokens(self, shape: PoolShape) -> u64 {
-        let room = shape.units(shape.capacity) - self.missing - self.held;
+        let room = shape.tokens_to_units(shape.capacity) - self.deficit - self.held_units;
         u64::try_from(room / i128::from(shape.period_millis.max(1))).unwrap_or(0)
     }
 
     /// Returns whether the bucket is at least half full and covers the implicit leases of all `nodes`. Always true for slots.
     pub(crate) fn has_headroom(self, shape: PoolShape, nodes: u64) -> bool {
-        let leases = shape.units(size::implicit(shape.capacity, nodes) * nodes);
-        let burst = shape.units(shape.capacity);
-        burst - self.missing - self.held >= leases.max(burst / 2)
+        let leases = shape.tokens_to_units(size::implicit_lease(shape.capacity, nodes) * nodes);
+        let burst = shape.tokens_to_units(shape.capacity);
+        burst - self.deficit - self.held_units >= leases.max(burst / 2)
     }
 
     /// Returns the time until the bucket can serve requests with a total cost of `tokens`.
     pub(crate) fn wait_time(self, shape: PoolShape, tokens: u64) -> Duration {
-        shape.time_for(self.missing + self.held + shape.units(tokens) - shape.units(shape.capacity))
+        shape.units_to_time(self.deficit + self.held_units + shape.tokens_to_units(tokens) - shape.tokens_to_units(shape.capacity))
     }
 }
 
@@ -301,7 +301,7 @@ mod tests {
                 let full_at = balance.full_at(SHAPE).0;
                 prop_assert!((by_costs..=by_holds.max(now)).contains(&full_at));
                 let earlier = std::mem::replace(&mut level, balance.without_holds().full_at(SHAPE).0);
-                prop_assert!(level >= earlier && !balance.needs_epoch);
+                prop_assert!(level >= earlier && !balance.needs_new_epoch);
                 if balance.tokens(SHAPE) >= hold {
                     balance.hold(SHAPE, hold);
                     open.push((now + lasts, hold, is_refunded));

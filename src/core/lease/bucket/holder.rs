@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::balance::{PoolShape, SAVE_THRESHOLD};
-use crate::lease::pool::{Pool, Sharing};
+use super::balance::{PoolShape, SAVED_REFILL_TIME_MIN};
+use crate::lease::pool::{Pool, PoolSharing};
 use crate::table::register::Registers;
 
 impl Pool {
@@ -15,13 +15,13 @@ impl Pool {
     }
 
     /// Merges the bucket's replicated level, unless this node has a more recent one.
-    pub(crate) fn load(&mut self, registers: Registers<'_>, sharing: Sharing, now: UnixMillis) {
+    pub(crate) fn load(&mut self, registers: Registers<'_>, sharing: PoolSharing, now: UnixMillis) {
         let is_current = if sharing.is_shared() {
-            self.knows_level(sharing, now)
+            self.is_level_fresh(sharing, now)
         } else {
-            self.is_owner
+            self.is_authoritative
         };
-        self.is_owner = !sharing.is_shared();
+        self.is_authoritative = !sharing.is_shared();
         if !is_current && self.shape.is_bucket() {
             self.balance.cap_holds(self.shape, self.refunds.pending);
             self.merge_level(registers, now);
@@ -37,9 +37,9 @@ impl Pool {
 
     /// Saves the level of a bucket that is not shared with peers, for snapshots and for nodes that join.
     pub(crate) fn save(&mut self, registers: Registers<'_>, now: UnixMillis) {
-        if self.is_owner && self.shape.is_bucket() {
-            self.charged = self.spent();
-            registers.save_balance(&mut self.balance, self.shape, SAVE_THRESHOLD, now);
+        if self.is_authoritative && self.shape.is_bucket() {
+            self.charged_tokens = self.spent();
+            registers.save_balance(&mut self.balance, self.shape, SAVED_REFILL_TIME_MIN, now);
         }
     }
 
@@ -51,15 +51,15 @@ impl Pool {
         [from, to]: [PoolShape; 2],
         now: UnixMillis,
     ) {
-        self.update(if self.is_owner { self.shape } else { from }, now);
-        self.load(registers, Sharing::default(), now);
+        self.update(if self.is_authoritative { self.shape } else { from }, now);
+        self.load(registers, PoolSharing::default(), now);
         self.resize(to);
         self.save(registers, now);
     }
 
     /// Saves the level that this node knows, before the bucket moves to another ID.
     pub(crate) fn export_level(&mut self, registers: Registers<'_>, now: UnixMillis) {
-        self.balance.needs_epoch &= std::mem::take(&mut self.is_owner);
+        self.balance.needs_new_epoch &= std::mem::take(&mut self.is_authoritative);
         self.merge_level(registers, now);
         registers.save_balance(&mut self.balance, self.shape, Duration::ZERO, now);
     }
@@ -71,7 +71,7 @@ impl Pool {
 
     /// Records the time of the costs in the next report, so that the arbiter does not count them as refilled.
     pub(crate) fn record_spend_time(&mut self, now: UnixMillis) {
-        self.spent_at = self.spent_at.max(now);
+        self.last_spent_at = self.last_spent_at.max(now);
     }
 
     pub(crate) fn full_at(&self) -> UnixMillis {

@@ -11,7 +11,7 @@ use weir_rules::{
 use super::balance::PoolShape;
 use crate::clients::{ClientId, OverrideKind};
 use crate::counters::Counters;
-use crate::lease::pool::{Pool, PoolKey, Sharing};
+use crate::lease::pool::{Pool, PoolKey, PoolSharing};
 use crate::table::register::Registers;
 
 /// Changes of per-client limits are batched for this long, because each update reads all of them.
@@ -26,7 +26,7 @@ pub(crate) struct Bucket {
     pub(crate) shape: PoolShape,
     pub(crate) mode: SyncMode,
     /// The rule's family ID, if per-client limits can override the rule.
-    pub(crate) family: Option<RuleId>,
+    pub(crate) family_id: Option<RuleId>,
 }
 
 /// A snapshot of the shapes of all buckets, including per-client runtime limits.
@@ -36,7 +36,7 @@ pub(crate) struct Bucket {
 #[derive(Default)]
 pub(crate) struct BucketShapes {
     buckets: Arc<Buckets>,
-    clients: BTreeMap<PoolKey, PoolShape>,
+    client_shapes: BTreeMap<PoolKey, PoolShape>,
     /// The version of the per-client limits, and the earliest expiry among them.
     version: u64,
     expires_at: Option<UnixMillis>,
@@ -46,7 +46,7 @@ pub(crate) struct BucketShapes {
 impl BucketShapes {
     pub(crate) fn get(&self, key: PoolKey) -> Option<PoolShape> {
         let base = self.buckets.get(&key.rule)?.shape;
-        Some(self.clients.get(&key).copied().unwrap_or(base))
+        Some(self.client_shapes.get(&key).copied().unwrap_or(base))
     }
 
     /// Returns a new snapshot at `now`, or `None` if this one is still current.
@@ -62,7 +62,7 @@ impl BucketShapes {
         let buckets = new_buckets.unwrap_or_else(|| Arc::clone(&self.buckets));
         let mut families: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for bucket in buckets.values() {
-            if let Some(family) = bucket.family {
+            if let Some(family) = bucket.family_id {
                 families.entry(family).or_default().push(*bucket);
             }
         }
@@ -81,7 +81,7 @@ impl BucketShapes {
         }
         Some(Self {
             buckets,
-            clients,
+            client_shapes: clients,
             version,
             expires_at,
             updated_at: now,
@@ -102,7 +102,7 @@ impl BucketShapes {
         arbitrates: impl Fn(KeyHash) -> bool,
         now: UnixMillis,
     ) {
-        let mut keys = BTreeSet::from_iter(self.clients.keys().chain(old.clients.keys()).copied());
+        let mut keys = BTreeSet::from_iter(self.client_shapes.keys().chain(old.client_shapes.keys()).copied());
         for (&rule, bucket) in self.buckets.iter() {
             let previous = old.buckets.get(&rule);
             if previous.is_some_and(|previous| previous.shape != bucket.shape) {
@@ -134,7 +134,7 @@ impl BucketShapes {
 impl Bucket {
     /// Returns the bucket's shape for the client `key`, with its runtime limit applied.
     pub(crate) fn shape_of(self, counters: &Counters, key: KeyHash, now: UnixMillis) -> PoolShape {
-        client_shape(self.shape, self.family, counters, key, now)
+        client_shape(self.shape, self.family_id, counters, key, now)
     }
 
     fn is_shared(self, counters: &Counters) -> bool {
@@ -171,13 +171,13 @@ impl Bucket {
             let pool = PoolKey { rule: self.id, key };
             if previous.id != self.id && self.is_shared(counters) {
                 // A lease from an earlier use of this ID ignores the new level.
-                counters.pools().with_pool(pool, None, |pool, _| pool.restart());
+                counters.pools().with_pool(pool, None, |pool, _| pool.reset_account());
             } else if previous.id != self.id {
                 // Without an arbiter, a later limit of the client converts only its pool.
                 let (registers, shape) = to;
                 counters.pools().with_pool(pool, Some((shape, now)), |pool, _| {
                     pool.update(shape, now);
-                    pool.load(registers, Sharing::default(), now);
+                    pool.load(registers, PoolSharing::default(), now);
                 });
             }
         }
@@ -194,8 +194,8 @@ fn convert_level(
 ) {
     let (mut balance, saved) = (source.load_balance(from, now), target.level(now));
     balance.resize(from, to);
-    balance.needs_epoch = is_obsolete || balance.saved.epoch > saved.epoch;
-    balance.saved = saved;
+    balance.needs_new_epoch = is_obsolete || balance.saved_level.epoch > saved.epoch;
+    balance.saved_level = saved;
     target.save_balance(&mut balance, to, Duration::ZERO, now);
 }
 

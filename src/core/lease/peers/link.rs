@@ -10,15 +10,15 @@ use crate::lease::window::size::peer_timeout;
 /// The round-trip time assumed until the first echo, typical of a path between continents.
 const ROUND_TRIP_DEFAULT: Duration = Duration::from_millis(100);
 /// The cap on round-trip samples. A slower echo comes from a peer that was paused.
-const SAMPLE_MAX: Duration = Duration::from_secs(1);
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 /// Added to retransmission intervals for the scheduling delays of both nodes.
 const RETRY_MARGIN: Duration = Duration::from_millis(10);
 /// A silent peer is probed this many times within its timeout, so packet loss does not make it a suspect.
 const PROBES_PER_TIMEOUT: u32 = 8;
 /// The minimum number of unanswered probes before a peer is suspected, since this node may be the one that stalled.
-const PROBES_MIN: u32 = 5;
+const UNANSWERED_PROBES_MIN: u32 = 5;
 /// The consecutive losses of full-size probes that are tolerated. At 20% packet loss, they occur once in 400 times.
-const LARGE_LOSSES_MAX: u32 = 6;
+const LARGE_PROBE_LOSSES_MAX: u32 = 6;
 /// The maximum reordering of frames. A timestamp further behind the newest comes from a clock that was set back.
 const REORDERING_MAX: Duration = Duration::from_secs(1);
 
@@ -32,19 +32,19 @@ pub(crate) fn retry_interval(round_trip: Duration) -> Duration {
 pub(crate) struct Link {
     round_trip: Option<Duration>,
     sampled_at: Duration,
-    unanswered: Option<UnansweredProbes>,
+    unanswered_probes: Option<UnansweredProbes>,
     is_suspected: bool,
     /// Full-size probes since the last one that was answered.
-    large_unanswered: u32,
+    lost_large_probes: u32,
     /// The last time that a frame arrived while either node was not ready.
-    slow_at: Option<Duration>,
+    last_slow_frame_at: Option<Duration>,
     condition: NodeCondition,
     layout: ArbiterLayout,
     announced_at: UnixMillis,
     /// Whether the peer is an older version whose frames carry no condition.
     is_legacy: bool,
     /// The time of a change of this node's condition or layout, until an echo shows that the peer knows of it.
-    unconfirmed_since: Option<Duration>,
+    condition_unconfirmed_since: Option<Duration>,
 }
 
 /// The probes that were sent since the last echo.
@@ -93,57 +93,57 @@ impl Link {
         }
         if self.condition == NodeCondition::Lagging {
             // The echoes of a lagging peer are late or lost, but it still uses its leases.
-            (self.unanswered, self.is_suspected) = (None, false);
+            (self.unanswered_probes, self.is_suspected) = (None, false);
         }
     }
 
     /// Records that this node's condition or layout has changed, which the peer must confirm with an echo.
     pub(crate) fn await_confirmation(&mut self, now: Duration) {
-        self.unconfirmed_since = Some(now);
+        self.condition_unconfirmed_since = Some(now);
     }
 
-    pub(crate) fn has_confirmed(&self) -> bool {
-        self.unconfirmed_since.is_none()
+    pub(crate) fn is_condition_confirmed(&self) -> bool {
+        self.condition_unconfirmed_since.is_none()
     }
 
     /// Returns whether the link needs an echo, and no probe is outstanding.
     pub(crate) fn needs_probe(&self) -> bool {
-        self.unanswered.is_none() && (self.unconfirmed_since.is_some() || self.round_trip.is_none())
+        self.unanswered_probes.is_none() && (self.condition_unconfirmed_since.is_some() || self.round_trip.is_none())
     }
 
     /// Returns how long the peer has not answered, or `None` if it is not suspected.
     pub(crate) fn suspected_for(&self, now: Duration) -> Option<Duration> {
-        let probes = self.unanswered.filter(|_| self.is_suspected)?;
+        let probes = self.unanswered_probes.filter(|_| self.is_suspected)?;
         Some(now.saturating_sub(probes.since))
     }
 
     /// Records that a frame arrived while either node was not ready. Lost probes then say nothing about the path.
-    pub(crate) fn record_slow(&mut self, now: Duration) {
-        (self.slow_at, self.large_unanswered) = (Some(now), 0);
+    pub(crate) fn record_slow_frame(&mut self, now: Duration) {
+        (self.last_slow_frame_at, self.lost_large_probes) = (Some(now), 0);
     }
 
-    pub(crate) fn slow_at(&self) -> Option<Duration> {
-        self.slow_at
+    pub(crate) fn last_slow_frame_at(&self) -> Option<Duration> {
+        self.last_slow_frame_at
     }
 
     /// Returns whether the last full-size probe had no echo, although small ones have.
-    pub(crate) fn may_drop_large(&self) -> bool {
-        self.large_unanswered > 0 && self.unanswered.is_none()
+    pub(crate) fn may_drop_large_frames(&self) -> bool {
+        self.lost_large_probes > 0 && self.unanswered_probes.is_none()
     }
 
-    pub(crate) fn drops_large(&self) -> bool {
-        self.large_unanswered > LARGE_LOSSES_MAX && !self.is_suspected
+    pub(crate) fn drops_large_frames(&self) -> bool {
+        self.lost_large_probes > LARGE_PROBE_LOSSES_MAX && !self.is_suspected
     }
 
     /// Returns when [`Link::handle_timeout`] must be called.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
-        self.unanswered.map(|probes| probes.retry_at)
+        self.unanswered_probes.map(|probes| probes.retry_at)
     }
 
     /// Records a probe that is sent now, and returns its timestamp.
     pub(crate) fn probe(&mut self, is_large: bool, now: Duration) -> u64 {
         let probe_at = now + self.expected_round_trip() * 5 / 4 + 2 * RETRY_MARGIN;
-        self.unanswered.get_or_insert(UnansweredProbes {
+        self.unanswered_probes.get_or_insert(UnansweredProbes {
             since: now,
             count: 0,
             retry_at: probe_at,
@@ -151,7 +151,7 @@ impl Link {
         // The lowest bit marks a full-size probe.
         let timestamp = u64::try_from(now.as_micros()).unwrap_or(u64::MAX) & !1 | u64::from(is_large);
         if is_large {
-            self.large_unanswered = self.large_unanswered.saturating_add(1);
+            self.lost_large_probes = self.lost_large_probes.saturating_add(1);
         }
         timestamp
     }
@@ -160,11 +160,11 @@ impl Link {
     pub(crate) fn handle_echo(&mut self, timestamp: u64, is_late: bool, now: Duration) {
         let sent = Duration::from_micros(timestamp & !1);
         // The timestamp is rounded down.
-        self.unconfirmed_since
+        self.condition_unconfirmed_since
             .take_if(|since| *since < sent + Duration::from_micros(2));
         // One sample per round trip: a peer that resumes answers all its probes at once.
         if !is_late && (self.sampled_at..=now).contains(&sent) {
-            let sample = (now - sent).min(SAMPLE_MAX);
+            let sample = (now - sent).min(ROUND_TRIP_MAX);
             let known = self.round_trip.unwrap_or(sample);
             self.round_trip = Some(if sample < known {
                 (known + sample) / 2
@@ -174,18 +174,18 @@ impl Link {
             self.sampled_at = now;
         }
         if timestamp & 1 == 1 {
-            self.large_unanswered = 0;
+            self.lost_large_probes = 0;
         }
-        (self.unanswered, self.is_suspected) = (None, false);
+        (self.unanswered_probes, self.is_suspected) = (None, false);
     }
 
-    /// Returns whether to send another probe. A node that `is_behind` in reading its socket suspects no peer.
+    /// Returns whether to send another probe. A node that `has_socket_backlog` in reading its socket suspects no peer.
     pub(crate) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
-        let Some(probes) = self.unanswered.as_mut().filter(|probes| probes.retry_at <= now) else {
+        let Some(probes) = self.unanswered_probes.as_mut().filter(|probes| probes.retry_at <= now) else {
             return false;
         };
-        self.is_suspected |= !is_behind && probes.count >= PROBES_MIN && now >= probes.since + timeout;
+        self.is_suspected |= !is_behind && probes.count >= UNANSWERED_PROBES_MIN && now >= probes.since + timeout;
         probes.count = probes.count.saturating_add(1);
         // A suspected peer is used again soon after an outage, regardless of its round-trip time.
         let interval = if self.is_suspected {
@@ -258,7 +258,7 @@ mod tests {
         for timestamp in stamps {
             link.handle_echo(timestamp, false, 5_000 * MS);
         }
-        assert_eq!(link.round_trip(), Some((3 * MS + SAMPLE_MAX) / 4));
+        assert_eq!(link.round_trip(), Some((3 * MS + ROUND_TRIP_MAX) / 4));
     }
 
     #[test]
@@ -281,17 +281,17 @@ mod tests {
     #[test]
     fn lost_large_probes_are_reported_until_one_is_answered() {
         let mut link = measured(MS);
-        for second in 1..=LARGE_LOSSES_MAX + 1 {
-            assert!(!link.drops_large());
+        for second in 1..=LARGE_PROBE_LOSSES_MAX + 1 {
+            assert!(!link.drops_large_frames());
             let now = second * 1_000 * MS;
             link.probe(true, now);
             let small = link.probe(false, now);
             link.handle_echo(small, false, now + MS);
-            assert!(link.may_drop_large());
+            assert!(link.may_drop_large_frames());
         }
-        assert!(link.drops_large());
+        assert!(link.drops_large_frames());
         let large = link.probe(true, 20_000 * MS);
         link.handle_echo(large, false, 20_001 * MS);
-        assert!(!link.drops_large() && !link.may_drop_large());
+        assert!(!link.drops_large_frames() && !link.may_drop_large_frames());
     }
 }

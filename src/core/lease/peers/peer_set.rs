@@ -30,15 +30,15 @@ pub(crate) const WRITE_OFF_AFTER: Duration = Duration::from_secs(3);
 pub(crate) struct Peers {
     /// The smallest and the largest cluster size in the last second. Nodes learn of a change at different times, so an arbiter
     /// computes implicit leases from the smallest, and a holder computes its own from the largest.
-    pub(crate) size_range: (u64, u64),
+    pub(crate) cluster_size_range: (u64, u64),
     /// Messages between the holder and the arbiter in this node.
-    pub(crate) loopback: Vec<(RowKey, LeaseMessage)>,
+    pub(crate) loopback_messages: Vec<(RowKey, LeaseMessage)>,
     /// The requests and the recalls sent since the start.
-    pub(crate) requests: u64,
-    pub(crate) recalls: u64,
+    pub(crate) requests_sent: u64,
+    pub(crate) recalls_sent: u64,
     links: BTreeMap<OriginIndex, Link>,
     /// The links that await an echo.
-    probed: BTreeSet<OriginIndex>,
+    awaiting_echo: BTreeSet<OriginIndex>,
     /// This node and the peers that are not suspected, in ascending order.
     reachable: Vec<OriginIndex>,
     /// The peers that requests do not wait for. A lagging arbiter waits for all, because no node is faster.
@@ -51,13 +51,13 @@ pub(crate) struct Peers {
     /// The layout computed from this node's members, and whether it has yet to be announced.
     layout: ArbiterLayout,
     is_layout_new: bool,
-    changed_at: UnixMillis,
+    condition_changed_at: UnixMillis,
     /// Whether any peer is an older version that does not support conditions.
-    has_legacy: bool,
+    has_legacy_peers: bool,
     max_round_trip: Duration,
     outgoing: BTreeMap<OriginIndex, LeaseBatch>,
     /// Whether a message in `outgoing` must be sent without waiting for a batch.
-    is_urgent: bool,
+    has_urgent_message: bool,
     batch_pacer: Option<Pacer>,
     last_client: Option<KeyHash>,
     next_probe: (Duration, OriginIndex),
@@ -73,7 +73,7 @@ impl Peers {
     ) -> Vec<OriginIndex> {
         let gone = self.links.extract_if(.., |peer, _| !members.contains(peer));
         let gone = Vec::from_iter(gone.map(|(peer, _)| peer));
-        self.probed.retain(|peer| members.contains(peer));
+        self.awaiting_echo.retain(|peer| members.contains(peer));
         self.outgoing.retain(|peer, _| members.contains(peer));
         for peer in members {
             self.links.entry(*peer).or_default();
@@ -86,7 +86,7 @@ impl Peers {
     fn choose_arbiters(&mut self, origins: &Origins) {
         let answering = self.links.iter().filter(|(_, link)| !link.is_suspected());
         self.reachable = Vec::from_iter(std::iter::once(LOCAL).chain(answering.map(|(peer, _)| *peer)));
-        self.has_legacy = self.links.values().any(Link::is_legacy);
+        self.has_legacy_peers = self.links.values().any(Link::is_legacy);
         let nodes = self.reachable.iter();
         let mut by_age = Vec::from_iter(nodes.filter_map(|node| Some((*node, origins.get(*node)?))));
         by_age.sort_unstable_by_key(|(_, origin)| (origin.id().generation, origin.id()));
@@ -96,7 +96,7 @@ impl Peers {
             is_ready: self.link(node).map_or(self.condition, Link::condition) == NodeCondition::Ready,
         };
         let mut candidates = Vec::from_iter(by_age.into_iter().map(candidate));
-        let own = layout_of(self.links.len() + 1, self.has_legacy);
+        let own = layout_of(self.links.len() + 1, self.has_legacy_peers);
         self.is_layout_new |= std::mem::replace(&mut self.layout, own) != own;
         let links = self.reachable.iter().filter_map(|node| self.link(*node));
         let layout = common_layout(own, links.map(Link::layout));
@@ -126,14 +126,14 @@ impl Peers {
     }
 
     /// Returns whether this node is not ready and has left `key` to another arbiter. Peers learn that from its next frame.
-    pub(crate) fn has_declined(&self, key: KeyHash) -> bool {
+    pub(crate) fn has_yielded_key(&self, key: KeyHash) -> bool {
         self.condition != NodeCondition::Ready && self.arbiter(key) != LOCAL
     }
 
     /// Announces the condition of this node. Returns whether it has changed.
     pub(crate) fn set_condition(&mut self, condition: NodeCondition, origins: &Origins, now: Now) -> bool {
         // All nodes must choose the same arbiter.
-        let condition = if self.has_legacy {
+        let condition = if self.has_legacy_peers {
             NodeCondition::Ready
         } else {
             condition
@@ -148,16 +148,16 @@ impl Peers {
 
     /// Tells all peers of a new condition or layout, until each has confirmed it.
     pub(crate) fn announce_change(&mut self, now: Now) {
-        self.changed_at = now.wall;
+        self.condition_changed_at = now.wall;
         for (peer, link) in &mut self.links {
             link.await_confirmation(now.monotonic);
             self.outgoing.entry(*peer).or_default().wants_echo = true;
         }
-        self.is_urgent = true;
+        self.has_urgent_message = true;
     }
 
-    pub(crate) fn all_confirmed(&self) -> bool {
-        self.links.values().all(Link::has_confirmed)
+    pub(crate) fn is_condition_confirmed(&self) -> bool {
+        self.links.values().all(Link::is_condition_confirmed)
     }
 
     /// Returns whether this node has announced that it is lagging.
@@ -170,14 +170,14 @@ impl Peers {
         Cluster {
             reachable: &self.reachable,
             lagging: &self.lagging,
-            nodes: self.size_range.0,
+            nodes: self.cluster_size_range.0,
             timeout: self.timeout(),
             retry_interval: retry_interval(self.max_round_trip),
         }
     }
 
     /// Returns the time for an announcement of this node to reach its peers, and for the hits admitted until then to arrive.
-    pub(crate) fn settling_time(&self) -> Duration {
+    pub(crate) fn propagation_time(&self) -> Duration {
         retry_interval(self.max_round_trip)
     }
 
@@ -230,27 +230,27 @@ impl Peers {
 
     /// Queues a message for `peer`.
     pub(crate) fn send(&mut self, peer: OriginIndex, row: RowKey, message: LeaseMessage) {
-        self.requests += u64::from(message.is_request());
-        self.recalls += u64::from(message.is_recall());
+        self.requests_sent += u64::from(message.is_request());
+        self.recalls_sent += u64::from(message.is_recall());
         if peer == LOCAL {
-            return self.loopback.push((row, message));
+            return self.loopback_messages.push((row, message));
         }
         let batch = self.outgoing.entry(peer).or_default();
         // The requests of a single client gain nothing by batching.
-        self.is_urgent |= self.last_client.replace(row.key) == Some(row.key) && batch.messages.is_empty();
+        self.has_urgent_message |= self.last_client.replace(row.key) == Some(row.key) && batch.messages.is_empty();
         batch.messages.push((row, message));
         batch.wants_echo |= message.is_request() || message.is_recall();
-        self.is_urgent |= !message.is_request();
+        self.has_urgent_message |= !message.is_request();
     }
 
     fn probe(&mut self, peer: OriginIndex, is_large: bool) {
         let batch = self.outgoing.entry(peer).or_default();
         batch.wants_echo = true;
         batch.is_padded |= is_large;
-        self.is_urgent = true;
+        self.has_urgent_message = true;
     }
 
-    /// Handles the timestamps, the condition and the layout in a frame. If this node `is_behind`, the frame has waited in its socket.
+    /// Handles the timestamps, the condition and the layout in a frame. If this node `has_socket_backlog`, the frame has waited in its socket.
     /// Returns whether the arbiters may have changed.
     pub(crate) fn handle_header(
         &mut self,
@@ -262,7 +262,7 @@ impl Peers {
     ) -> bool {
         if frame.probe.is_some() {
             self.outgoing.entry(peer).or_default().echo = frame.probe;
-            self.is_urgent = true;
+            self.has_urgent_message = true;
         }
         let Some(link) = self.links.get_mut(&peer) else {
             return false;
@@ -274,7 +274,7 @@ impl Peers {
         let (was_suspected, before) = (link.is_suspected(), status(link));
         link.handle_condition(frame.condition, frame.layout, frame.sent_at);
         if link.condition() != NodeCondition::Ready || self.condition != NodeCondition::Ready {
-            link.record_slow(now);
+            link.record_slow_frame(now);
         }
         if let Some(stamp) = frame.echo {
             let is_late = is_behind || was_suspected || link.condition() == NodeCondition::Lagging;
@@ -282,7 +282,7 @@ impl Peers {
             self.max_round_trip = self.max_round_trip.max(link.expected_round_trip());
         }
         if link.poll_timeout().is_none() {
-            self.probed.remove(&peer);
+            self.awaiting_echo.remove(&peer);
         }
         let has_changed = before != status(link);
         if has_changed {
@@ -299,7 +299,7 @@ impl Peers {
         now: Duration,
     ) -> Option<OriginIndex> {
         let (mut due, mut suspect) = (Vec::new(), None);
-        for peer in &self.probed {
+        for peer in &self.awaiting_echo {
             let Some(link) = self.links.get_mut(peer) else {
                 continue;
             };
@@ -337,7 +337,7 @@ impl Peers {
         let following = self.links.keys().find(|peer| **peer > last);
         let next = following.or(self.links.keys().next()).copied();
         self.next_probe = (now + PROBE_INTERVAL, next.unwrap_or(LOCAL));
-        let lossy = self.links.iter().filter(|(_, link)| link.may_drop_large());
+        let lossy = self.links.iter().filter(|(_, link)| link.may_drop_large_frames());
         let lossy = lossy.map(|(peer, _)| *peer);
         for peer in lossy.take(PROBES_PER_TICK).chain(next).collect::<Vec<_>>() {
             self.probe(peer, true);
@@ -345,7 +345,7 @@ impl Peers {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
-        let probed = self.probed.iter();
+        let probed = self.awaiting_echo.iter();
         let probes = probed.filter_map(|peer| self.links.get(peer)?.poll_timeout());
         let batch = (!self.outgoing.is_empty())
             .then(|| self.batch_pacer.map_or(Duration::ZERO, |pacer| pacer.ready_at()));
@@ -359,12 +359,12 @@ impl Peers {
         }
         let pacer = Pacer::new(BATCH_INTERVAL, BATCH_BURST);
         let batches = self.batch_pacer.get_or_insert(pacer);
-        if self.outgoing.is_empty() || !self.is_urgent && !batches.try_acquire(now.monotonic) {
+        if self.outgoing.is_empty() || !self.has_urgent_message && !batches.try_acquire(now.monotonic) {
             return;
         }
-        self.is_urgent = false;
+        self.has_urgent_message = false;
         // Peers order conditions by the time in their frames, so a new one must not share a millisecond with the last.
-        let wall = UnixMillis(now.wall.0 + u64::from(now.wall == self.changed_at));
+        let wall = UnixMillis(now.wall.0 + u64::from(now.wall == self.condition_changed_at));
         let now = Now { wall, ..now };
         for (peer, batch) in std::mem::take(&mut self.outgoing) {
             let Some(address) = origins.get(peer).and_then(Origin::address) else {
@@ -373,7 +373,7 @@ impl Peers {
             let link = self.links.get_mut(&peer).filter(|_| batch.wants_echo);
             let probe = link.map(|link| link.probe(batch.is_padded, now.monotonic));
             if probe.is_some() {
-                self.probed.insert(peer);
+                self.awaiting_echo.insert(peer);
             }
             let batch = LeaseBatch {
                 condition: self.condition,

@@ -18,15 +18,15 @@ use crate::gossip::heartbeat::{BEAT_INTERVAL, STALL_THRESHOLD};
 /// The stall duration after which the socket may have overflowed. It also limits the time spent draining the socket.
 const LONG_STALL: Duration = Duration::from_millis(500);
 /// The longest that requests wait for a peer's counts after a long stall. Peers may have declared this node dead.
-const CATCH_UP_MAX: Duration = Duration::from_secs(3);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// A node whose socket has not been empty for this long is lagging.
-const BACKLOG_MAX: Duration = Duration::from_millis(150);
+const BACKLOG_TIME_MAX: Duration = Duration::from_millis(150);
 /// The interval of the timer that distinguishes a pause from idle time.
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// The shortest pause that counts. A decision can wait for an arbiter five times, so shorter ones add less than 300 ms.
 const PAUSE_MIN: Duration = Duration::from_millis(60);
 /// A node is throttled after this many pauses, if it has run for at most this long between them.
-const THROTTLED_PAUSES: u32 = 4;
+const PAUSES_UNTIL_THROTTLED: u32 = 4;
 const CPU_QUOTA_MAX: Duration = Duration::from_millis(90);
 /// How long the lagging and recovering conditions outlast their cause. Each change of the latter can move keys.
 const LAGGING_PERIOD: Duration = Duration::from_secs(1);
@@ -39,12 +39,12 @@ pub(crate) struct StallDetector {
     last_iteration: Option<Now>,
     /// The end of a long stall, until this node has caught up.
     resumed_at: Option<Duration>,
-    drained_at: Duration,
+    socket_drained_at: Duration,
     phase: StallPhase,
     /// Whether peers may have written off this node's leases during the stall.
     may_be_suspected: bool,
     /// The deadline for the next iteration.
-    check_at: Option<Duration>,
+    pause_check_at: Option<Duration>,
     has_new_probe: bool,
     /// The number of pauses in a row, and the end of the last.
     pauses: u32,
@@ -62,7 +62,7 @@ enum StallPhase {
     /// The node is waiting for a peer to send the counts that it has missed.
     CatchingUp,
     /// The node is waiting for the hits that peers admit until they hear from it again.
-    Settling { until: Duration },
+    AwaitingPeerHits { until: Duration },
 }
 
 /// The state of the gossip thread after it has read its socket, or a part of it.
@@ -97,7 +97,7 @@ impl StallDetector {
             now.saturating_sub(last.monotonic).max(time.wall.since(last.wall))
         });
         if gap > STALL_THRESHOLD && !matches!(self.phase, StallPhase::Draining { .. }) {
-            (self.phase, self.drained_at) = (StallPhase::Draining { since: now }, now);
+            (self.phase, self.socket_drained_at) = (StallPhase::Draining { since: now }, now);
         }
         if gap > LONG_STALL && self.resumed_at.replace(now).is_none() {
             reaction.notice = Some(TimeNotice::StoodStill(gap));
@@ -105,12 +105,12 @@ impl StallDetector {
         // The socket may have been read before the stall.
         let is_drained = status.is_socket_empty && gap <= STALL_THRESHOLD;
         if is_drained || last.is_none() {
-            self.drained_at = now;
-        } else if now > self.drained_at + BACKLOG_MAX {
+            self.socket_drained_at = now;
+        } else if now > self.socket_drained_at + BACKLOG_TIME_MAX {
             self.mark_lagging(now);
         }
         self.count_pauses(gap, now);
-        let settle = || StallPhase::Settling {
+        let settle = || StallPhase::AwaitingPeerHits {
             until: now + settling(),
         };
         match self.phase {
@@ -130,7 +130,7 @@ impl StallDetector {
             }
             StallPhase::CatchingUp => {
                 let waited = now.saturating_sub(self.resumed_at.unwrap_or(now));
-                if status.is_caught_up || waited >= CATCH_UP_MAX {
+                if status.is_caught_up || waited >= CATCH_UP_TIMEOUT {
                     let notice = if status.is_caught_up {
                         TimeNotice::InTouch
                     } else {
@@ -140,7 +140,7 @@ impl StallDetector {
                     reaction.notice = Some(notice(waited));
                 }
             }
-            StallPhase::Settling { until } if now >= until => self.phase = StallPhase::Running,
+            StallPhase::AwaitingPeerHits { until } if now >= until => self.phase = StallPhase::Running,
             _ => {}
         }
         // After a long stall, membership can declare all peers dead until this node has read their heartbeats.
@@ -159,15 +159,15 @@ impl StallDetector {
         if now > self.paused_until + CPU_QUOTA_MAX + gap {
             self.pauses = 0;
         }
-        if self.check_at.is_some() && gap >= PAUSE_MIN {
+        if self.pause_check_at.is_some() && gap >= PAUSE_MIN {
             (self.pauses, self.paused_until) = (self.pauses.saturating_add(1), now);
-            if self.pauses >= THROTTLED_PAUSES {
+            if self.pauses >= PAUSES_UNTIL_THROTTLED {
                 self.mark_lagging(now);
             }
         }
-        self.check_at.take_if(|at| *at <= now);
+        self.pause_check_at.take_if(|at| *at <= now);
         if std::mem::take(&mut self.has_new_probe) || self.pauses > 0 {
-            self.check_at = Some(now + CHECK_INTERVAL);
+            self.pause_check_at = Some(now + PAUSE_CHECK_INTERVAL);
         }
     }
 
@@ -188,8 +188,8 @@ impl StallDetector {
     }
 
     /// Returns whether echoes may be waiting in the socket, so that the silence of a peer proves nothing.
-    pub(crate) fn is_behind(&self, now: Duration) -> bool {
-        let left_backlog = |last: Now| self.drained_at < last.monotonic;
+    pub(crate) fn has_socket_backlog(&self, now: Duration) -> bool {
+        let left_backlog = |last: Now| self.socket_drained_at < last.monotonic;
         self.is_draining(now) || self.last_iteration.is_some_and(left_backlog)
     }
 
@@ -207,10 +207,10 @@ impl StallDetector {
         let phase = match self.phase {
             StallPhase::Running | StallPhase::CatchingUp => None,
             StallPhase::Draining { .. } => Some(Duration::ZERO),
-            StallPhase::Settling { until } => Some(until),
+            StallPhase::AwaitingPeerHits { until } => Some(until),
         };
         let beat = self.last_iteration.map(|last| last.monotonic + BEAT_INTERVAL);
-        [phase, beat, self.check_at].into_iter().flatten().min()
+        [phase, beat, self.pause_check_at].into_iter().flatten().min()
     }
 }
 
@@ -222,7 +222,7 @@ mod tests {
     use crate::lease::window::size::peer_timeout;
 
     const MS: Duration = Duration::from_millis(1);
-    const IDLE: GossipStatus = GossipStatus {
+    const IDLE_STATUS: GossipStatus = GossipStatus {
         has_peers: true,
         is_socket_empty: true,
         is_caught_up: true,
@@ -239,10 +239,10 @@ mod tests {
     /// Returns a detector that has just read `probes` after a stall of `millis`, and its reaction.
     fn after_stall(millis: u32, probes: u32) -> (StallDetector, StallActions) {
         let mut detector = StallDetector::default();
-        iterate(&mut detector, IDLE, 0);
+        iterate(&mut detector, IDLE_STATUS, 0);
         (0..probes).for_each(|_| detector.handle_probe(millis * MS));
-        assert!(!iterate(&mut detector, IDLE, millis).must_give_up_leases);
-        let reaction = iterate(&mut detector, IDLE, millis + 1);
+        assert!(!iterate(&mut detector, IDLE_STATUS, millis).must_give_up_leases);
+        let reaction = iterate(&mut detector, IDLE_STATUS, millis + 1);
         (detector, reaction)
     }
 
@@ -267,7 +267,7 @@ mod tests {
     fn after_a_stall_requests_wait_briefly_and_the_node_recovers_for_five_seconds() {
         let (mut detector, _) = after_stall(400, 6);
         assert_eq!(detector.poll_timeout(), Some(411 * MS));
-        iterate(&mut detector, IDLE, 411);
+        iterate(&mut detector, IDLE_STATUS, 411);
         assert!(detector.is_running());
         let conditions = [5_400, 5_401].map(|millis| detector.condition(millis * MS));
         assert_eq!(conditions, [NodeCondition::Recovering, NodeCondition::Ready]);
@@ -284,7 +284,7 @@ mod tests {
                 let status = GossipStatus {
                     has_peers: false,
                     is_caught_up: *millis >= answered_at,
-                    ..IDLE
+                    ..IDLE_STATUS
                 };
                 notices.extend(iterate(&mut detector, status, *millis).notice);
                 detector.is_running()
@@ -296,7 +296,7 @@ mod tests {
     #[test]
     fn a_suspend_is_a_stall_unless_the_node_has_no_peers() {
         for has_peers in [true, false] {
-            let (mut detector, status) = (StallDetector::default(), GossipStatus { has_peers, ..IDLE });
+            let (mut detector, status) = (StallDetector::default(), GossipStatus { has_peers, ..IDLE_STATUS });
             iterate(&mut detector, status, 0);
             let now = Now {
                 monotonic: MS,
@@ -320,7 +320,7 @@ mod tests {
                     detector.handle_probe(now);
                     is_due = true;
                 }
-                assert!(!(is_due && iterate(&mut detector, IDLE, *millis).must_give_up_leases));
+                assert!(!(is_due && iterate(&mut detector, IDLE_STATUS, *millis).must_give_up_leases));
                 detector.condition(now) == NodeCondition::Lagging
             })
     }
@@ -349,7 +349,7 @@ mod tests {
             StallDetector::default(),
             GossipStatus {
                 is_socket_empty: false,
-                ..IDLE
+                ..IDLE_STATUS
             },
         );
         for (millis, condition) in [
@@ -361,6 +361,6 @@ mod tests {
             assert!(!iterate(&mut detector, busy, millis).must_give_up_leases);
             assert_eq!(detector.condition(millis * MS), condition);
         }
-        assert!(detector.is_running() && detector.is_behind(151 * MS));
+        assert!(detector.is_running() && detector.has_socket_backlog(151 * MS));
     }
 }

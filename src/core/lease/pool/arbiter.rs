@@ -13,17 +13,17 @@ use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::LOCAL;
-use crate::lease::bucket::balance::SAVE_THRESHOLD;
+use crate::lease::bucket::balance::SAVED_REFILL_TIME_MIN;
 use crate::lease::bucket::shape::BucketShapes;
 use crate::lease::peers::Context;
 use crate::lease::peers::arbiters::Arbiters;
 use crate::lease::peers::peer_set::{Peers, WRITE_OFF_AFTER};
-use crate::lease::slots::standby::Standby;
+use crate::lease::slots::standby::StandbySlots;
 use crate::lease::timed_table::TimedTable;
 use crate::table::register::Registers;
 
 /// Nodes use no implicit lease for this long after a change of membership, while arbiters recall those that do not fit.
-const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
+const IMPLICIT_LEASE_PAUSE: Duration = Duration::from_secs(1);
 /// All holders have reported to a new arbiter after this time: membership declares a crashed node dead in about 3 s.
 const TAKEOVER_PERIOD: Duration = Duration::from_secs(5);
 
@@ -41,16 +41,16 @@ pub(crate) struct PoolLeases {
     /// The limits that the registers and the ledgers have been converted to.
     pub(crate) shapes: BucketShapes,
     /// Ledgers that have changed since their last allocation.
-    unallocated: BTreeSet<PoolKey>,
-    standby: Standby,
+    changed_ledgers: BTreeSet<PoolKey>,
+    standby_slots: StandbySlots,
     /// The cluster size and the standbys as of the last review.
     nodes: u64,
     standbys: Arbiters,
-    pub(crate) implicit_from: Duration,
+    pub(crate) implicit_leases_resume_at: Duration,
     /// The last time that this node may have taken over keys from another ledger.
     taken_over_at: Option<Duration>,
     /// Whether a level was saved that peers need before the next tick.
-    pub(crate) has_urgent_level: bool,
+    pub(crate) must_push_levels: bool,
     /// Whether this node is shutting down, so that every level is saved.
     pub(crate) is_leaving: bool,
 }
@@ -59,11 +59,11 @@ impl PoolLeases {
     /// Removes a departed `node` from all ledgers, so that its index can be reused.
     pub(crate) fn forget(&mut self, node: OriginIndex) {
         self.ledgers.values_mut().for_each(|ledger| ledger.forget(node));
-        self.standby.forget(node);
+        self.standby_slots.forget(node);
     }
 
-    fn pause_implicit(&mut self, counters: &Counters, now: Now) {
-        self.implicit_from = now.monotonic + IMPLICIT_PAUSE;
+    fn pause_implicit_leases(&mut self, counters: &Counters, now: Now) {
+        self.implicit_leases_resume_at = now.monotonic + IMPLICIT_LEASE_PAUSE;
         counters.pools().set_sharing(self.nodes, false);
     }
 
@@ -91,22 +91,22 @@ impl PoolLeases {
             self.take_over(cx.now);
         }
         if nodes_changed {
-            self.pause_implicit(cx.counters, cx.now);
+            self.pause_implicit_leases(cx.counters, cx.now);
         }
         if is_takeover || standbys_changed {
             for key in self.holdings.keys() {
                 self.review(cx, key, ReviewTrigger::Change);
             }
         }
-        self.unallocated.extend(self.ledgers.expired(Duration::MAX));
+        self.changed_ledgers.extend(self.ledgers.expired(Duration::MAX));
     }
 
     /// Drops all ledgers and unused leases after a stall.
     pub(crate) fn drop_leases(&mut self, counters: &Counters, now: Now) {
         self.ledgers.retain(|_| false);
         self.take_over(now);
-        self.pause_implicit(counters, now);
-        counters.pools().restart_all();
+        self.pause_implicit_leases(counters, now);
+        counters.pools().reset_accounts();
     }
 
     pub(crate) fn apply_bucket_changes(&mut self, cx: &mut Context<'_>) {
@@ -118,7 +118,7 @@ impl PoolLeases {
                     && ledger.shape != shape
                 {
                     ledger.resize(shape, registers(cx.counters, key), cx.now.wall);
-                    self.unallocated.insert(key);
+                    self.changed_ledgers.insert(key);
                 }
             }
             if shapes.has_new_ids(&self.shapes) {
@@ -132,7 +132,7 @@ impl PoolLeases {
     /// Reports the costs of this node, and records its levels, before it leaves.
     pub(crate) fn handle_leave(&mut self, cx: &mut Context<'_>) {
         self.is_leaving = true;
-        self.unallocated.extend(self.ledgers.keys());
+        self.changed_ledgers.extend(self.ledgers.keys());
         self.handle_changes(cx);
         self.handle_tick(cx);
     }
@@ -141,7 +141,7 @@ impl PoolLeases {
         for key in self.holdings.expired(cx.now.monotonic) {
             self.review(cx, key, ReviewTrigger::Timer);
         }
-        self.unallocated.extend(self.ledgers.expired(cx.now.monotonic));
+        self.changed_ledgers.extend(self.ledgers.expired(cx.now.monotonic));
     }
 
     /// Reports the remaining pools, and drops idle ledgers.
@@ -149,11 +149,11 @@ impl PoolLeases {
         let now = cx.now.monotonic;
         cx.counters
             .pools()
-            .set_sharing(self.nodes, now >= self.implicit_from);
-        for key in cx.counters.pools().take_unreported(true) {
+            .set_sharing(self.nodes, now >= self.implicit_leases_resume_at);
+        for key in cx.counters.pools().take_pools_to_report(true) {
             self.review(cx, key, ReviewTrigger::Tick);
         }
-        let cutoff = now.saturating_sub(SAVE_THRESHOLD + cx.peers.timeout());
+        let cutoff = now.saturating_sub(SAVED_REFILL_TIME_MIN + cx.peers.timeout());
         while self.ledgers.pop_idle(cutoff).is_some() {}
     }
 
@@ -166,9 +166,9 @@ impl PoolLeases {
     ) {
         if (report.term, report.round) == (0, 0) && !report.shape.is_bucket() {
             let keys_max = cx.counters.pools().capacity();
-            return self.standby.handle_report(from, key, report, keys_max);
+            return self.standby_slots.handle_report(from, key, report, keys_max);
         }
-        if cx.peers.has_declined(key.key) {
+        if cx.peers.has_yielded_key(key.key) {
             return;
         }
         let ledgers = &self.ledgers;
@@ -182,7 +182,7 @@ impl PoolLeases {
         let local_shape = self.shapes.get(key).filter(|_| report.shape.is_bucket());
         // Every level that takes longer than this to refill is in the bucket's register.
         let period = if report.shape.is_bucket() {
-            SAVE_THRESHOLD + cx.peers.timeout()
+            SAVED_REFILL_TIME_MIN + cx.peers.timeout()
         } else {
             TAKEOVER_PERIOD
         };
@@ -197,16 +197,16 @@ impl PoolLeases {
         ledger.load(registers, cx.now.wall);
         ledger.resize(shape, registers, cx.now.wall);
         ledger.handle_report(from, report, cx.now);
-        self.unallocated.insert(key);
+        self.changed_ledgers.insert(key);
     }
 
     /// Allocates the ledgers that have changed.
-    pub(crate) fn allocate_changed(&mut self, cx: &mut Context<'_>) {
-        if self.unallocated.is_empty() {
+    pub(crate) fn allocate_changed_ledgers(&mut self, cx: &mut Context<'_>) {
+        if self.changed_ledgers.is_empty() {
             return;
         }
         let suspects = cx.peers.suspects(WRITE_OFF_AFTER, cx.now.monotonic);
-        while let Some(key) = self.unallocated.pop_first() {
+        while let Some(key) = self.changed_ledgers.pop_first() {
             self.allocate(cx, key, &suspects);
         }
     }
@@ -218,15 +218,15 @@ impl PoolLeases {
         let view = PoolCluster {
             cluster: cx.peers.cluster(),
             suspects,
-            standby_slots: &|node| self.standby.slots_of(node, key),
+            standby_slots: &|node| self.standby_slots.slots_of(node, key),
         };
         let (registers, mut messages) = (registers(cx.counters, key), Vec::new());
         ledger.load(registers, cx.now.wall);
         let timer = ledger.allocate(view, cx.now, &mut messages);
         let is_urgent = ledger.take_urgent_level(cx.peers.timeout(), cx.now.wall);
-        let horizon = SAVE_THRESHOLD * u32::from(!is_urgent && !self.is_leaving);
+        let horizon = SAVED_REFILL_TIME_MIN * u32::from(!is_urgent && !self.is_leaving);
         ledger.save(registers, horizon, cx.now.wall);
-        self.has_urgent_level |= is_urgent;
+        self.must_push_levels |= is_urgent;
         self.ledgers.set_timer(key, timer);
         for (node, message) in messages {
             send(cx.peers, node, key, message);

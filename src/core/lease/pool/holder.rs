@@ -3,7 +3,7 @@
 use super::PoolKey;
 use super::arbiter::{PoolLeases, registers, send};
 use super::message::{PoolGrant, PoolRecall, PoolReport};
-use super::state::{Pool, REPLY_TTL, Sharing};
+use super::state::{Pool, REPLY_TTL, PoolSharing};
 use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
@@ -17,7 +17,7 @@ use crate::lease::peers::peer_set::Peers;
 pub(crate) struct PoolHolding {
     arbiter: OriginIndex,
     /// The number of reports sent since the last grant.
-    attempts: u32,
+    unanswered_reports: u32,
     /// The standby that this node's slots were last reported to, and the number of those slots.
     standby: Option<(OriginIndex, u64)>,
 }
@@ -33,7 +33,7 @@ pub(crate) enum ReviewTrigger {
 impl PoolLeases {
     /// Sends reports for the pools that requests are waiting for.
     pub(crate) fn handle_changes(&mut self, cx: &mut Context<'_>) {
-        for key in cx.counters.pools().take_unreported(false) {
+        for key in cx.counters.pools().take_pools_to_report(false) {
             self.review(cx, key, ReviewTrigger::Change);
         }
     }
@@ -54,7 +54,7 @@ impl PoolLeases {
             if pool.has_account() {
                 self.review_account(cx, (key, pool, sharing), trigger);
             }
-            let slots = pool.slots_beyond_implicit(sharing);
+            let slots = pool.slots_over_implicit_lease(sharing);
             self.update_standby(cx.peers, cx.counters, (key, pool.shape()), slots);
             pool.has_account()
         });
@@ -94,29 +94,29 @@ impl PoolLeases {
     fn review_account(
         &mut self,
         cx: &mut Context<'_>,
-        (key, pool, sharing): (PoolKey, &mut Pool, Sharing),
+        (key, pool, sharing): (PoolKey, &mut Pool, PoolSharing),
         trigger: ReviewTrigger,
     ) {
         let arbiter = cx.peers.arbiter(key.key);
         let holding = self.holdings.get_or_insert(key, || PoolHolding {
             arbiter,
-            attempts: 0,
+            unanswered_reports: 0,
             standby: None,
         });
         if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
-            holding.attempts = 0;
-            pool.restart();
+            holding.unanswered_reports = 0;
+            pool.reset_account();
         }
         let must_report =
             trigger == ReviewTrigger::Timer || pool.needs_report(trigger == ReviewTrigger::Tick);
-        holding.attempts += u32::from(trigger == ReviewTrigger::Timer && pool.awaits_reply());
+        holding.unanswered_reports += u32::from(trigger == ReviewTrigger::Timer && pool.awaits_reply());
         let may_close = trigger != ReviewTrigger::Change;
         let report = must_report
             .then(|| pool.report(cx.counters.pools().next_serial(), may_close, sharing, cx.now.wall));
-        let retry = backoff(cx.peers.retry_interval(arbiter), holding.attempts);
+        let retry = backoff(cx.peers.retry_interval(arbiter), holding.unanswered_reports);
         let timer = match () {
-            () if !pool.awaits_reply() => pool.close_after(),
-            () if pool.can_back_off() => Some(retry.max(REPLY_TTL)),
+            () if !pool.awaits_reply() => pool.account_close_delay(),
+            () if pool.can_delay_reports() => Some(retry.max(REPLY_TTL)),
             () => Some(retry),
         };
         self.holdings
@@ -133,7 +133,7 @@ impl PoolLeases {
         };
         if cx.counters.pools().with_pool(key, None, apply) == Some(true) {
             if let Some(holding) = self.holdings.get_mut(&key) {
-                holding.attempts = 0;
+                holding.unanswered_reports = 0;
             }
             self.review(cx, key, ReviewTrigger::Change);
         }

@@ -38,8 +38,8 @@ pub(crate) use self::key::PoolKey;
 pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
 pub use self::permit::Permit;
 pub(crate) use self::permit::{PoolRef, PoolRequest, PoolStatus, WaitPolicy};
-pub(crate) use self::state::{Pool, QueueLimit, RequestState, Sharing};
-pub(crate) use super::bucket::balance::{PoolShape, SAVE_THRESHOLD};
+pub(crate) use self::state::{Pool, QueueLimit, RequestState, PoolSharing};
+pub(crate) use super::bucket::balance::{PoolShape, SAVED_REFILL_TIME_MIN};
 
 const SHARDS: usize = 64;
 /// A pool takes about four times the memory of a counter row.
@@ -47,8 +47,8 @@ const ROWS_PER_POOL: u32 = 4;
 /// A small `limits.max_keys` must not limit the number of keys with requests in flight.
 const POOLS_PER_SHARD_MIN: usize = 1 << 10;
 /// The number of old pools checked for removal on each insert: normally, and in a full shard.
-const SWEPT_PER_INSERT: usize = 2;
-const SWEPT_WHEN_FULL: usize = 32;
+const POOLS_SWEPT_PER_INSERT: usize = 2;
+const POOLS_SWEPT_WHEN_FULL: usize = 32;
 
 /// The parameters of the pools of one limit.
 #[derive(Clone, Copy)]
@@ -56,7 +56,7 @@ pub(crate) struct PoolLimit {
     pub(crate) shape: PoolShape,
     pub(crate) mode: SyncMode,
     /// The rule's family ID, if per-client limits can override the rule.
-    pub(crate) family: Option<RuleId>,
+    pub(crate) family_id: Option<RuleId>,
 }
 
 /// The bounded, sharded table of all token buckets and concurrency limits on this node.
@@ -64,22 +64,22 @@ pub(crate) struct Pools {
     shards: Box<[Mutex<Shard>]>,
     shard_capacity: usize,
     /// The source of tickets and of the serial numbers of reports.
-    serials: AtomicU64,
+    serial_counter: AtomicU64,
     nodes: AtomicU64,
-    has_implicit: AtomicBool,
-    urgent: SegQueue<PoolKey>,
-    next_tick: SegQueue<PoolKey>,
+    has_implicit_leases: AtomicBool,
+    urgent_reports: SegQueue<PoolKey>,
+    tick_reports: SegQueue<PoolKey>,
     levels_dropped: AtomicU64,
     buckets: ArcSwap<Buckets>,
     /// The IDs that buckets had before a change of their period. Only the operator adds to them.
-    former_ids: Mutex<BTreeSet<RuleId>>,
+    former_bucket_ids: Mutex<BTreeSet<RuleId>>,
 }
 
 #[derive(Default)]
 struct Shard {
     pools: HashMap<PoolKey, Box<ShardEntry>>,
     /// All keys of the shard, in the order in which they are checked for removal.
-    order: VecDeque<PoolKey>,
+    sweep_order: VecDeque<PoolKey>,
 }
 
 struct ShardEntry {
@@ -89,7 +89,7 @@ struct ShardEntry {
     /// The number of requests that refer to the pool.
     ref_count: u32,
     /// The most urgent report queue that the pool is in.
-    queued_as: ReportUrgency,
+    queued_urgency: ReportUrgency,
 }
 
 impl Pools {
@@ -98,14 +98,14 @@ impl Pools {
         Self {
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             shard_capacity: ((rows / ROWS_PER_POOL) as usize / SHARDS).max(POOLS_PER_SHARD_MIN),
-            serials: AtomicU64::new(1),
+            serial_counter: AtomicU64::new(1),
             nodes: AtomicU64::new(0),
-            has_implicit: AtomicBool::new(false),
-            urgent: SegQueue::new(),
-            next_tick: SegQueue::new(),
+            has_implicit_leases: AtomicBool::new(false),
+            urgent_reports: SegQueue::new(),
+            tick_reports: SegQueue::new(),
             levels_dropped: AtomicU64::new(0),
             buckets: ArcSwap::default(),
-            former_ids: Mutex::default(),
+            former_bucket_ids: Mutex::default(),
         }
     }
 
@@ -125,12 +125,12 @@ impl Pools {
 
     /// Returns the next serial number. Call it under the lock of a pool, so that its requests and reports are in order.
     pub(crate) fn next_serial(&self) -> u64 {
-        self.serials.fetch_add(1, Relaxed)
+        self.serial_counter.fetch_add(1, Relaxed)
     }
 
     /// Sets the number of nodes that share pools, and whether implicit leases apply.
     pub(crate) fn set_sharing(&self, nodes: u64, has_implicit: bool) {
-        self.has_implicit.store(has_implicit, Relaxed);
+        self.has_implicit_leases.store(has_implicit, Relaxed);
         if self.nodes.swap(nodes, Relaxed) == nodes {
             return;
         }
@@ -157,7 +157,7 @@ impl Pools {
             let Some(limit) = limit_of(key.rule) else {
                 return entry.pool.admit_all(now);
             };
-            let shape = client_shape(limit.shape, limit.family, counters, key.key, now);
+            let shape = client_shape(limit.shape, limit.family_id, counters, key.key, now);
             let is_gossip = limit.mode == SyncMode::Gossip;
             if (entry.pool.shape(), entry.is_gossip) != (shape, is_gossip) {
                 entry.is_gossip = is_gossip;
@@ -169,7 +169,7 @@ impl Pools {
             // iteration.
             if !self.is_shared(is_gossip) && shape == limit.shape {
                 let registers = Registers::for_pool(counters, key, limit.mode);
-                entry.pool.load(registers, Sharing::default(), now);
+                entry.pool.load(registers, PoolSharing::default(), now);
             }
         });
     }
@@ -190,7 +190,7 @@ impl Pools {
 
     /// Records that a bucket moves from one ID to another. Returns whether the new ID was used before.
     pub(crate) fn replace_id(&self, from: RuleId, to: RuleId) -> bool {
-        let mut former_ids = self.former_ids.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut former_ids = self.former_bucket_ids.lock().unwrap_or_else(PoisonError::into_inner);
         former_ids.insert(from);
         former_ids.remove(&to)
     }
@@ -207,17 +207,17 @@ impl Pools {
     }
 
     /// Gives up the unused slots and tokens of all accounts, and the grants in transit.
-    pub(crate) fn restart_all(&self) {
-        self.update_all(|_, entry| entry.pool.restart());
+    pub(crate) fn reset_accounts(&self) {
+        self.update_all(|_, entry| entry.pool.reset_account());
     }
 
-    pub(crate) fn has_urgent(&self) -> bool {
-        !self.urgent.is_empty()
+    pub(crate) fn has_urgent_reports(&self) -> bool {
+        !self.urgent_reports.is_empty()
     }
 
     /// Returns the pools to report to their arbiters, sorted by key: the nonurgent ones if `is_tick`, else the urgent ones.
-    pub(crate) fn take_unreported(&self, is_tick: bool) -> Vec<PoolKey> {
-        let list = if is_tick { &self.next_tick } else { &self.urgent };
+    pub(crate) fn take_pools_to_report(&self, is_tick: bool) -> Vec<PoolKey> {
+        let list = if is_tick { &self.tick_reports } else { &self.urgent_reports };
         let mut keys: Vec<_> = (0..list.len()).filter_map(|_| list.pop()).collect();
         keys.sort_unstable();
         keys.dedup();
@@ -229,7 +229,7 @@ impl Pools {
         &self,
         key: PoolKey,
         new: Option<(PoolShape, UnixMillis)>,
-        work: impl FnOnce(&mut Pool, Sharing) -> T,
+        work: impl FnOnce(&mut Pool, PoolSharing) -> T,
     ) -> Option<T> {
         let mut shard = self.shard(key);
         let entry = match new {
@@ -237,8 +237,8 @@ impl Pools {
             None => shard.pools.get_mut(&key)?,
         };
         let result = work(&mut entry.pool, self.sharing(entry.is_gossip));
-        if entry.pool.report_urgency() < entry.queued_as {
-            entry.queued_as = ReportUrgency::Never;
+        if entry.pool.report_urgency() < entry.queued_urgency {
+            entry.queued_urgency = ReportUrgency::Never;
         }
         self.queue_report(key, entry);
         Some(result)
@@ -248,7 +248,7 @@ impl Pools {
     pub(crate) fn for_each(&self, mut visit: impl FnMut(PoolKey, u64, usize)) {
         for shard in &self.shards {
             for (key, entry) in &lock(shard).pools {
-                visit(*key, entry.pool.slots_used(), entry.pool.queued());
+                visit(*key, entry.pool.slots_used(), entry.pool.queue_len());
             }
         }
     }
@@ -257,11 +257,11 @@ impl Pools {
         self.sharing(is_gossip).is_shared()
     }
 
-    fn sharing(&self, is_gossip: bool) -> Sharing {
-        Sharing {
+    fn sharing(&self, is_gossip: bool) -> PoolSharing {
+        PoolSharing {
             nodes: if is_gossip { self.nodes.load(Relaxed) } else { 0 },
-            has_implicit: self.has_implicit.load(Relaxed),
-            ..Sharing::default()
+            has_implicit_leases: self.has_implicit_leases.load(Relaxed),
+            ..PoolSharing::default()
         }
     }
 
@@ -269,9 +269,9 @@ impl Pools {
     fn queue_report(&self, key: PoolKey, entry: &mut ShardEntry) -> bool {
         let urgency = entry.pool.report_urgency();
         let is_urgent = urgency == ReportUrgency::Now;
-        if urgency > entry.queued_as {
-            entry.queued_as = urgency;
-            if is_urgent { &self.urgent } else { &self.next_tick }.push(key);
+        if urgency > entry.queued_urgency {
+            entry.queued_urgency = urgency;
+            if is_urgent { &self.urgent_reports } else { &self.tick_reports }.push(key);
         }
         // A dropped request may have queued the pool without waking the gossip thread.
         is_urgent
@@ -286,10 +286,10 @@ impl Pools {
         now: UnixMillis,
     ) -> Option<&'s mut ShardEntry> {
         if !shard.pools.contains_key(&key) {
-            for _ in 0..SWEPT_PER_INSERT {
+            for _ in 0..POOLS_SWEPT_PER_INSERT {
                 shard.sweep(|pool| pool.is_idle(now));
             }
-            for _ in 0..SWEPT_WHEN_FULL {
+            for _ in 0..POOLS_SWEPT_WHEN_FULL {
                 if shard.pools.len() < self.shard_capacity {
                     break;
                 }
@@ -304,14 +304,14 @@ impl Pools {
             if shard.pools.len() >= self.shard_capacity {
                 return None;
             }
-            shard.order.push_back(key);
+            shard.sweep_order.push_back(key);
         }
         let entry = shard.pools.entry(key).or_insert_with(|| {
             Box::new(ShardEntry {
                 pool: Pool::new(shape),
                 is_gossip: true,
                 ref_count: 0,
-                queued_as: ReportUrgency::Never,
+                queued_urgency: ReportUrgency::Never,
             })
         });
         Some(entry)
@@ -325,19 +325,19 @@ impl Pools {
 impl ShardEntry {
     fn has_unsaved_level(&self, now: UnixMillis) -> bool {
         let full_at = self.pool.full_at();
-        now < full_at && full_at <= now.plus(SAVE_THRESHOLD)
+        now < full_at && full_at <= now.plus(SAVED_REFILL_TIME_MIN)
     }
 }
 
 impl Shard {
     /// Removes and returns the next pool in order if no request refers to it and it `is_evictable`.
     fn sweep(&mut self, is_evictable: impl Fn(&Pool) -> bool) -> Option<Box<ShardEntry>> {
-        let key = self.order.pop_front()?;
+        let key = self.sweep_order.pop_front()?;
         let entry = self.pools.get(&key);
         if entry.is_none_or(|entry| entry.ref_count == 0 && is_evictable(&entry.pool)) {
             return self.pools.remove(&key);
         }
-        self.order.push_back(key);
+        self.sweep_order.push_back(key);
         None
     }
 }

@@ -10,14 +10,14 @@ use stateright::{Model, Property};
 use weir_rules::{Now, UnixMillis};
 
 use super::ledger::{PoolCluster, PoolLedger};
-use super::state::{Pool, QueueLimit, Sharing};
+use super::state::{Pool, QueueLimit, PoolSharing};
 use crate::bounded::model::{assert_holds, assert_violates};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::PoolShape;
 use crate::lease::peers::cluster::Cluster;
 
-const WITHIN_CAPACITY: &str = "the slots in use or the tokens spent stay within the capacity";
+const CAPACITY_INVARIANT: &str = "the slots in use or the tokens spent stay within the capacity";
 const NOW: UnixMillis = UnixMillis(0);
 /// The maximum reports per node, which bounds the state space.
 const REPORTS_MAX: u8 = 3;
@@ -47,8 +47,8 @@ struct Node {
     arbiter: usize,
     serial: u64,
     /// The ticket and the cost of the node's last request that had to wait.
-    waiting: Option<(u64, u64)>,
-    requested: u8,
+    waiting_request: Option<(u64, u64)>,
+    requests_made: u8,
     reports: u8,
 }
 
@@ -112,16 +112,16 @@ impl PoolModel {
         }
     }
 
-    fn sharing(&self) -> Sharing {
-        Sharing {
+    fn sharing(&self) -> PoolSharing {
+        PoolSharing {
             nodes: self.nodes as u64,
-            has_implicit: true,
-            ..Sharing::default()
+            has_implicit_leases: true,
+            ..PoolSharing::default()
         }
     }
 
     fn deliver(&self, state: &mut State, from: usize, to: usize, message: LeaseMessage) {
-        let standby = state.nodes[0].pool.slots_beyond_implicit(self.sharing());
+        let standby = state.nodes[0].pool.slots_over_implicit_lease(self.sharing());
         let standby = standby.filter(|_| to == 1 && !self.has_no_standby);
         let node = &mut state.nodes[to];
         match message {
@@ -174,8 +174,8 @@ impl Model for PoolModel {
             ledger: PoolLedger::new(self.shape, me > 0),
             arbiter: 0,
             serial: 0,
-            waiting: None,
-            requested: 0,
+            waiting_request: None,
+            requests_made: 0,
             reports: 0,
         };
         vec![State {
@@ -189,8 +189,8 @@ impl Model for PoolModel {
         let first_running = usize::from(state.is_stalled);
         for (me, node) in state.nodes.iter().enumerate().skip(first_running) {
             let offers = [
-                (node.requested < self.requests, Action::Request(me)),
-                (node.waiting.is_some(), Action::Disconnect(me)),
+                (node.requests_made < self.requests, Action::Request(me)),
+                (node.waiting_request.is_some(), Action::Disconnect(me)),
                 (node.pool.slots_used() > 0, Action::Release(me)),
                 (self.has_commits && node.pool.holds() > 0, Action::Commit(me)),
                 (
@@ -215,11 +215,11 @@ impl Model for PoolModel {
         match action {
             Action::Request(me) => {
                 let node = &mut state.nodes[me];
-                let cost = self.costs[usize::from(node.requested) % self.costs.len()];
-                node.requested += 1;
+                let cost = self.costs[usize::from(node.requests_made) % self.costs.len()];
+                node.requests_made += 1;
                 if !node.pool.try_take(cost, sharing, NOW) {
                     let request = (node.next_serial(), cost);
-                    node.waiting = node
+                    node.waiting_request = node
                         .pool
                         .enqueue(request, self.queue, sharing, NOW)
                         .then_some(request);
@@ -227,7 +227,7 @@ impl Model for PoolModel {
             }
             Action::Disconnect(me) => {
                 let node = &mut state.nodes[me];
-                let (ticket, cost) = node.waiting.take()?;
+                let (ticket, cost) = node.waiting_request.take()?;
                 // A slot that was granted meanwhile is returned by `Release`.
                 if node.pool.cancel(ticket, sharing) && self.shape.is_bucket() {
                     node.pool.give_back(cost, sharing);
@@ -237,7 +237,7 @@ impl Model for PoolModel {
             Action::Commit(me) => {
                 let (node, holds) = (&mut state.nodes[me], before.nodes[me].pool.holds());
                 // A request that was granted but has not noticed can still disconnect.
-                node.waiting
+                node.waiting_request
                     .is_none()
                     .then(|| node.pool.settle(holds, holds, sharing))?;
             }
@@ -256,7 +256,7 @@ impl Model for PoolModel {
                 // No datagram is in transit for a whole timeout.
                 state.network.retain(|(from, to, _)| *from != 0 && *to != 0);
                 state.nodes[me].arbiter = 1;
-                state.nodes[me].pool.restart();
+                state.nodes[me].pool.reset_account();
             }
         }
         (state != *before).then_some(state)
@@ -271,7 +271,7 @@ impl Model for PoolModel {
                 .sum()
         }
         vec![
-            Property::always(WITHIN_CAPACITY, |model: &Self, state| {
+            Property::always(CAPACITY_INVARIANT, |model: &Self, state| {
                 used(state) <= model.shape.capacity
             }),
             Property::sometimes("the whole pool is used", |model: &Self, state| {
@@ -339,5 +339,5 @@ fn the_limit_is_exceeded_if_an_arbiter_has_no_standby() {
         has_no_standby: true,
         ..PoolModel::new(PoolShape::slots(1), 2, 1).with_stall()
     };
-    assert_violates("without a standby", WITHIN_CAPACITY, broken);
+    assert_violates("without a standby", CAPACITY_INVARIANT, broken);
 }

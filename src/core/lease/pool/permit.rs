@@ -7,7 +7,7 @@ use std::task::Waker;
 use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis};
 
-use super::state::{Pool, QueueLimit, RequestState, Sharing};
+use super::state::{Pool, QueueLimit, RequestState, PoolSharing};
 use super::{PoolKey, ShardEntry};
 use crate::counters::Counters;
 use crate::lease::bucket::balance::PoolShape;
@@ -29,7 +29,7 @@ pub(crate) struct PoolStatus {
     pub(crate) available: u64,
     /// The times at which a bucket is full, and at which it has tokens for the requested cost.
     pub(crate) full_at: UnixMillis,
-    pub(crate) fits_at: UnixMillis,
+    pub(crate) cost_fits_at: UnixMillis,
     pub(crate) slots_used: u64,
     /// Whether a bucket would have tokens for the requested cost if its holds were refunded.
     pub(crate) fits_without_holds: bool,
@@ -116,7 +116,7 @@ impl PoolRef {
         self,
         counters: &Counters,
         now: UnixMillis,
-        work: impl FnOnce(&mut ShardEntry, Sharing) -> T,
+        work: impl FnOnce(&mut ShardEntry, PoolSharing) -> T,
     ) -> Option<(T, bool)> {
         let pools = counters.pools();
         let mut shard = pools.shard(self.key);
@@ -136,7 +136,7 @@ impl PoolRef {
         counters: &Counters,
         entry: &mut ShardEntry,
         now: UnixMillis,
-        work: impl FnOnce(&mut ShardEntry, Sharing) -> T,
+        work: impl FnOnce(&mut ShardEntry, PoolSharing) -> T,
     ) -> (T, bool) {
         let mut sharing = counters.pools().sharing(entry.is_gossip);
         sharing.round_trip = counters.round_trip() * u32::from(sharing.is_shared());
@@ -151,11 +151,11 @@ impl PoolRef {
     }
 }
 
-fn pool_status(pool: &Pool, cost: u64, sharing: Sharing, now: UnixMillis) -> PoolStatus {
+fn pool_status(pool: &Pool, cost: u64, sharing: PoolSharing, now: UnixMillis) -> PoolStatus {
     PoolStatus {
         available: pool.available(sharing).min(pool.shape().capacity),
         full_at: pool.full_at(),
-        fits_at: now.plus(pool.retry_after(cost)),
+        cost_fits_at: now.plus(pool.retry_after(cost)),
         slots_used: pool.slots_used(),
         fits_without_holds: pool.fits_without_holds(cost),
     }
@@ -193,7 +193,7 @@ impl PoolRequest {
             };
             let state = match wait {
                 _ if pool.try_take(cost, sharing, now) => RequestState::Granted,
-                WaitPolicy::Never if pool.take_unleased(cost, sharing, now) => RequestState::Granted,
+                WaitPolicy::Never if pool.take_without_lease(cost, sharing, now) => RequestState::Granted,
                 WaitPolicy::ForArbiter if enqueue(pool, None) => RequestState::Waiting(None),
                 WaitPolicy::InQueue(queue) if enqueue(pool, Some(queue)) => RequestState::Waiting(None),
                 _ => RequestState::Denied,
@@ -228,11 +228,11 @@ impl PoolRequest {
 
     /// Decides the request by the arbiter's last reply. If the next `is_overdue`, all nodes may do this, so each admits only
     /// one request until it arrives.
-    pub(crate) fn decide_unleased(&mut self, is_overdue: bool, now: UnixMillis) {
+    pub(crate) fn decide_without_lease(&mut self, is_overdue: bool, now: UnixMillis) {
         let (ticket, cost) = (self.ticket, self.cost);
         self.advance(now, |pool, sharing| {
-            let may_take = !is_overdue || pool.uncharged() == 0;
-            if pool.cancel(ticket, sharing) || may_take && pool.take_unleased(cost, sharing, now) {
+            let may_take = !is_overdue || pool.uncharged_usage() == 0;
+            if pool.cancel(ticket, sharing) || may_take && pool.take_without_lease(cost, sharing, now) {
                 RequestState::Granted
             } else {
                 RequestState::Denied
@@ -243,7 +243,7 @@ impl PoolRequest {
     fn advance(
         &mut self,
         now: UnixMillis,
-        step: impl FnOnce(&mut Pool, Sharing) -> RequestState,
+        step: impl FnOnce(&mut Pool, PoolSharing) -> RequestState,
     ) -> RequestState {
         if let RequestState::Waiting(_) = self.state {
             let cost = self.cost;
@@ -260,7 +260,7 @@ impl PoolRequest {
     fn with_pool<T>(
         &mut self,
         now: UnixMillis,
-        work: impl FnOnce(&mut ShardEntry, Sharing) -> T,
+        work: impl FnOnce(&mut ShardEntry, PoolSharing) -> T,
     ) -> Option<T> {
         let pools = self.counters.pools();
         let mut shard = pools.shard(self.pool.key);
@@ -279,7 +279,7 @@ impl PoolRequest {
     }
 
     /// Returns and clears the flag that replication must be woken.
-    pub(crate) fn take_wake(&mut self) -> bool {
+    pub(crate) fn take_wake_flag(&mut self) -> bool {
         std::mem::take(&mut self.wakes_replication)
     }
 
@@ -301,7 +301,7 @@ impl PoolRequest {
                 }
             });
         }
-        self.take_wake()
+        self.take_wake_flag()
     }
 }
 

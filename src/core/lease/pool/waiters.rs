@@ -10,9 +10,9 @@ use weir_rules::UnixMillis;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Waiters {
     waiting: VecDeque<Waiter>,
-    denied: BTreeSet<u64>,
+    denied_tickets: BTreeSet<u64>,
     cost: u64,
-    queued: usize,
+    queued_count: usize,
     has_mixed_costs: bool,
 }
 
@@ -22,7 +22,7 @@ pub(crate) struct Waiter {
     pub(crate) ticket: u64,
     pub(crate) cost: u64,
     /// Whether the request waits in the rule's queue, and so is not denied when the pool is exhausted.
-    pub(crate) is_queued: bool,
+    pub(crate) is_in_rule_queue: bool,
     /// The time at which its wait in the rule's queue ends.
     pub(crate) deadline: UnixMillis,
     pub(crate) waker: Option<Waker>,
@@ -37,7 +37,7 @@ impl Waiter {
 /// The model check compares the states of pools. A ticket determines the other fields.
 impl PartialEq for Waiter {
     fn eq(&self, other: &Self) -> bool {
-        (self.ticket, self.is_queued) == (other.ticket, other.is_queued)
+        (self.ticket, self.is_in_rule_queue) == (other.ticket, other.is_in_rule_queue)
     }
 }
 
@@ -45,7 +45,7 @@ impl Eq for Waiter {}
 
 impl Hash for Waiter {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (self.ticket, self.is_queued).hash(state);
+        (self.ticket, self.is_in_rule_queue).hash(state);
     }
 }
 
@@ -66,7 +66,7 @@ impl Waiters {
     /// Returns the smallest grant that serves a request. Only the rule's queue is served strictly in order.
     pub(crate) fn next_cost(&self) -> u64 {
         let mut costs = self.waiting.iter().map(|waiter| waiter.cost);
-        let cost = if self.has_mixed_costs && self.queued == 0 {
+        let cost = if self.has_mixed_costs && self.queued_count == 0 {
             costs.min()
         } else {
             costs.next()
@@ -74,8 +74,8 @@ impl Waiters {
         cost.unwrap_or(0)
     }
 
-    pub(crate) fn queued(&self) -> usize {
-        self.queued
+    pub(crate) fn queued_count(&self) -> usize {
+        self.queued_count
     }
 
     pub(crate) fn has_mixed_costs(&self) -> bool {
@@ -91,7 +91,7 @@ impl Waiters {
     pub(crate) fn push(&mut self, waiter: Waiter) {
         self.has_mixed_costs = self.has_other_cost(waiter.cost);
         self.cost += waiter.cost;
-        self.queued += usize::from(waiter.is_queued);
+        self.queued_count += usize::from(waiter.is_in_rule_queue);
         self.waiting.push_back(waiter);
     }
 
@@ -103,9 +103,9 @@ impl Waiters {
     }
 
     /// Takes a request out of the rule's queue, so that the arbiter's next reply decides it.
-    pub(crate) fn unqueue(&mut self, ticket: u64) {
+    pub(crate) fn leave_rule_queue(&mut self, ticket: u64) {
         if let Some(at) = self.position(ticket) {
-            self.queued -= usize::from(std::mem::take(&mut self.waiting[at].is_queued));
+            self.queued_count -= usize::from(std::mem::take(&mut self.waiting[at].is_in_rule_queue));
         }
     }
 
@@ -113,7 +113,7 @@ impl Waiters {
     pub(crate) fn remove(&mut self, ticket: u64) -> Option<Waiter> {
         let waiter = self.waiting.remove(self.position(ticket)?)?;
         self.cost -= waiter.cost;
-        self.queued -= usize::from(waiter.is_queued);
+        self.queued_count -= usize::from(waiter.is_in_rule_queue);
         waiter.wake();
         Some(waiter)
     }
@@ -121,9 +121,9 @@ impl Waiters {
     /// Removes and wakes the requests that are not queued and fit `amount` together. Returns their cost.
     pub(crate) fn remove_fitting(&mut self, amount: u64) -> u64 {
         let mut cost = 0;
-        if self.has_mixed_costs && amount > 0 && self.queued < self.waiting.len() {
+        if self.has_mixed_costs && amount > 0 && self.queued_count < self.waiting.len() {
             self.waiting.retain(|waiter| {
-                let fits = !waiter.is_queued && waiter.cost <= amount - cost;
+                let fits = !waiter.is_in_rule_queue && waiter.cost <= amount - cost;
                 if fits {
                     cost += waiter.cost;
                     waiter.wake();
@@ -141,21 +141,21 @@ impl Waiters {
 
     /// Denies the requests before `ticket` that are not queued and cost more than `available`. Returns whether there were any.
     pub(crate) fn deny(&mut self, ticket: u64, available: u64) -> bool {
-        self.queued < self.len()
+        self.queued_count < self.len()
             && self.first().is_some_and(|first| first.ticket < ticket)
             && self
-                .deny_where(|waiter| waiter.ticket < ticket && !waiter.is_queued && waiter.cost > available)
+                .deny_where(|waiter| waiter.ticket < ticket && !waiter.is_in_rule_queue && waiter.cost > available)
     }
 
     /// Denies the requests that cost more than `capacity`, queued or not.
-    pub(crate) fn deny_above(&mut self, capacity: u64) {
+    pub(crate) fn deny_above_capacity(&mut self, capacity: u64) {
         self.deny_where(|waiter| waiter.cost > capacity);
     }
 
     /// Denies the queued requests for which `is_late` holds, given the cost of the requests that stay ahead of them. Does
     /// nothing unless the first or the last request is late. Returns whether any was denied.
     pub(crate) fn deny_late(&mut self, is_late: impl Fn(&Waiter, u64) -> bool) -> bool {
-        let is_late = |waiter: &Waiter, ahead| waiter.is_queued && is_late(waiter, ahead);
+        let is_late = |waiter: &Waiter, ahead| waiter.is_in_rule_queue && is_late(waiter, ahead);
         let (mut ahead, last) = (0, self.waiting.back());
         let has_late = self.first().is_some_and(|first| is_late(first, 0))
             || last.is_some_and(|last| is_late(last, self.cost - last.cost));
@@ -174,8 +174,8 @@ impl Waiters {
             let is_denied = is_denied(waiter);
             if is_denied {
                 self.cost -= waiter.cost;
-                self.queued -= usize::from(waiter.is_queued);
-                self.denied.insert(waiter.ticket);
+                self.queued_count -= usize::from(waiter.is_in_rule_queue);
+                self.denied_tickets.insert(waiter.ticket);
                 waiter.wake();
             }
             !is_denied
@@ -185,7 +185,7 @@ impl Waiters {
 
     /// Returns whether a request was denied, and clears the record of the denial.
     pub(crate) fn take_denial(&mut self, ticket: u64) -> bool {
-        self.denied.remove(&ticket)
+        self.denied_tickets.remove(&ticket)
     }
 
     fn position(&self, ticket: u64) -> Option<usize> {

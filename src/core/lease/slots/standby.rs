@@ -7,14 +7,14 @@ use crate::lease::pool::{PoolKey, PoolReport};
 
 /// The slots beyond the implicit lease that peers have reported to this node as their standby.
 #[derive(Default)]
-pub(crate) struct Standby(BTreeMap<(PoolKey, OriginIndex), ReportedSlots>);
+pub(crate) struct StandbySlots(BTreeMap<(PoolKey, OriginIndex), ReportedSlots>);
 
 struct ReportedSlots {
     serial: u64,
     slots: u64,
 }
 
-impl Standby {
+impl StandbySlots {
     /// Records the slots of `node`, for at most `keys_max` keys.
     pub(crate) fn handle_report(
         &mut self,

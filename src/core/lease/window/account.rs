@@ -21,37 +21,37 @@ impl SerialCounter {
 /// The room, local count and waiting requests of one row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaseUsage {
-    pub(crate) room: u64,
+    pub(crate) effective_limit: u64,
     pub(crate) count: u64,
     pub(crate) demand: LeaseDemand,
 }
 
 impl LeaseUsage {
-    pub(crate) fn covered(&self) -> u64 {
-        (self.count + self.demand.covered).min(COUNT_MAX)
+    pub(crate) fn covered_count(&self) -> u64 {
+        (self.count + self.demand.covered_hits).min(COUNT_MAX)
     }
 
-    fn wanted(&self) -> u64 {
-        (self.covered() + self.demand.uncovered).min(COUNT_MAX)
+    fn wanted_count(&self) -> u64 {
+        (self.covered_count() + self.demand.uncovered_hits).min(COUNT_MAX)
     }
 }
 
 /// The holder's state for the lease of one row: its term, ceiling and outstanding request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Account {
-    term: u64,
+pub(crate) struct LeaseAccount {
+    lease_term: u64,
     lease: u64,
     /// The serial number and the wanted count of the newest request without a final reply.
-    request: Option<(u64, u64)>,
+    pending_request: Option<(u64, u64)>,
 }
 
-impl Account {
+impl LeaseAccount {
     /// Opens an account for the current `lease`.
     pub(crate) fn open(lease: u64, serials: &mut SerialCounter) -> Self {
         Self {
-            term: serials.next(),
+            lease_term: serials.next(),
             lease,
-            request: None,
+            pending_request: None,
         }
     }
 
@@ -60,17 +60,17 @@ impl Account {
     }
 
     pub(crate) fn has_request(&self) -> bool {
-        self.request.is_some()
+        self.pending_request.is_some()
     }
 
     /// Returns whether requests are waiting for hits that have not been requested from the arbiter yet.
     pub(crate) fn needs_request(&self, usage: &LeaseUsage) -> bool {
-        usage.demand.uncovered > 0 && self.request.is_none_or(|(_, wanted)| wanted < usage.wanted())
+        usage.demand.uncovered_hits > 0 && self.pending_request.is_none_or(|(_, wanted)| wanted < usage.wanted_count())
     }
 
     /// Stops waiting for a reply. A late reply still raises the lease.
     pub(crate) fn cancel_request(&mut self) {
-        self.request = None;
+        self.pending_request = None;
     }
 
     /// Lowers the lease to `ceiling`. The caller must apply the lower lease before it reads the count for its next report.
@@ -82,7 +82,7 @@ impl Account {
 
     /// Applies a grant. Returns false if it belongs to another term and changed nothing.
     pub(crate) fn handle_grant(&mut self, grant: &LeaseGrant) -> bool {
-        if grant.term != self.term {
+        if grant.term != self.lease_term {
             return false;
         }
         self.lease = self.lease.max(grant.lease);
@@ -90,7 +90,7 @@ impl Account {
             grant.status,
             GrantStatus::Complete | GrantStatus::Exhausted { .. }
         ) {
-            self.request.take_if(|(serial, _)| *serial <= grant.serial);
+            self.pending_request.take_if(|(serial, _)| *serial <= grant.serial);
         }
         true
     }
@@ -103,22 +103,22 @@ impl Account {
         serials: &mut SerialCounter,
     ) -> LeaseReport {
         // Requests that were decided without a lease may have exceeded it.
-        self.lease = self.lease.max(usage.covered());
+        self.lease = self.lease.max(usage.covered_count());
         let serial = serials.next();
         if is_request {
-            self.request = Some((serial, usage.wanted()));
+            self.pending_request = Some((serial, usage.wanted_count()));
         }
         LeaseReport {
             serial,
-            term: self.term,
-            room: usage.room,
+            term: self.lease_term,
+            room: usage.effective_limit,
             count: usage.count,
             lease: self.lease,
-            covered: usage.covered(),
-            wanted: usage.wanted(),
+            covered: usage.covered_count(),
+            wanted: usage.wanted_count(),
             next_cost: usage.demand.next_cost,
             has_mixed_costs: usage.demand.has_mixed_costs,
-            is_conditional: usage.demand.is_conditional,
+            is_conditional: usage.demand.needs_other_rows,
             is_request,
         }
     }

@@ -9,14 +9,14 @@ use super::ledger::Ledger;
 use crate::gossip::codec::{LeaseMessage, LeaseReport};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::KnownState;
-use crate::gossip::rows::origin::{INHERITED, LOCAL};
+use crate::gossip::rows::origin::{EVICTED_COUNT_ORIGIN, LOCAL};
 use crate::gossip::rows::row::RowState;
 use crate::lease::peers::Context;
 use crate::lease::peers::peer_set::Peers;
 
 /// An idle ledger is kept until the counts under its grants have been replicated, with a wide margin.
-const LEDGER_IDLE: Duration = Duration::from_secs(2);
-/// Above this many ledgers (about 25 MB), idle ones are dropped after one peer timeout, without [`LEDGER_IDLE`].
+const LEDGER_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Above this many ledgers (about 25 MB), idle ones are dropped after one peer timeout, without [`LEDGER_IDLE_TIMEOUT`].
 const LEDGERS_MAX: usize = 1 << 16;
 
 impl WindowLeases {
@@ -30,7 +30,7 @@ impl WindowLeases {
         // At most one ledger per row. Beyond that, lease requests time out, which the requesting node reports.
         let has_room = self.ledgers.len() < LEDGERS_MAX.max(cx.counters.capacity() as usize);
         let is_wanted = self.ledgers.get(&key).is_some() || report.is_request && has_room;
-        if is_wanted && !cx.peers.has_declined(key.key) {
+        if is_wanted && !cx.peers.has_yielded_key(key.key) {
             let ledger = self.ledgers.touch(key, cx.now.monotonic, Ledger::default);
             ledger.handle_report(from, report, cx.peers.timeout(), cx.now.monotonic);
             self.changed_ledgers.insert(key);
@@ -38,7 +38,7 @@ impl WindowLeases {
     }
 
     /// Runs the allocation of each ledger that has changed, and sends its grants.
-    pub(crate) fn allocate_changed(&mut self, peers: &mut Peers, known: KnownState<'_>, now: Now) {
+    pub(crate) fn allocate_changed_ledgers(&mut self, peers: &mut Peers, known: KnownState<'_>, now: Now) {
         while let Some(key) = self.changed_ledgers.pop_first() {
             self.allocate(peers, known, key, now);
         }
@@ -54,7 +54,7 @@ impl WindowLeases {
                 ledger.merge_count(peer.origin(), peer.count());
             }
         }
-        ledger.merge_count(INHERITED, known.inherited_hits(&key));
+        ledger.merge_count(EVICTED_COUNT_ORIGIN, known.inherited_hits(&key));
         let cluster = peers.cluster();
         let mut grants = Vec::new();
         ledger.allocate(cluster, now.monotonic, &mut grants);
@@ -68,7 +68,7 @@ impl WindowLeases {
     pub(crate) fn drop_idle_ledgers(&mut self, timeout: Duration, now: Now) {
         let cutoff = |ledgers| {
             now.monotonic
-                .saturating_sub(timeout + LEDGER_IDLE * u32::from(ledgers <= LEDGERS_MAX))
+                .saturating_sub(timeout + LEDGER_IDLE_TIMEOUT * u32::from(ledgers <= LEDGERS_MAX))
         };
         while self.ledgers.pop_idle(cutoff(self.ledgers.len())).is_some() {}
     }

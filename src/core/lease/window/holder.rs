@@ -3,7 +3,7 @@
 use weir_rules::RowKey;
 
 use super::WindowLeases;
-use super::account::{Account, LeaseUsage};
+use super::account::{LeaseAccount, LeaseUsage};
 use super::size::{self, Lease};
 use crate::counters::Counters;
 use crate::counters::lease_state::LeasedRow;
@@ -16,10 +16,10 @@ use crate::table::{RowRef, RowView};
 
 /// The account of one row's lease, with its arbiter and retry count.
 pub(crate) struct HeldLease {
-    account: Account,
+    account: LeaseAccount,
     arbiter: OriginIndex,
     /// The number of retransmissions since the last reply.
-    attempts: u32,
+    retransmissions: u32,
 }
 
 /// The reason for reviewing the lease of a row.
@@ -41,15 +41,15 @@ pub(crate) enum ReviewCause {
 
 /// Returns the row's lease ceiling, capped at the bound that an arbiter without a ledger derives from the count.
 fn ceiling_without_ledger(counters: &Counters, leased: &LeasedRow) -> u64 {
-    let most = size::upper_bound(leased.view.own, leased.room, counters.lead().nodes());
+    let most = size::upper_bound(leased.view.own, leased.effective_limit, counters.lead().nodes());
     leased.lease.ceiling.min(most)
 }
 
 fn usage_of(counters: &Counters, row: RowRef, leased: &LeasedRow) -> LeaseUsage {
     LeaseUsage {
-        room: leased.room,
+        effective_limit: leased.effective_limit,
         count: leased.view.own,
-        demand: counters.waiting().demand(row, leased.unused()),
+        demand: counters.waiting().demand(row, leased.unused_lease_hits()),
     }
 }
 
@@ -79,11 +79,11 @@ impl WindowLeases {
     }
 
     /// Gives up all explicit leases, and the grants in transit.
-    pub(crate) fn void_accounts(&mut self, counters: &Counters) {
+    pub(crate) fn drop_explicit_leases(&mut self, counters: &Counters) {
         counters.revoke_leases();
         for row in self.holdings.keys() {
             if let Some(holding) = self.holdings.get_mut(&row) {
-                holding.account = Account::open(0, &mut self.serials);
+                holding.account = LeaseAccount::open(0, &mut self.serials);
             }
         }
     }
@@ -105,11 +105,11 @@ impl WindowLeases {
                     .and_then(|row| cx.counters.view(row))
                     .map_or(0, |view| view.own);
                 let usage = LeaseUsage {
-                    room: 0,
+                    effective_limit: 0,
                     count,
                     demand: LeaseDemand::default(),
                 };
-                let report = Account::open(count, &mut self.serials).report(&usage, false, &mut self.serials);
+                let report = LeaseAccount::open(count, &mut self.serials).report(&usage, false, &mut self.serials);
                 cx.peers.send(from, key, LeaseMessage::LeaseReport(report));
             }
             return;
@@ -117,10 +117,10 @@ impl WindowLeases {
         if let Some(holding) = self.holdings.get_mut(&row)
             && holding.account.handle_grant(&grant)
         {
-            holding.attempts = 0;
+            holding.retransmissions = 0;
             let lease = Lease {
                 ceiling: holding.account.lease(),
-                others: grant.others,
+                peer_hits: grant.others,
             };
             cx.counters.set_lease(row, lease);
             let own = cx.counters.view(row).map_or(0, |view| view.own);
@@ -152,8 +152,8 @@ impl WindowLeases {
         cx.counters.waiting().remain(row, leased.remaining());
         let usage = usage_of(cx.counters, row, &leased);
         let ceiling = leased.lease.ceiling;
-        let is_low = size::needs_renewal(usage.count, ceiling, leased.total(), leased.room, nodes);
-        let has_waiters = usage.demand.covered + usage.demand.uncovered > 0;
+        let is_low = size::needs_renewal(usage.count, ceiling, leased.total(), leased.effective_limit, nodes);
+        let has_waiters = usage.demand.covered_hits + usage.demand.uncovered_hits > 0;
         if !(has_waiters || is_recall || is_low && trigger == ReviewCause::Hits) {
             if trigger == ReviewCause::Retry
                 && let Some(holding) = self.holdings.get_mut(&row)
@@ -168,8 +168,8 @@ impl WindowLeases {
             }
             return;
         }
-        if trigger == ReviewCause::Retry && usage.demand.covered > 0 {
-            cx.counters.waiting().rights_came(row, leased.unused());
+        if trigger == ReviewCause::Retry && usage.demand.covered_hits > 0 {
+            cx.counters.waiting().rights_came(row, leased.unused_lease_hits());
         }
         self.report(cx, row, (leased, usage), trigger);
     }
@@ -184,30 +184,30 @@ impl WindowLeases {
         let (key, serials) = (leased.view.key, &mut self.serials);
         let arbiter = cx.peers.arbiter(key.key);
         let holding = self.holdings.touch(row, cx.now.monotonic, || HeldLease {
-            account: Account::open(leased.lease.ceiling, serials),
+            account: LeaseAccount::open(leased.lease.ceiling, serials),
             arbiter,
-            attempts: 0,
+            retransmissions: 0,
         });
         if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
             // This voids the outstanding request and the grants in transit. The new arbiter has no ledger.
-            holding.account = Account::open(ceiling_without_ledger(cx.counters, &leased), serials);
-            holding.attempts = 0;
+            holding.account = LeaseAccount::open(ceiling_without_ledger(cx.counters, &leased), serials);
+            holding.retransmissions = 0;
         }
         let account = &mut holding.account;
-        if leased.lease.ceiling.max(usage.count + usage.demand.covered) < account.lease()
+        if leased.lease.ceiling.max(usage.count + usage.demand.covered_hits) < account.lease()
             && cx.counters.lease(row).is_some()
         {
             // A change of the rules has lowered the lease.
-            *account = Account::open(leased.lease.ceiling.max(usage.count), serials);
+            *account = LeaseAccount::open(leased.lease.ceiling.max(usage.count), serials);
         }
         let had_request = account.has_request();
         match trigger {
             ReviewCause::Recall { keep, preempts, .. } => {
-                let needed = if preempts { usage.count } else { usage.covered() };
+                let needed = if preempts { usage.count } else { usage.covered_count() };
                 account.release(needed + keep, serials);
             }
             // The unused part is too small for any waiting request, and releasing it now voids no grant.
-            _ if usage.demand.uncovered > 0 && !had_request => account.release(usage.covered(), serials),
+            _ if usage.demand.uncovered_hits > 0 && !had_request => account.release(usage.covered_count(), serials),
             _ => {}
         }
         let stored = cx.counters.lease(row);
@@ -218,10 +218,10 @@ impl WindowLeases {
             leased.view.own = cx.counters.view(row).map_or(usage.count, |view| view.own);
             usage = usage_of(cx.counters, row, &leased);
         }
-        let is_uncovered = usage.demand.uncovered > 0;
+        let is_uncovered = usage.demand.uncovered_hits > 0;
         let must_request = account.needs_request(&usage)
             || match trigger {
-                ReviewCause::Hits => !account.has_request() && usage.demand.covered == 0,
+                ReviewCause::Hits => !account.has_request() && usage.demand.covered_hits == 0,
                 ReviewCause::Retry => is_uncovered,
                 ReviewCause::Recall { from, .. } => from == arbiter && is_uncovered,
                 ReviewCause::Demand => false,
@@ -236,9 +236,9 @@ impl WindowLeases {
         }
         let reply = recaller.map(|to| (to, account.report(&usage, false, serials)));
         let request = must_request.then(|| (arbiter, account.report(&usage, true, serials)));
-        holding.attempts += u32::from(trigger == ReviewCause::Retry);
-        let retry_at = cx.now.monotonic + backoff(cx.peers.retry_interval(arbiter), holding.attempts);
-        let is_active = holding.account.has_request() || usage.demand.covered > 0 || is_uncovered;
+        holding.retransmissions += u32::from(trigger == ReviewCause::Retry);
+        let retry_at = cx.now.monotonic + backoff(cx.peers.retry_interval(arbiter), holding.retransmissions);
+        let is_active = holding.account.has_request() || usage.demand.covered_hits > 0 || is_uncovered;
         let keeps_timer = trigger != ReviewCause::Retry && (had_request || !must_request);
         let running = self.holdings.timer(&row).filter(|_| keeps_timer);
         self.holdings
@@ -254,7 +254,7 @@ impl WindowLeases {
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {
             if let Some(leased) = cx.counters.leased_row(row, cx.now.wall) {
                 let ceiling = ceiling_without_ledger(cx.counters, &leased);
-                cx.counters.set_lease(row, Lease { ceiling, others: 0 });
+                cx.counters.set_lease(row, Lease { ceiling, peer_hits: 0 });
             }
         }
     }

@@ -30,11 +30,11 @@ pub(crate) struct Ledger {
     /// The nodes that have reported, sorted by node.
     entries: SmallVec<[Holder; 1]>,
     /// The nodes that wait for a reply, in the order of arrival. Each has a deadline, which a partial grant extends.
-    queue: SmallVec<[(OriginIndex, Duration); 1]>,
+    waiting_nodes: SmallVec<[(OriginIndex, Duration); 1]>,
     /// The outstanding recalls, sorted by node.
     recalls: Vec<Recall>,
     /// The room (the most hits that the row may count) stated in the latest request.
-    room: u64,
+    effective_limit: u64,
 }
 
 /// The latest report and the lease of one node.
@@ -45,21 +45,21 @@ struct Holder {
     /// The upper bound of the node's lease.
     lease: u64,
     /// The node's count once the waiting requests that fit its lease are admitted.
-    covered: u64,
+    covered_count: u64,
     /// The time until which `covered` counts as spent. By then it has been replicated, or the clients have disconnected.
-    spent_until: Duration,
+    covered_until: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Recall {
     node: OriginIndex,
-    keep: u64,
+    hits_to_keep: u64,
     retry_at: Duration,
 }
 
 /// The leased and spent hits of one node, or of all nodes.
 #[derive(Clone, Copy, Debug, Default)]
-struct Balance {
+struct HitTotals {
     /// The most hits that can be admitted.
     leased: u64,
     /// The hits that were admitted or are certain to be.
@@ -95,34 +95,34 @@ impl Ledger {
         let report = entry.report.val;
         // A grant may be in transit, or a new term may have voided it. Other nodes have been denied because of the requests
         // that it covers, so these keep their hits.
-        let keeps_covered = !is_new_term || now < entry.spent_until && !report.is_conditional;
-        let granted = if keeps_covered { entry.covered } else { 0 };
-        entry.covered = report.covered;
-        entry.covered += entry.usable_hits(granted.saturating_sub(report.covered));
+        let keeps_covered = !is_new_term || now < entry.covered_until && !report.is_conditional;
+        let granted = if keeps_covered { entry.covered_count } else { 0 };
+        entry.covered_count = report.covered;
+        entry.covered_count += entry.usable_hits(granted.saturating_sub(report.covered));
         if is_new_term {
-            entry.lease = entry.covered;
+            entry.lease = entry.covered_count;
         }
-        entry.lease = entry.lease.max(report.lease).max(entry.covered);
-        entry.spent_until = now + timeout;
+        entry.lease = entry.lease.max(report.lease).max(entry.covered_count);
+        entry.covered_until = now + timeout;
         if !report.is_request {
-            self.queue.retain(|(queued, _)| *queued != node);
+            self.waiting_nodes.retain(|(queued, _)| *queued != node);
             return;
         }
-        self.room = report.room;
-        if self.queue.iter().all(|(queued, _)| *queued != node) {
-            self.queue.push((node, deadline(timeout, now)));
+        self.effective_limit = report.room;
+        if self.waiting_nodes.iter().all(|(queued, _)| *queued != node) {
+            self.waiting_nodes.push((node, deadline(timeout, now)));
         }
     }
 
     /// Removes the entry and the request of a departed `node`, whose index may be reused.
     pub(crate) fn forget(&mut self, node: OriginIndex) {
         self.entries.retain(|entry| entry.node != node);
-        self.queue.retain(|(queued, _)| *queued != node);
+        self.waiting_nodes.retain(|(queued, _)| *queued != node);
     }
 
     /// Returns when [`Ledger::allocate`] must run again; `None` if no node waits.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
-        let overdue = self.queue.iter().map(|(_, until)| *until);
+        let overdue = self.waiting_nodes.iter().map(|(_, until)| *until);
         let retries = self.recalls.iter().map(|recall| recall.retry_at);
         overdue.chain(retries).min()
     }
@@ -130,17 +130,17 @@ impl Ledger {
     /// Serves the queue from the pool of unleased hits, and recalls unused leases for the requests that remain.
     pub(crate) fn allocate(&mut self, cluster: Cluster<'_>, now: Duration, grants: &mut Grants) {
         let mut total = self.total(cluster, now);
-        let mut queue = std::mem::take(&mut self.queue);
+        let mut queue = std::mem::take(&mut self.waiting_nodes);
         queue.sort_by_key(|(node, _)| self.entry(*node).and_then(Holder::priority));
         let mut progress = SmallVec::<[bool; 8]>::new();
         for (node, until) in &mut queue {
-            let has_gained = self.raise_lease(*node, &mut total, cluster, now, Holder::cover);
+            let has_gained = self.raise_lease(*node, &mut total, cluster, now, Holder::cover_waiters);
             if has_gained {
                 *until = deadline(cluster.timeout, now);
             }
             progress.push(has_gained);
         }
-        let free = self.room.saturating_sub(total.spent);
+        let free = self.effective_limit.saturating_sub(total.spent);
         let entries = queue.iter().filter_map(|(node, _)| self.entry(*node));
         let unmet = entries.filter(|entry| entry.report.val.next_cost <= free && !entry.must_report_again());
         let unmet = unmet.fold(0, |sum: u64, entry| sum.saturating_add(entry.unmet_hits()));
@@ -152,23 +152,23 @@ impl Ledger {
         for ((node, until), has_gained) in queue.into_iter().zip(progress) {
             let may_wait = now < until;
             let outlook = RequestOptions {
-                has_gained,
+                has_gained_hits: has_gained,
                 may_lease_spare: unmet == 0,
                 may_wait,
                 may_recall: may_wait && !targets.is_empty(),
             };
             let verdict = self.decide_request(node, outlook, &mut total, cluster, now);
             if verdict == GrantStatus::Partial {
-                self.queue.push((node, until));
+                self.waiting_nodes.push((node, until));
             }
             if verdict != GrantStatus::Partial || has_gained {
                 grants.push((node, self.grant(node, verdict, total, cluster, now)));
             }
         }
-        if self.queue.is_empty() {
+        if self.waiting_nodes.is_empty() {
             targets.clear();
         }
-        let waiting = self.queue.iter().filter_map(|(node, _)| self.entry(*node));
+        let waiting = self.waiting_nodes.iter().filter_map(|(node, _)| self.entry(*node));
         let uncovered = waiting.filter(|entry| entry.unmet_hits() > 0);
         let first = uncovered.map(Holder::priority).min();
         for (node, is_repeated) in self.track_recalls(&targets, keep, cluster, now) {
@@ -185,21 +185,21 @@ impl Ledger {
         &mut self,
         node: OriginIndex,
         outlook: RequestOptions,
-        total: &mut Balance,
+        total: &mut HitTotals,
         cluster: Cluster<'_>,
         now: Duration,
     ) -> GrantStatus {
         let Some(entry) = self.entry(node) else {
             return GrantStatus::Complete;
         };
-        let (report, room) = (entry.report.val, self.room);
+        let (report, room) = (entry.report.val, self.effective_limit);
         if entry.must_report_again() {
             return GrantStatus::Complete;
         }
         if entry.unmet_hits() > 0 {
             let others = total.spent - self.balance(node, cluster, now).spent;
             return if total.spent.saturating_add(report.next_cost) > room {
-                let most = room.saturating_sub(others).max(entry.covered);
+                let most = room.saturating_sub(others).max(entry.covered_count);
                 GrantStatus::Exhausted { most }
             } else if outlook.may_wait {
                 GrantStatus::Partial
@@ -212,14 +212,14 @@ impl Ledger {
         let spent = total.spent + report.wanted.saturating_sub(own);
         // Spare hits could not be recalled in time from a lagging node.
         let spare =
-            size::spare(report.wanted, spent, room, cluster.nodes) * u64::from(cluster.is_responsive(node));
+            size::spare_hits(report.wanted, spent, room, cluster.nodes) * u64::from(cluster.is_responsive(node));
         if outlook.may_lease_spare {
             self.raise_lease(node, total, cluster, now, |entry, most| {
                 entry.lease = entry.lease.max(most.min(report.wanted + spare));
                 false
             });
         }
-        let is_renewal = report.wanted == report.covered && !outlook.has_gained;
+        let is_renewal = report.wanted == report.covered && !outlook.has_gained_hits;
         let enough = report.wanted + spare.div_ceil(2);
         let is_short = self.entry(node).is_some_and(|entry| entry.lease < enough);
         if is_renewal && is_short && outlook.may_recall {
@@ -233,7 +233,7 @@ impl Ledger {
     fn raise_lease(
         &mut self,
         node: OriginIndex,
-        total: &mut Balance,
+        total: &mut HitTotals,
         cluster: Cluster<'_>,
         now: Duration,
         update: impl FnOnce(&mut Holder, u64) -> bool,
@@ -242,11 +242,11 @@ impl Ledger {
             return false;
         };
         let before = self.balance(node, cluster, now);
-        let most = self.room.saturating_sub(total.leased - before.leased);
+        let most = self.effective_limit.saturating_sub(total.leased - before.leased);
         let entry = &mut self.entries[at];
         let has_gained = update(entry, most);
         if has_gained {
-            entry.spent_until = now + cluster.timeout;
+            entry.covered_until = now + cluster.timeout;
         }
         let after = self.balance(node, cluster, now);
         total.leased += after.leased - before.leased;
@@ -278,13 +278,13 @@ impl Ledger {
             // An earlier recall with at most twice this `keep` is still enough to remove the node from the recall targets.
             let sent = sent
                 .map(|at| earlier[at])
-                .filter(|recall| recall.keep <= 2 * keep);
+                .filter(|recall| recall.hits_to_keep <= 2 * keep);
             self.recalls
                 .push(sent.filter(|recall| now < recall.retry_at).unwrap_or_else(|| {
                     to_send.push((node, sent.is_some()));
                     Recall {
                         node,
-                        keep,
+                        hits_to_keep: keep,
                         retry_at: now + cluster.retry_interval,
                     }
                 }));
@@ -296,14 +296,14 @@ impl Ledger {
         &self,
         node: OriginIndex,
         verdict: GrantStatus,
-        total: Balance,
+        total: HitTotals,
         cluster: Cluster<'_>,
         now: Duration,
     ) -> LeaseGrant {
         let entry = self.entry(node);
         let report = entry.map(|entry| entry.report.val).unwrap_or_default();
         // After a timeout the spent hits can exceed the room. Two nodes would then deny their covered requests because of each other.
-        let spent = total.spent.min(self.room);
+        let spent = total.spent.min(self.effective_limit);
         let others = spent.saturating_sub(self.balance(node, cluster, now).spent);
         LeaseGrant {
             serial: report.serial,
@@ -314,7 +314,7 @@ impl Ledger {
         }
     }
 
-    fn total(&self, cluster: Cluster<'_>, now: Duration) -> Balance {
+    fn total(&self, cluster: Cluster<'_>, now: Duration) -> HitTotals {
         let counted = self.counts.iter().map(|dot| *dot.actor);
         let holders = self.entries.iter().map(|entry| entry.node);
         let uncounted = holders.filter(|node| self.counts.get(node) == 0);
@@ -325,24 +325,24 @@ impl Ledger {
             .chain(cluster.reachable.iter().copied())
             .map(|node| self.balance(node, cluster, now));
         // At most 32,768 replicas with 42 bits each.
-        balances.fold(Balance::default(), |total, one| Balance {
+        balances.fold(HitTotals::default(), |total, one| HitTotals {
             leased: total.leased + one.leased,
             spent: total.spent + one.spent,
         })
     }
 
-    fn balance(&self, node: OriginIndex, cluster: Cluster<'_>, now: Duration) -> Balance {
+    fn balance(&self, node: OriginIndex, cluster: Cluster<'_>, now: Duration) -> HitTotals {
         let count = self.counts.get(&node);
         let entry = self.entry(node);
         if !cluster.is_responsive(node) {
             // A lagging or unreachable node may read its grants at any time.
-            let spent = count.max(entry.map_or(0, |entry| entry.covered));
-            return Balance { leased: spent, spent };
+            let spent = count.max(entry.map_or(0, |entry| entry.covered_count));
+            return HitTotals { leased: spent, spent };
         }
         let spent = count.max(entry.map_or(0, |entry| entry.spent(now)));
-        let assumed = || size::upper_bound(count, self.room, cluster.nodes);
+        let assumed = || size::upper_bound(count, self.effective_limit, cluster.nodes);
         let leased = entry.map_or_else(assumed, |entry| entry.lease).max(spent);
-        Balance { leased, spent }
+        HitTotals { leased, spent }
     }
 
     fn position(&self, node: OriginIndex) -> Result<usize, usize> {
@@ -358,7 +358,7 @@ impl Ledger {
 #[derive(Clone, Copy)]
 struct RequestOptions {
     /// Whether the node has just received hits for its waiting requests.
-    has_gained: bool,
+    has_gained_hits: bool,
     /// Whether spare hits may be leased in advance, because no request waits for hits.
     may_lease_spare: bool,
     may_wait: bool,
@@ -367,12 +367,12 @@ struct RequestOptions {
 
 impl Holder {
     fn unmet_hits(&self) -> u64 {
-        self.report.val.wanted - self.covered
+        self.report.val.wanted - self.covered_count
     }
 
     fn spent(&self, now: Duration) -> u64 {
-        if now < self.spent_until && !self.report.val.is_conditional {
-            self.covered
+        if now < self.covered_until && !self.report.val.is_conditional {
+            self.covered_count
         } else {
             0
         }
@@ -390,7 +390,7 @@ impl Holder {
             self.unmet_hits()
         } else if !has_mixed_costs {
             available - available % next_cost.max(1)
-        } else if self.covered == covered && available >= next_cost {
+        } else if self.covered_count == covered && available >= next_cost {
             // Only the cost of the first request is known.
             next_cost
         } else {
@@ -399,18 +399,18 @@ impl Holder {
     }
 
     /// Covers as many waiting requests as a lease of `most` allows. Returns whether that is more than before.
-    fn cover(&mut self, most: u64) -> bool {
+    fn cover_waiters(&mut self, most: u64) -> bool {
         let most = most.max(self.lease);
-        let gained = self.usable_hits(most - self.covered);
-        self.covered += gained;
-        self.lease = self.lease.max(self.covered);
+        let gained = self.usable_hits(most - self.covered_count);
+        self.covered_count += gained;
+        self.lease = self.lease.max(self.covered_count);
         gained > 0
     }
 
     /// Returns whether the cost of the next uncovered request is unknown.
     fn must_report_again(&self) -> bool {
         let report = &self.report.val;
-        report.has_mixed_costs && self.unmet_hits() > 0 && self.covered > report.covered
+        report.has_mixed_costs && self.unmet_hits() > 0 && self.covered_count > report.covered
     }
 
     /// Orders the nodes in the same way in every ledger, so that two requests cannot each hold a lease that the other

@@ -1,4 +1,4 @@
-//! Model checks of [`Account`] and [`Ledger`], the code that production runs, on three nodes.
+//! Model checks of [`LeaseAccount`] and [`Ledger`], the code that production runs, on three nodes.
 //!
 //! A message that was sent may arrive at any later time, repeatedly or never. Counts are replicated at any time or never.
 //! Clients may disconnect while they wait. Time stands still: a timeout is the action that suspects an arbiter.
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use stateright::{Model, Property};
 
-use super::account::{Account, LeaseUsage, SerialCounter};
+use super::account::{LeaseAccount, LeaseUsage, SerialCounter};
 use super::ledger::Ledger;
 use super::size;
 use crate::bounded::model::{assert_holds, assert_violates};
@@ -18,7 +18,7 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::cluster::Cluster;
 
 const NODES: usize = 3;
-const WITHIN_BOUND: &str = "the admitted hits and the unused leases stay within the bound";
+const BOUND_INVARIANT: &str = "the admitted hits and the unused leases stay within the bound";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
@@ -50,7 +50,7 @@ struct LeaseModel {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Node {
-    account: Account,
+    account: LeaseAccount,
     serials: SerialCounter,
     reports: u8,
     arbiter: usize,
@@ -65,7 +65,7 @@ impl Node {
     /// Starts a term with the lease that an arbiter without a ledger assumes.
     fn lower_lease(&mut self, me: usize, limit: u64) {
         let most = size::upper_bound(self.counts[me], limit, NODES as u64);
-        self.account = Account::open(self.account.lease().min(most), &mut self.serials);
+        self.account = LeaseAccount::open(self.account.lease().min(most), &mut self.serials);
     }
 }
 
@@ -75,17 +75,17 @@ struct State {
     network: BTreeSet<(usize, usize, LeaseMessage)>,
     /// After a crash: the hits and leases that the next arbiter cannot know about.
     unknown_hits: Option<u64>,
-    has_forgotten: bool,
+    has_dropped_ledger: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 enum Action {
-    Offer(usize),
+    ClientRequest(usize),
     Disconnect(usize),
     Request(usize),
     Deliver(usize, usize, LeaseMessage),
     Replicate(usize, usize),
-    Forget,
+    DropLedger,
     Crash,
     Suspect(usize),
 }
@@ -108,17 +108,17 @@ impl LeaseModel {
     }
 
     /// The size of the cluster as `node` sees it.
-    fn nodes_at(&self, node: usize) -> u64 {
+    fn cluster_size_at(&self, node: usize) -> u64 {
         NODES as u64 - u64::from(self.fault == Fault::UnknownJoiner && node != 2)
     }
 
-    fn bound(&self, state: &State) -> u64 {
+    fn admission_bound(&self, state: &State) -> u64 {
         self.limit
             + match self.fault {
                 Fault::None | Fault::IdleLedger => 0,
                 Fault::Crash => state.unknown_hits.unwrap_or(0),
                 Fault::TwoArbiters => self.limit,
-                Fault::UnknownJoiner => size::implicit(self.limit, NODES as u64),
+                Fault::UnknownJoiner => size::implicit_lease(self.limit, NODES as u64),
             }
     }
 
@@ -126,14 +126,14 @@ impl LeaseModel {
         let count = node.counts[me];
         let covered = node.waiting.min((node.account.lease() - count) / self.cost) * self.cost;
         let demand = LeaseDemand {
-            covered,
-            uncovered: node.waiting * self.cost - covered,
+            covered_hits: covered,
+            uncovered_hits: node.waiting * self.cost - covered,
             next_cost: self.cost,
             has_mixed_costs: self.has_mixed_costs,
-            is_conditional: self.is_conditional,
+            needs_other_rows: self.is_conditional,
         };
         LeaseUsage {
-            room: self.limit,
+            effective_limit: self.limit,
             count,
             demand,
         }
@@ -165,7 +165,7 @@ impl LeaseModel {
                 let cluster = Cluster {
                     reachable: &reachable,
                     lagging: &[],
-                    nodes: self.nodes_at(to),
+                    nodes: self.cluster_size_at(to),
                     timeout: Duration::from_secs(1),
                     retry_interval: Duration::from_secs(1),
                 };
@@ -193,10 +193,10 @@ impl LeaseModel {
                     let needed = if self.is_conditional {
                         usage.count
                     } else {
-                        usage.covered()
+                        usage.covered_count()
                     };
                     node.account.release(needed + keep, &mut node.serials);
-                    let is_request = from == node.arbiter && usage.demand.uncovered > 0;
+                    let is_request = from == node.arbiter && usage.demand.uncovered_hits > 0;
                     if node.reports < REPORTS_MAX {
                         self.report(state, to, from, is_request);
                     }
@@ -207,14 +207,14 @@ impl LeaseModel {
 
     /// Admits one waiting request if the lease covers it. The replicated counts, which could only deny it, are ignored.
     fn admit(&self, node: &mut Node, me: usize) {
-        if self.usage(node, me).demand.covered > 0 {
+        if self.usage(node, me).demand.covered_hits > 0 {
             node.waiting -= 1;
             node.counts[me] += self.cost;
         }
     }
 
     /// Returns the hits that nodes have or may still obtain from node 0, beyond the bounds that node 1 derives.
-    fn unknown_to_successor(&self, state: &State) -> u64 {
+    fn hits_unknown_to_successor(&self, state: &State) -> u64 {
         let granted = |peer: usize| {
             let grants = state
                 .network
@@ -245,7 +245,7 @@ impl Model for LeaseModel {
         let node = |me| {
             let mut serials = SerialCounter::default();
             Node {
-                account: Account::open(size::implicit(self.limit, self.nodes_at(me)), &mut serials),
+                account: LeaseAccount::open(size::implicit_lease(self.limit, self.cluster_size_at(me)), &mut serials),
                 serials,
                 reports: 0,
                 arbiter: usize::from(self.fault == Fault::TwoArbiters && me == 2),
@@ -259,7 +259,7 @@ impl Model for LeaseModel {
             nodes: std::array::from_fn(node),
             network: BTreeSet::new(),
             unknown_hits: None,
-            has_forgotten: false,
+            has_dropped_ledger: false,
         }]
     }
 
@@ -268,7 +268,7 @@ impl Model for LeaseModel {
         for (me, node) in state.nodes.iter().enumerate().skip(first_live) {
             let is_heard = self.fault != Fault::UnknownJoiner || me != 2;
             let offers = [
-                (node.requests_received < self.requests, Action::Offer(me)),
+                (node.requests_received < self.requests, Action::ClientRequest(me)),
                 (node.waiting > 0, Action::Disconnect(me)),
                 (
                     node.reports < REPORTS_MAX && node.requests_received > 0 && is_heard,
@@ -292,8 +292,8 @@ impl Model for LeaseModel {
         let deliverable = state.network.iter().filter(|(_, to, _)| *to >= first_live);
         actions.extend(deliverable.map(|(from, to, message)| Action::Deliver(*from, *to, *message)));
         match self.fault {
-            Fault::IdleLedger if !state.has_forgotten && state.nodes.iter().all(|node| node.waiting == 0) => {
-                actions.push(Action::Forget);
+            Fault::IdleLedger if !state.has_dropped_ledger && state.nodes.iter().all(|node| node.waiting == 0) => {
+                actions.push(Action::DropLedger);
             }
             Fault::Crash if first_live == 0 => actions.push(Action::Crash),
             _ => {}
@@ -303,7 +303,7 @@ impl Model for LeaseModel {
     fn next_state(&self, before: &State, action: Action) -> Option<State> {
         let mut state = before.clone();
         match action {
-            Action::Offer(me) => {
+            Action::ClientRequest(me) => {
                 let node = &mut state.nodes[me];
                 (node.requests_received, node.waiting) = (node.requests_received + 1, node.waiting + 1);
                 self.admit(node, me);
@@ -313,8 +313,8 @@ impl Model for LeaseModel {
                 let node = &mut state.nodes[me];
                 self.admit(node, me);
                 let usage = self.usage(node, me);
-                if usage.demand.uncovered > 0 && !node.account.has_request() {
-                    node.account.release(usage.covered(), &mut node.serials);
+                if usage.demand.uncovered_hits > 0 && !node.account.has_request() {
+                    node.account.release(usage.covered_count(), &mut node.serials);
                 }
                 let arbiter = node.arbiter;
                 self.report(&mut state, me, arbiter, true);
@@ -324,15 +324,15 @@ impl Model for LeaseModel {
                 self.admit(&mut state.nodes[to], to);
             }
             Action::Replicate(from, to) => state.nodes[to].counts[from] = state.nodes[from].counts[from],
-            Action::Forget => {
-                (state.has_forgotten, state.nodes[0].ledger) = (true, Ledger::default());
+            Action::DropLedger => {
+                (state.has_dropped_ledger, state.nodes[0].ledger) = (true, Ledger::default());
                 state.network.clear();
                 for me in 0..NODES {
                     state.nodes[0].counts[me] = state.nodes[me].counts[me];
                     state.nodes[me].lower_lease(me, self.limit);
                 }
             }
-            Action::Crash => state.unknown_hits = Some(self.unknown_to_successor(&state)),
+            Action::Crash => state.unknown_hits = Some(self.hits_unknown_to_successor(&state)),
             Action::Suspect(me) => {
                 let node = &mut state.nodes[me];
                 node.arbiter = 1;
@@ -344,7 +344,7 @@ impl Model for LeaseModel {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always(WITHIN_BOUND, |model: &Self, state: &State| {
+            Property::always(BOUND_INVARIANT, |model: &Self, state: &State| {
                 let is_crashed = |me| me == 0 && state.unknown_hits.is_some();
                 let most = |(me, node): (usize, &Node)| {
                     if is_crashed(me) {
@@ -353,7 +353,7 @@ impl Model for LeaseModel {
                         node.account.lease()
                     }
                 };
-                state.nodes.iter().enumerate().map(most).sum::<u64>() <= model.bound(state)
+                state.nodes.iter().enumerate().map(most).sum::<u64>() <= model.admission_bound(state)
             }),
             Property::sometimes("the whole limit is admitted", |model: &Self, state: &State| {
                 let admitted: u64 = state
@@ -414,5 +414,5 @@ fn the_limit_is_exceeded_if_grants_of_an_earlier_term_are_accepted() {
         ignores_terms: true,
         ..LeaseModel::new(1, 1, 1, Fault::None)
     };
-    assert_violates("without terms", WITHIN_BOUND, broken);
+    assert_violates("without terms", BOUND_INVARIANT, broken);
 }

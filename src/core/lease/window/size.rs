@@ -8,11 +8,11 @@ use std::time::Duration;
 
 /// A lease never exceeds this multiple of the hits that its holder has asked for. An arbiter without a ledger can
 /// therefore derive an upper bound of every lease from the replicated counts.
-const GROWTH_FACTOR: u64 = 4;
+const LEASE_GROWTH_FACTOR: u64 = 4;
 
 /// The least time before a silent peer is suspected: TCP's minimum retransmission timeout on Linux. A busy peer can
 /// stall for many round trips, and suspecting a live arbiter gives its keys a second one.
-const TIMEOUT_MIN: Duration = Duration::from_millis(200);
+const PEER_TIMEOUT_MIN: Duration = Duration::from_millis(200);
 
 /// An explicit lease, which is stored with a row and replaces the implicit one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,11 +20,11 @@ pub(crate) struct Lease {
     /// The most that this node's count may reach.
     pub(crate) ceiling: u64,
     /// The hits of other nodes as last reported by the arbiter, which learns of them before they are replicated.
-    pub(crate) others: u64,
+    pub(crate) peer_hits: u64,
 }
 
 /// Returns the lease that each of `nodes` holds without asking. Together they take half of the room, or one hit each.
-pub(crate) fn implicit(room: u64, nodes: u64) -> u64 {
+pub(crate) fn implicit_lease(room: u64, nodes: u64) -> u64 {
     if room < nodes {
         0
     } else {
@@ -39,7 +39,7 @@ pub(crate) fn implicit(room: u64, nodes: u64) -> u64 {
 pub(crate) fn ceiling(lease: Option<Lease>, peers: u64, room: u64, nodes: u64) -> u64 {
     match lease {
         Some(lease) => lease.ceiling,
-        None => implicit(room, nodes).min(room.saturating_sub(peers) / nodes.max(1)),
+        None => implicit_lease(room, nodes).min(room.saturating_sub(peers) / nodes.max(1)),
     }
 }
 
@@ -56,13 +56,13 @@ pub(crate) fn upper_bound(count: u64, room: u64, nodes: u64) -> u64 {
     let grown = if count < 2 || room < nodes {
         count
     } else {
-        count.saturating_mul(GROWTH_FACTOR)
+        count.saturating_mul(LEASE_GROWTH_FACTOR)
     };
-    grown.max(implicit(room, nodes))
+    grown.max(implicit_lease(room, nodes))
 }
 
 /// Returns the hits to lease in advance to a node that accounts for `count` of `total` hits.
-pub(crate) fn spare(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
+pub(crate) fn spare_hits(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
     (upper_bound(count, room, nodes) - count).min(expected_use(count, total, room, nodes) / 2)
 }
 
@@ -87,7 +87,7 @@ fn expected_use(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
 
 /// Returns how long a peer with this round-trip time may stay silent before it is suspected.
 pub(crate) fn peer_timeout(round_trip: Duration) -> Duration {
-    TIMEOUT_MIN + 3 * round_trip
+    PEER_TIMEOUT_MIN + 3 * round_trip
 }
 
 #[cfg(test)]
@@ -99,7 +99,7 @@ mod tests {
     proptest! {
         #[test]
         fn the_implicit_leases_of_all_nodes_fit_the_room(room in 0..5_000_u64, nodes in 1..1_000_u64) {
-            prop_assert!(implicit(room, nodes) * nodes <= room);
+            prop_assert!(implicit_lease(room, nodes) * nodes <= room);
         }
 
         #[test]
@@ -125,7 +125,7 @@ mod tests {
             count in 0..2_000_u64, peers in 0..2_000_u64, room in 0..5_000_u64, nodes in 2..40_u64,
         ) {
             let total = count + peers;
-            let renewed = count + spare(count, total, room, nodes);
+            let renewed = count + spare_hits(count, total, room, nodes);
             prop_assert!(renewed <= upper_bound(count, room, nodes));
             prop_assert!(!needs_renewal(count, renewed, total, room, nodes));
         }

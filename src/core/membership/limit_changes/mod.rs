@@ -26,7 +26,7 @@ pub(super) const NAME_BYTES_MAX: usize = 256;
 const REMOVAL_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
 /// A version is the time of the operator's command in milliseconds, followed by three digits that count the changes. All
 /// releases prefer the higher version. An expiry only increments it, so it replaces its own change and no later one.
-const COUNT_MODULUS: u64 = 1_000;
+const CHANGE_COUNT_MODULUS: u64 = 1_000;
 
 /// The latest change of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ impl LimitChange {
     #[doc(hidden)]
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.version % COUNT_MODULUS
+        self.version % CHANGE_COUNT_MODULUS
     }
 
     /// Returns whether this change wins over `other`. Between concurrent changes with the same version, the later one wins, and
@@ -149,13 +149,13 @@ impl LimitChanges {
         let repeated = known.filter(|known| known.windows == windows && known.until == until);
         // The clock of the node that made the last change may be ahead.
         let millis = known
-            .map_or(0, |known| known.version / COUNT_MODULUS + 1)
+            .map_or(0, |known| known.version / CHANGE_COUNT_MODULUS + 1)
             .max(now.0);
         let count = known.map_or(0, LimitChange::count) + u64::from(repeated.is_none());
         let change = LimitChange {
             version: millis
-                .saturating_mul(COUNT_MODULUS)
-                .saturating_add(count % COUNT_MODULUS)
+                .saturating_mul(CHANGE_COUNT_MODULUS)
+                .saturating_add(count % CHANGE_COUNT_MODULUS)
                 .min(ModeVersion::VERSION_MAX),
             from: repeated.and_then(|known| known.from),
             at: repeated
@@ -167,7 +167,7 @@ impl LimitChanges {
         };
         if known.is_none()
             && self.0.len() >= CHANGES_MAX
-            && let Err(error) = self.evict_removal()
+            && let Err(error) = self.evict_oldest_removal()
         {
             return change.windows.map_or(Ok(()), |_| Err(error));
         }
@@ -197,7 +197,7 @@ impl LimitChanges {
     }
 
     /// Drops the oldest removal to make room for another change.
-    fn evict_removal(&mut self) -> Result<(), ChangeError> {
+    fn evict_oldest_removal(&mut self) -> Result<(), ChangeError> {
         let removals = self.0.iter().filter(|(_, change)| change.windows.is_none());
         let oldest = removals.min_by_key(|(_, change)| change.at);
         let oldest = oldest.map(|(rule, _)| rule.clone()).ok_or(ChangeError::TooMany)?;
@@ -224,7 +224,7 @@ impl LimitChanges {
             if !known.is_none_or(is_newer) {
                 continue;
             }
-            if known.is_none() && self.0.len() >= CHANGES_MAX && !self.evict_for(rule, change) {
+            if known.is_none() && self.0.len() >= CHANGES_MAX && !self.evict_if_outranked(rule, change) {
                 continue;
             }
             self.0.insert(rule.clone(), change.clone());
@@ -235,7 +235,7 @@ impl LimitChanges {
 
     /// Evicts the lowest-ranking change if `change` outranks it, and returns whether it did. The two sides of a partition may
     /// together exceed [`CHANGES_MAX`]; all nodes then keep the latest.
-    fn evict_for(&mut self, rule: &str, change: &LimitChange) -> bool {
+    fn evict_if_outranked(&mut self, rule: &str, change: &LimitChange) -> bool {
         let rank = |rule: &str, change: &LimitChange| (change.windows.is_some(), change.at, rule.to_owned());
         let least = self.0.iter().min_by_key(|(rule, change)| rank(rule, change));
         let Some(least) = least.filter(|(other, least)| rank(other, least) < rank(rule, change)) else {

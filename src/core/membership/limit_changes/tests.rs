@@ -71,7 +71,7 @@ fn a_repeated_command_changes_only_the_version() {
     changes.agree(std::iter::empty(), NOW);
     let before = changes.get("a").unwrap().clone();
     set(&mut changes, "a", Some("5/minute"), 9_000, "n2");
-    let version = before.version + 9_000 * COUNT_MODULUS;
+    let version = before.version + 9_000 * CHANGE_COUNT_MODULUS;
     assert_eq!(changes.get("a"), Some(&LimitChange { version, ..before }));
 }
 

@@ -26,13 +26,13 @@ fn newest(modes: &[ModeVersion]) -> ModeVersion {
 
 /// A node with its history of announcements, in a cluster that is configured for gossip mode.
 struct Node {
-    announced: Vec<ModeAnnouncement>,
+    announcements: Vec<ModeAnnouncement>,
     limiter: Limiter,
     is_known: bool,
     /// Whether the node has received a mode or was an initial member. Until then, no mode is set on it.
     knows_mode: bool,
     /// The windows, by rule and start time, that the node decided in a mode other than bounded.
-    admitted: BTreeSet<(usize, UnixMillis)>,
+    unbounded_windows: BTreeSet<(usize, UnixMillis)>,
 }
 
 /// Periods of the rules, in seconds.
@@ -52,22 +52,22 @@ impl Node {
         };
         let rules = PERIODS.map(rule).to_vec();
         Self {
-            announced: vec![ModeAnnouncement::of(ModeVersion::configured(SyncMode::Gossip))],
+            announcements: vec![ModeAnnouncement::of(ModeVersion::configured(SyncMode::Gossip))],
             limiter: Limiter::new(rules, SyncMode::Gossip, significance, 1_024),
             is_known: false,
             knows_mode: false,
-            admitted: BTreeSet::new(),
+            unbounded_windows: BTreeSet::new(),
         }
     }
 
     fn announcement(&self) -> ModeAnnouncement {
-        *self.announced.last().unwrap()
+        *self.announcements.last().unwrap()
     }
 
     fn adopt(&mut self, mode: ModeVersion, now: UnixMillis) {
         let next = self.announcement().adopt(mode, &self.limiter, || now);
         assert_eq!(next.to_string().parse(), Ok(next));
-        self.announced.push(next);
+        self.announcements.push(next);
     }
 
     /// Without shares, a window in bounded mode admits nothing.
@@ -81,8 +81,8 @@ impl Node {
     }
 
     /// Returns whether the node has announced bounded mode for windows that start at `start`.
-    fn is_committed(&self, start: UnixMillis) -> bool {
-        let mut announced = self.announced.iter().rev();
+    fn has_announced_bounded(&self, start: UnixMillis) -> bool {
+        let mut announced = self.announcements.iter().rev();
         let by = announced.find(|announced| announced.vouched < start || announced.set.version == 0);
         by.is_some_and(|announced| announced.set.mode == SyncMode::Bounded)
     }
@@ -202,20 +202,20 @@ fn a_window_that_all_nodes_committed_to_is_bounded_on_late_nodes() {
             for (rule, seconds) in [0, 1].into_iter().zip(PERIODS) {
                 let start = UnixMillis(now.0 - now.0 % (seconds * 1_000));
                 let known = || nodes.iter().filter(|node| node.is_known);
-                if known().all(|node| node.is_committed(start)) && shared.insert((rule, start)) {
+                if known().all(|node| node.has_announced_bounded(start)) && shared.insert((rule, start)) {
                     shared_windows += 1;
                 }
                 for node in &mut nodes {
-                    let told = (seed, rule, start, now, &node.announced);
+                    let told = (seed, rule, start, now, &node.announcements);
                     let is_bounded = node.is_bounded(rule, start);
                     let comes_to_know = node.is_known && node.announcement().set.version > 0;
                     let is_shared = comes_to_know && shared.contains(&(rule, start));
                     assert!(is_bounded || !is_shared, "shared: {told:?}");
                     if !is_bounded {
-                        node.admitted.insert((rule, start));
+                        node.unbounded_windows.insert((rule, start));
                     }
-                    let admitted = node.admitted.contains(&(rule, start));
-                    assert!(!admitted || !node.is_committed(start), "vouched for: {told:?}");
+                    let admitted = node.unbounded_windows.contains(&(rule, start));
+                    assert!(!admitted || !node.has_announced_bounded(start), "vouched for: {told:?}");
                 }
             }
         }

@@ -15,24 +15,24 @@ const KEY_MULTIPLIER: u32 = 0x9e37_79b9;
 
 impl CounterTable {
     /// Converts between the key of a client and that of its current holds, in either direction.
-    pub(crate) fn toggle_generation(&self, holds: &RowKey) -> KeyHash {
-        toggle(holds.key, self.generation(holds))
+    pub(crate) fn toggle_generation_key(&self, holds: &RowKey) -> KeyHash {
+        xor_generation(holds.key, self.generation(holds))
     }
 
     /// Ends the generation of `holds`, a row of `client`. Returns false if the table has no room for the generation register.
     pub(crate) fn end_generation(&self, holds: &RowKey, client: KeyHash, now: UnixMillis) -> bool {
         let current = self.generation(holds);
-        let has_ended = toggle(client, current) != holds.key;
-        has_ended || self.raise_register(&register_of(holds), current + 1, now)
+        let has_ended = xor_generation(client, current) != holds.key;
+        has_ended || self.raise_register(&generation_register(holds), current + 1, now)
     }
 
     /// Returns the hits that requests of the previous generation of `holds` still hold.
-    pub(crate) fn earlier_holds(&self, holds: &RowKey) -> u64 {
+    pub(crate) fn previous_generation_holds(&self, holds: &RowKey) -> u64 {
         let current = self.generation(holds);
         let Some(previous) = current.checked_sub(1) else {
             return 0;
         };
-        let key = toggle(toggle(holds.key, current), previous);
+        let key = xor_generation(xor_generation(holds.key, current), previous);
         let earlier = RowKey { key, ..*holds };
         let policy = self.policies.get(holds.rule, holds.window);
         let counts = Counts {
@@ -44,21 +44,21 @@ impl CounterTable {
     }
 
     fn generation(&self, holds: &RowKey) -> u64 {
-        if self.companions.generations_until.load(Relaxed) < holds.window.end.0 {
+        if self.companions.hold_generations_until.load(Relaxed) < holds.window.end.0 {
             return 0;
         }
-        self.register(&register_of(holds), SyncMode::Gossip)
+        self.read_register(&generation_register(holds), SyncMode::Gossip)
     }
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "generations wrap around")]
-fn toggle(key: KeyHash, generation: u64) -> KeyHash {
+fn xor_generation(key: KeyHash, generation: u64) -> KeyHash {
     xor_halves(key, (generation as u32).wrapping_mul(KEY_MULTIPLIER))
 }
 
 /// Returns the register of a row of any generation. Its key consists of the 96 bits that all generations share.
 #[expect(clippy::cast_possible_truncation, reason = "the low bits")]
-fn register_of(holds: &RowKey) -> RowKey {
+fn generation_register(holds: &RowKey) -> RowKey {
     RowKey {
         key: xor_halves(holds.key, holds.key.0 as u32),
         ..holds.companion(CompanionKind::HoldGeneration)

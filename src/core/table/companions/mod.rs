@@ -14,8 +14,8 @@ use weir_rules::{CompanionKind, RowKey, RuleId, SyncMode, UnixMillis};
 use super::counter_table::CounterTable;
 use super::schedule::{Policy, RowRole};
 use super::storage::group::GroupSource;
-use super::storage::register_format::ClassesInUse;
-use super::storage::slot::{Counts, OWN_MAX};
+use super::storage::register_format::LengthClassesInUse;
+use super::storage::slot::{Counts, LOCAL_COUNT_MAX};
 use super::view::RowRef;
 
 /// The kinds of companion rows that may exist. A node without any skips their lookups.
@@ -23,11 +23,11 @@ use super::view::RowRef;
 pub(super) struct CompanionsInUse {
     pub(super) has_refunds: AtomicBool,
     /// The latest end of a window that has a hold generation register.
-    pub(super) generations_until: AtomicU64,
+    pub(super) hold_generations_until: AtomicU64,
     /// The latest end of a window for which a request has stated its own limit.
-    stated_limits_until: AtomicU64,
-    pub(super) ban_classes: ClassesInUse,
-    pub(super) level_classes: ClassesInUse,
+    per_request_limits_until: AtomicU64,
+    pub(super) ban_classes: LengthClassesInUse,
+    pub(super) level_classes: LengthClassesInUse,
 }
 
 impl Counts {
@@ -35,7 +35,7 @@ impl Counts {
     pub(crate) fn total_in(self, mode: SyncMode) -> u64 {
         match mode {
             SyncMode::Local => self.own,
-            SyncMode::Gossip => self.with_reported().total(),
+            SyncMode::Gossip => self.with_arbiter_total().total(),
             SyncMode::Bounded => self.total(),
         }
     }
@@ -82,7 +82,7 @@ impl CounterTable {
     pub(crate) fn is_leased(&self, rule: RuleId) -> bool {
         match rule.companion_kind() {
             Some(kind) => kind == CompanionKind::Holds,
-            None => self.refund_role(rule) != Some(RowRole::Settled),
+            None => self.refund_role(rule) != Some(RowRole::SettledCosts),
         }
     }
 
@@ -100,7 +100,7 @@ impl CounterTable {
         };
         let policy = self.policies.get(rule, key.window);
         let counts = self.counts_of(&self.cost_row(key, rule));
-        counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode)) + self.earlier_holds(key)
+        counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode)) + self.previous_generation_holds(key)
     }
 
     /// Returns the row of `rule` that counts the settled costs of the current `holds`.
@@ -108,17 +108,17 @@ impl CounterTable {
         RowKey {
             rule,
             window: holds.window,
-            key: self.toggle_generation(holds),
+            key: self.toggle_generation_key(holds),
         }
     }
 
     /// Returns the rows of the holds, the costs and the refunds of a client, if `key` is one of the last two.
     pub(crate) fn settlement_rows(&self, key: &RowKey) -> Option<[RowKey; 3]> {
         let holds = match self.refund_role(key.rule)? {
-            RowRole::Settled => {
+            RowRole::SettledCosts => {
                 let holds = key.companion(CompanionKind::Holds);
                 RowKey {
-                    key: self.toggle_generation(&holds),
+                    key: self.toggle_generation_key(&holds),
                     ..holds
                 }
             }
@@ -138,12 +138,12 @@ impl CounterTable {
     }
 
     /// Returns the most that the row of `key` may count, if `available` hits of the limit belong to its window.
-    pub(crate) fn room(&self, key: &RowKey, available: u64) -> u64 {
+    pub(crate) fn count_max(&self, key: &RowKey, available: u64) -> u64 {
         // A response counts its cost before it refunds its hold, so this order never misses both.
         let refunded = self.refunded_hits(key);
         (available + refunded)
             .saturating_sub(self.settled_hits(key))
-            .min(OWN_MAX)
+            .min(LOCAL_COUNT_MAX)
     }
 
     /// Returns the hits that count against the limit, if the row of `key` has this `total`.
@@ -152,11 +152,11 @@ impl CounterTable {
     }
 
     /// Returns the row that a companion row belongs to.
-    pub(crate) fn parent(&self, companion: &RowKey) -> Option<RowKey> {
+    pub(crate) fn parent_row(&self, companion: &RowKey) -> Option<RowKey> {
         match self.policies.role(companion.rule)? {
             RowRole::Companion(rule) => Some(RowKey { rule, ..*companion }),
             RowRole::Holds(rule) => Some(self.cost_row(companion, rule)),
-            RowRole::Plain | RowRole::Refundable | RowRole::Settled => None,
+            RowRole::AdmittedHits | RowRole::Refundable | RowRole::SettledCosts => None,
         }
     }
 
@@ -171,41 +171,41 @@ impl CounterTable {
     }
 
     /// Returns whether a window that lasts until `time` or longer may have a stated limit.
-    pub(crate) fn has_stated_limits(&self, time: UnixMillis) -> bool {
-        self.companions.stated_limits_until.load(Relaxed) >= time.0
+    pub(crate) fn has_per_request_limits(&self, time: UnixMillis) -> bool {
+        self.companions.per_request_limits_until.load(Relaxed) >= time.0
     }
 
     /// Returns the limit that the last request stated for a row.
-    pub(crate) fn stated_limit(&self, key: &RowKey) -> Option<u64> {
-        if !self.has_stated_limits(key.window.end) {
+    pub(crate) fn per_request_limit(&self, key: &RowKey) -> Option<u64> {
+        if !self.has_per_request_limits(key.window.end) {
             return None;
         }
         let stated = self.counts_of(&key.companion(CompanionKind::RequestLimit));
         stated.total().checked_sub(1)
     }
 
-    pub(crate) fn set_stated_limit(&self, key: &RowKey, limit: Option<u64>, now: UnixMillis) {
-        if self.stated_limit(key) == limit {
+    pub(crate) fn set_per_request_limit(&self, key: &RowKey, limit: Option<u64>, now: UnixMillis) {
+        if self.per_request_limit(key) == limit {
             return;
         }
         self.companions
-            .stated_limits_until
+            .per_request_limits_until
             .fetch_max(key.window.end.0, Relaxed);
         if let Some(row) = self.request_row(&key.companion(CompanionKind::RequestLimit), now) {
             // The limit is stored in the peers' sum, because that field can decrease and is not replicated.
-            self.replace_peers(row, limit.map_or(0, |limit| limit.saturating_add(1)));
+            self.set_peer_hits(row, limit.map_or(0, |limit| limit.saturating_add(1)));
         }
     }
 
     /// Records the `limit` that a request applies to a row whose limit varies, so that leases and pushes use it.
     pub(crate) fn record_limit(&self, key: &RowKey, limit: u64, now: UnixMillis) {
         let usual = self.policies.get(key.rule, key.window).map(|policy| policy.limit);
-        self.set_stated_limit(key, Some(limit).filter(|limit| usual != Some(*limit)), now);
+        self.set_per_request_limit(key, Some(limit).filter(|limit| usual != Some(*limit)), now);
     }
 
     /// Returns whether the usage of `rule` is reported.
-    pub(crate) fn is_reported(&self, rule: RuleId) -> bool {
-        rule.companion_kind() == Some(CompanionKind::Metered)
+    pub(crate) fn is_usage_reported(&self, rule: RuleId) -> bool {
+        rule.companion_kind() == Some(CompanionKind::ServedHits)
             || self
                 .policies
                 .matches(rule, |schedule| schedule.report_period.is_some())
@@ -214,7 +214,7 @@ impl CounterTable {
     /// Adds `hits` to a row regardless of its limit. Returns the row, unless the table has no room for it.
     pub(crate) fn add(&self, key: &RowKey, hits: u64, now: UnixMillis) -> Option<RowRef> {
         let row = self.request_row(key, now)?;
-        self.consume(row, hits);
+        self.consume_tokens(row, hits);
         Some(row)
     }
 
@@ -224,7 +224,7 @@ impl CounterTable {
             .rows
             .group_of(row)
             .and_then(|group| group.rule.companion_kind());
-        kind.is_some_and(CompanionKind::is_register)
+        kind.is_some_and(CompanionKind::is_max_register)
     }
 
     /// Returns whether `row` is neither a register nor bounded.
@@ -234,12 +234,12 @@ impl CounterTable {
                 && !group
                     .rule
                     .companion_kind()
-                    .is_some_and(CompanionKind::is_register)
+                    .is_some_and(CompanionKind::is_max_register)
         })
     }
 
     /// Returns the value of a register; zero if it has none.
-    pub(crate) fn register(&self, key: &RowKey, mode: SyncMode) -> u64 {
+    pub(crate) fn read_register(&self, key: &RowKey, mode: SyncMode) -> u64 {
         let counts = self.counts_of(key);
         let peers = if mode == SyncMode::Local { 0 } else { counts.peers };
         counts.own.max(u64::try_from(peers).unwrap_or(0))
@@ -248,7 +248,7 @@ impl CounterTable {
     /// Raises a register. Returns false if the table has no room for it.
     pub(crate) fn raise_register(&self, key: &RowKey, value: u64, now: UnixMillis) -> bool {
         let row = self.request_row(key, now);
-        row.inspect(|row| self.restore_own(*row, value)).is_some()
+        row.inspect(|row| self.restore_local_count(*row, value)).is_some()
     }
 
     /// Returns the number of rows that share the rule and the window of `key`.
@@ -257,11 +257,11 @@ impl CounterTable {
             .map_or(0, |group| group.len())
     }
 
-    pub(crate) fn ban_classes(&self) -> &ClassesInUse {
+    pub(crate) fn ban_classes(&self) -> &LengthClassesInUse {
         &self.companions.ban_classes
     }
 
-    pub(crate) fn level_classes(&self) -> &ClassesInUse {
+    pub(crate) fn level_classes(&self) -> &LengthClassesInUse {
         &self.companions.level_classes
     }
 

@@ -37,7 +37,7 @@ impl CounterTable {
 
     /// Returns the number of active resets: one per client and window.
     pub(crate) fn live_resets(&self) -> u32 {
-        self.rows.resets().live()
+        self.rows.resets().active_resets()
     }
 
     /// Counts one more reset in each of `rows`.

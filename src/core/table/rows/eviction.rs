@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use smallvec::SmallVec;
 use weir_rules::{CompanionKind, UnixMillis};
 
-use super::{RETRIES_MAX, Rows};
+use super::{INSERT_RETRIES_MAX, Rows};
 use crate::table::capacity_loss::CapacityLoss;
 use crate::table::storage::group::{Group, GroupGuard};
 use crate::table::storage::index::{BucketPair, IndexEntry};
@@ -32,13 +32,13 @@ struct Candidate {
     slot: u32,
     group: u32,
     group_rows: u32,
-    is_current: bool,
+    is_window_current: bool,
     /// Whether the row cannot be evicted before its window ends.
     is_pinned: bool,
     /// Whether the row has just replaced another. Its count may be unsent, and its first request may still wait for a lease.
     is_new: bool,
     /// Whether a request is known to wait for the row's lease, which an eviction would void.
-    is_awaited: bool,
+    has_waiters: bool,
     priority: u64,
 }
 
@@ -55,13 +55,13 @@ struct Victim {
 impl Rows {
     /// Frees capacity for one more row of `group` in a full table. Returns false if that is impossible.
     pub(super) fn make_room(&self, group: &Group, buckets: BucketPair, now: UnixMillis) -> bool {
-        for _ in 0..RETRIES_MAX {
+        for _ in 0..INSERT_RETRIES_MAX {
             let mut candidates = self.candidates(self.bucket_slots(buckets), now);
-            if candidates.iter().all(|row| row.is_current) {
-                candidates.extend(self.candidates(self.sample(), now));
+            if candidates.iter().all(|row| row.is_window_current) {
+                candidates.extend(self.candidates(self.sample_slots(), now));
             }
-            let victim = self.choose_unawaited(&mut candidates, group);
-            if victim.is_none_or(|victim| victim.is_protected) && self.take_reserve(group) {
+            let victim = self.choose_idle_victim(&mut candidates, group);
+            if victim.is_none_or(|victim| victim.is_protected) && self.take_reserve_slot(group) {
                 return true;
             }
             match victim {
@@ -80,7 +80,7 @@ impl Rows {
 
     /// Evicts a row from the full index `buckets`. Returns false if none may be evicted.
     pub(super) fn make_room_in_index(&self, group: &Group, buckets: BucketPair, now: UnixMillis) -> bool {
-        let victim = self.choose_unawaited(&mut self.candidates(self.bucket_slots(buckets), now), group);
+        let victim = self.choose_idle_victim(&mut self.candidates(self.bucket_slots(buckets), now), group);
         if let Some(victim) = victim
             && self.evict(victim.slot, now)
         {
@@ -91,45 +91,45 @@ impl Rows {
 
     /// Takes one row from the reserve, an eighth of the capacity. A group may do so only while it is smaller than the remaining
     /// reserve, so no group exhausts it (dynamic thresholds, Choudhury and Hahne 1998).
-    fn take_reserve(&self, group: &Group) -> bool {
+    fn take_reserve_slot(&self, group: &Group) -> bool {
         let most = self.rows_max + self.rows_max / 8;
         let one_more = |live: u32| (live + group.len() <= most).then_some(live + 1);
-        self.live.fetch_update(Relaxed, Relaxed, one_more).is_ok()
+        self.live_count.fetch_update(Relaxed, Relaxed, one_more).is_ok()
     }
 
     /// Chooses a victim, preferring rows that no request waits for. Only victims are checked with the watcher, which takes a
     /// lock.
-    fn choose_unawaited(&self, candidates: &mut [Candidate], new_group: &Group) -> Option<Victim> {
+    fn choose_idle_victim(&self, candidates: &mut [Candidate], new_group: &Group) -> Option<Victim> {
         loop {
-            let victim = self.choose(candidates, new_group)?;
+            let victim = self.choose_victim(candidates, new_group)?;
             let row = self.row_ref(victim.slot, self.slots[victim.slot].state());
             let unmarked = candidates
                 .iter_mut()
-                .find(|one| one.slot == victim.slot && !one.is_awaited);
+                .find(|one| one.slot == victim.slot && !one.has_waiters);
             match unmarked.filter(|_| row.is_some_and(|row| self.watcher.is_watched(row))) {
-                Some(candidate) => candidate.is_awaited = true,
+                Some(candidate) => candidate.has_waiters = true,
                 None => return Some(victim),
             }
         }
     }
 
-    fn choose(&self, candidates: &[Candidate], new_group: &Group) -> Option<Victim> {
-        let current = candidates.iter().filter(|row| row.is_current);
+    fn choose_victim(&self, candidates: &[Candidate], new_group: &Group) -> Option<Victim> {
+        let current = candidates.iter().filter(|row| row.is_window_current);
         let largest = current.map(|row| row.group_rows).fold(new_group.len(), u32::max);
         let is_small = |rows: u32| rows <= largest / 2;
         // Pinned rows cannot be evicted, so they may not displace the last quarter of the table.
         let may_displace = !new_group.is_bounded() || pinned_rows(candidates) < self.rows_max / 4 * 3;
-        let allowed = |row: &&Candidate| !row.is_current || may_displace && !row.is_pinned;
-        let is_protected = |row: &Candidate| row.is_current && is_small(row.group_rows);
+        let allowed = |row: &&Candidate| !row.is_window_current || may_displace && !row.is_pinned;
+        let is_protected = |row: &Candidate| row.is_window_current && is_small(row.group_rows);
         let rank = |row: &&Candidate| {
             let is_foreign = is_protected(row) && row.group != new_group.index();
             let is_ban = row.priority == u64::MAX;
             (
-                row.is_current,
+                row.is_window_current,
                 is_ban,
                 is_protected(row),
                 is_foreign,
-                row.is_awaited,
+                row.has_waiters,
                 row.is_new,
                 row.priority,
             )
@@ -151,58 +151,58 @@ impl Rows {
             .map(IndexEntry::slot)
     }
 
-    fn sample(&self) -> impl Iterator<Item = u32> + use<> {
+    fn sample_slots(&self) -> impl Iterator<Item = u32> + use<> {
         let used = self.slots.in_use();
         let start = self.sample_cursor.fetch_add(SAMPLE_SLOTS, Relaxed);
         (0..SAMPLE_SLOTS.min(used)).map(move |step| start.wrapping_add(step) % used)
     }
 
     fn candidates(&self, slots: impl Iterator<Item = u32>, now: UnixMillis) -> Candidates {
-        let evictions = self.evicted();
+        let evictions = self.evicted_count();
         let candidate = |slot: u32| {
-            let UnreservedRow { group, counts, .. } = self.inspect(slot)?;
+            let UnreservedRow { group, counts, .. } = self.unreserved_row(slot)?;
             let (group_rows, is_current) = (group.len(), group.expiry() > now);
             let age = self.slots[slot].evictions_since_insert(evictions);
             Some(Candidate {
                 slot,
                 group: group.index(),
                 group_rows,
-                is_current,
+                is_window_current: is_current,
                 is_pinned: is_current && group.is_bounded(),
                 is_new: age.is_some_and(|age| age < group_rows / 4),
-                is_awaited: false,
-                priority: group.priority(counts, now),
+                has_waiters: false,
+                priority: group.eviction_priority(counts, now),
             })
         };
         slots.filter_map(candidate).collect()
     }
 
     /// Returns the row in `slot`, unless there is none or a decision holds a reservation in it.
-    pub(super) fn inspect(&self, slot: u32) -> Option<UnreservedRow> {
+    pub(super) fn unreserved_row(&self, slot: u32) -> Option<UnreservedRow> {
         let row = &self.slots[slot];
         let state = row.state();
         if !state.is_live() || state.pending() > 0 {
             return None;
         }
         let counts = row.counts(state);
-        let group = self.groups.at(row.group()).filter(|_| row.still_holds(state))?;
+        let group = self.groups.at(row.group()).filter(|_| row.has_same_row(state))?;
         Some(UnreservedRow { state, group, counts })
     }
 
     /// Evicts the row in `slot`, and leaves the slot to the caller. Returns false if the row has changed meanwhile.
     fn evict(&self, slot: u32, now: UnixMillis) -> bool {
-        let Some(UnreservedRow { state, group, counts }) = self.inspect(slot) else {
+        let Some(UnreservedRow { state, group, counts }) = self.unreserved_row(slot) else {
             return false;
         };
         let is_current = group.expiry() > now;
         if is_current && group.is_bounded() || !self.remove(slot, state, &group, is_current) {
             return false;
         }
-        self.evicted.fetch_add(1, Relaxed);
+        self.evicted_count.fetch_add(1, Relaxed);
         if is_current {
-            self.losses.add(CapacityLoss::CounterEvicted, 1);
+            self.capacity_losses.add(CapacityLoss::CounterEvicted, 1);
             if group.rule.companion_kind() == Some(CompanionKind::BucketLevel)
-                && group.priority(counts, now) > 0
+                && group.eviction_priority(counts, now) > 0
             {
                 self.levels_evicted.fetch_add(1, Relaxed);
             }

@@ -23,7 +23,7 @@
 //! # Why a row never gets its share twice
 //! A row that had tokens is removed only after its window has ended: a group is marked bounded before any of its rows has
 //! tokens, and a thread that removes a row checks that mark after reading the state that it then marks dead. Before that, it
-//! records the end of the window (`token_cutoff`), and no row of a window that ended by then receives tokens. As with an
+//! records the end of the window (`token_cutoff_ms`), and no row of a window that ended by then receives tokens. As with an
 //! evicted count, a thread whose scan found no entry sees that record. All code that assigns tokens checks
 //! [`Rows::may_have_tokens`] first.
 
@@ -51,20 +51,20 @@ pub(super) struct Rows {
     slots: SlotArray,
     index: Index,
     groups: Groups,
-    changed: ChangedList,
+    changed_rows: ChangedList,
     resets: ResetFilter,
     pub(super) watcher: Arc<dyn RowWatcher>,
     /// The number of rows that are live or being created.
-    live: AtomicU32,
+    live_count: AtomicU32,
     rows_max: u32,
     /// Rows of windows that ended by this time (Unix milliseconds) receive no tokens.
-    token_cutoff: AtomicU64,
-    /// The range of window ends that [`Rows::retain_ended`] exempts from sweeps.
+    token_cutoff_ms: AtomicU64,
+    /// The range of window ends that [`Rows::retain_ended_windows`] exempts from sweeps.
     retained_from: AtomicU64,
     retained_to: AtomicU64,
-    evicted: AtomicU64,
+    evicted_count: AtomicU64,
     levels_evicted: AtomicU64,
-    losses: CapacityLosses,
+    capacity_losses: CapacityLosses,
     sample_cursor: AtomicU32,
     sweep_cursor: AtomicU32,
 }
@@ -86,7 +86,7 @@ pub(crate) enum InsertError {
 }
 
 /// The most races that an insertion may lose before it fails.
-const RETRIES_MAX: u32 = 64;
+const INSERT_RETRIES_MAX: u32 = 64;
 /// The most rows of a table: the range of an index entry's slot number, with one bit to spare.
 const ROWS_MAX: u32 = 1 << 29;
 
@@ -98,17 +98,17 @@ impl Rows {
             slots: SlotArray::new(rows),
             index: Index::new(rows),
             groups: Groups::new(),
-            changed: ChangedList::new(),
+            changed_rows: ChangedList::new(),
             resets: ResetFilter::new(rows),
             watcher,
-            live: AtomicU32::new(0),
+            live_count: AtomicU32::new(0),
             rows_max: rows,
-            token_cutoff: AtomicU64::new(0),
+            token_cutoff_ms: AtomicU64::new(0),
             retained_from: AtomicU64::new(0),
             retained_to: AtomicU64::new(0),
-            evicted: AtomicU64::new(0),
+            evicted_count: AtomicU64::new(0),
             levels_evicted: AtomicU64::new(0),
-            losses: CapacityLosses::default(),
+            capacity_losses: CapacityLosses::default(),
             sample_cursor: AtomicU32::new(0),
             sweep_cursor: AtomicU32::new(0),
         }
@@ -119,15 +119,15 @@ impl Rows {
     /// Returns the slot and state of the live row of `fingerprint`.
     #[inline]
     pub(super) fn locate(&self, fingerprint: u128) -> Option<(u32, SlotState)> {
-        let [home, second_home] = self.slots.homes(fingerprint);
+        let [home, second_home] = self.slots.home_slots(fingerprint);
         // Five of six rows are in their first home slots, and almost all others in their second. Prefetching the second avoids
         // another cache miss.
         self.slots.prefetch(second_home);
-        self.slots.at_home(home, fingerprint).or_else(|| {
+        self.slots.find_at_home(home, fingerprint).or_else(|| {
             // Only the remaining rows and new keys need the index.
             self.index.prefetch(self.index.buckets_of(fingerprint));
             self.slots
-                .at_home(second_home, fingerprint)
+                .find_at_home(second_home, fingerprint)
                 .or_else(|| self.locate_in_index(fingerprint))
         })
     }
@@ -165,7 +165,7 @@ impl Rows {
     /// Prefetches the home slots of `fingerprint`.
     #[inline]
     pub(super) fn prefetch(&self, fingerprint: u128) {
-        for home in self.slots.homes(fingerprint) {
+        for home in self.slots.home_slots(fingerprint) {
             self.slots.prefetch(home);
         }
     }
@@ -190,7 +190,7 @@ impl Rows {
     fn row_ref(&self, slot: u32, state: SlotState) -> Option<RowRef> {
         let row = &self.slots[slot];
         let epoch = row.epoch();
-        row.still_holds(state).then_some(RowRef { slot, epoch })
+        row.has_same_row(state).then_some(RowRef { slot, epoch })
     }
 
     fn resolve(&self, row: RowRef) -> Option<(&Slot, SlotState)> {
@@ -238,7 +238,7 @@ impl Rows {
         let (slot, state) = self.resolve(row)?;
         let (counts, fingerprint) = (slot.counts(state), slot.fingerprint());
         let group = self.groups.at(slot.group());
-        let is_same = slot.still_holds(state);
+        let is_same = slot.has_same_row(state);
         group.filter(|_| is_same).map(|group| RowSnapshot {
             key: group.key_of(fingerprint),
             group,
@@ -250,7 +250,7 @@ impl Rows {
     pub(super) fn group_of(&self, row: RowRef) -> Option<GroupGuard> {
         let (slot, state) = self.resolve(row)?;
         let group = self.groups.at(slot.group());
-        group.filter(|_| slot.still_holds(state))
+        group.filter(|_| slot.has_same_row(state))
     }
 
     /// Calls `visit` for the live rows in `slots` slots starting at `from`. Returns the next slot, or `None` at the end.
@@ -282,13 +282,13 @@ impl Rows {
     }
 
     /// Returns the number of rows that are live or being created.
-    pub(super) fn live(&self) -> u32 {
-        self.live.load(Relaxed)
+    pub(super) fn live_count(&self) -> u32 {
+        self.live_count.load(Relaxed)
     }
 
     /// Returns the number of rows evicted since startup.
-    pub(super) fn evicted(&self) -> u64 {
-        self.evicted.load(Relaxed)
+    pub(super) fn evicted_count(&self) -> u64 {
+        self.evicted_count.load(Relaxed)
     }
 
     /// Returns the number of token bucket levels evicted since startup before their bucket was full.
@@ -296,8 +296,8 @@ impl Rows {
         self.levels_evicted.load(Relaxed)
     }
 
-    pub(super) fn losses(&self) -> &CapacityLosses {
-        &self.losses
+    pub(super) fn capacity_losses(&self) -> &CapacityLosses {
+        &self.capacity_losses
     }
 
     // The list of changed rows.
@@ -305,7 +305,7 @@ impl Rows {
     /// Adds `slot` to the list of changed rows, unless it is already listed.
     #[inline]
     pub(super) fn mark_changed(&self, slot: u32) {
-        self.changed.push(&self.slots, slot);
+        self.changed_rows.push(&self.slots, slot);
     }
 
     /// Adds every live row with unpublished hits to the list of changed rows.
@@ -313,15 +313,15 @@ impl Rows {
         for slot in 0..self.slots.in_use() {
             let row = &self.slots[slot];
             let state = row.state();
-            if state.is_live() && state.own() > row.counts(state).published {
+            if state.is_live() && state.own() > row.counts(state).published_hits {
                 self.mark_changed(slot);
             }
         }
     }
 
     /// Takes the next live row from the list of changed rows.
-    pub(super) fn take_changed(&self) -> Option<RowRef> {
-        while let Some(slot) = self.changed.pop(&self.slots) {
+    pub(super) fn take_changed_row(&self) -> Option<RowRef> {
+        while let Some(slot) = self.changed_rows.pop(&self.slots) {
             let row = self.row_ref(slot, self.slots[slot].state());
             // Skip a slot whose row is gone. The creator of its next row lists it again.
             if row.is_some() {
@@ -337,7 +337,7 @@ impl Rows {
     /// the group's rows until its window ends.
     pub(super) fn may_have_tokens(&self, group: &Group) -> bool {
         group.mark_bounded();
-        group.window.end.0 > self.token_cutoff.load(SeqCst)
+        group.window.end.0 > self.token_cutoff_ms.load(SeqCst)
     }
 
     /// Raises the allowance of `row` to `to`, unless its window is over.
@@ -362,11 +362,11 @@ impl Rows {
         now: UnixMillis,
     ) -> Result<Insertion<'a>, InsertError> {
         if group.counts_resets() && !self.resets.has_room_for_peers() {
-            self.losses.add(CapacityLoss::CounterRejected, 1);
+            self.capacity_losses.add(CapacityLoss::CounterRejected, 1);
             return Err(InsertError::Full);
         }
         let buckets = self.index.buckets_of(fingerprint);
-        for _ in 0..RETRIES_MAX {
+        for _ in 0..INSERT_RETRIES_MAX {
             if let Some((slot, _)) = self.locate(fingerprint) {
                 return Ok(Insertion::Found(slot));
             }
@@ -400,7 +400,7 @@ impl Rows {
                 break;
             }
         }
-        self.losses.add(CapacityLoss::CounterRejected, 1);
+        self.capacity_losses.add(CapacityLoss::CounterRejected, 1);
         Err(InsertError::Full)
     }
 
@@ -436,18 +436,18 @@ impl Rows {
         now: UnixMillis,
     ) -> Option<u32> {
         let one_more = |live: u32| (live < self.rows_max).then(|| live + 1);
-        let counted = self.live.fetch_update(Relaxed, Relaxed, one_more);
+        let counted = self.live_count.fetch_update(Relaxed, Relaxed, one_more);
         match counted {
             Ok(live) => self.slots.grow_range(live),
             Err(_) if self.make_room(group, buckets, now) => {}
             Err(_) => return None,
         }
-        let Some(slot) = self.slots.take_near(fingerprint) else {
-            self.live.fetch_sub(1, Relaxed);
+        let Some(slot) = self.slots.claim_vacant_slot(fingerprint) else {
+            self.live_count.fetch_sub(1, Relaxed);
             return None;
         };
         if counted.is_err() {
-            self.slots[slot].record_insert(self.evicted());
+            self.slots[slot].record_insert(self.evicted_count());
         }
         Some(slot)
     }
@@ -455,7 +455,7 @@ impl Rows {
     /// Frees a slot that holds no live row.
     fn free_slot(&self, slot: u32) {
         self.slots[slot].vacate();
-        self.live.fetch_sub(1, Relaxed);
+        self.live_count.fetch_sub(1, Relaxed);
     }
 
     /// Adds `slot` to the index as pending, evicting a row if both of its buckets are full.
@@ -466,7 +466,7 @@ impl Rows {
         slot: u32,
         now: UnixMillis,
     ) -> Option<EntryPosition> {
-        for _ in 0..RETRIES_MAX {
+        for _ in 0..INSERT_RETRIES_MAX {
             let position = self.index.insert(buckets, slot);
             if position.is_some() || !self.make_room_in_index(group, buckets, now) {
                 return position;
@@ -489,13 +489,13 @@ impl Rows {
         let counts = row.counts(state);
         if group.is_bounded() {
             // From now on, rows of this window that had tokens may be missing.
-            self.token_cutoff.fetch_max(group.window.end.0, SeqCst);
+            self.token_cutoff_ms.fetch_max(group.window.end.0, SeqCst);
         }
         if !row.mark_dead(state) {
             return false;
         }
         if keeps_count && !group.record_evicted(fingerprint, counts) {
-            self.losses.add(CapacityLoss::CountMerged, 1);
+            self.capacity_losses.add(CapacityLoss::CountMerged, 1);
         }
         if group.counts_resets() {
             self.resets.remove(group.key_of(fingerprint));
@@ -509,7 +509,7 @@ impl Rows {
     pub(super) fn forget(&self, row: RowRef) {
         while let Some((slot, state)) = self.resolve(row) {
             let group = self.groups.at(slot.group());
-            if state.pending() > 0 || !slot.still_holds(state) {
+            if state.pending() > 0 || !slot.has_same_row(state) {
                 return;
             }
             let Some(group) = group else { return };
@@ -522,28 +522,28 @@ impl Rows {
 
     /// Exempts the windows that ended within `ends` from sweeps, replacing any earlier range. Their rows are still evicted
     /// first.
-    pub(super) fn retain_ended(&self, ends: Option<Window>) {
+    pub(super) fn retain_ended_windows(&self, ends: Option<Window>) {
         let (from, to) = ends.map_or((0, 0), |ends| (ends.start.0, ends.end.0));
         self.retained_from.store(from, SeqCst);
         self.retained_to.store(to, SeqCst);
     }
 
     /// Returns whether windows that ended at `end` are exempt from sweeps.
-    pub(super) fn retains_ended(&self, end: UnixMillis) -> bool {
+    pub(super) fn is_window_retained(&self, end: UnixMillis) -> bool {
         (self.retained_from.load(SeqCst)..self.retained_to.load(SeqCst)).contains(&end.0)
     }
 
     /// Scans the next `slots_max` slots, and removes the rows whose windows ended by `ended_before`. Returns their number. Each
     /// call continues where the previous one stopped.
-    pub(super) fn sweep_ended(&self, ended_before: UnixMillis, slots_max: u32) -> u32 {
+    pub(super) fn sweep_ended_rows(&self, ended_before: UnixMillis, slots_max: u32) -> u32 {
         let used = self.slots.in_use();
         let steps = slots_max.min(used);
         let start = self.sweep_cursor.fetch_add(steps, Relaxed);
         let mut swept = 0;
         for index in (0..steps).map(|step| start.wrapping_add(step) % used) {
-            if let Some(UnreservedRow { state, group, .. }) = self.inspect(index)
+            if let Some(UnreservedRow { state, group, .. }) = self.unreserved_row(index)
                 && group.expiry() <= ended_before
-                && !self.retains_ended(group.expiry())
+                && !self.is_window_retained(group.expiry())
                 && self.remove(index, state, &group, false)
             {
                 self.free_slot(index);

@@ -15,7 +15,7 @@ const RESETS_MAX: u32 = 4096;
 
 /// The number of active resets, in total and per cell, which the client's key selects.
 pub(crate) struct ResetFilter {
-    live: AtomicU32,
+    active_resets: AtomicU32,
     cells: Box<[AtomicU32]>,
     capacity: u32,
 }
@@ -24,7 +24,7 @@ impl ResetFilter {
     /// Returns a filter for a table of `rows` rows. Local resets may take an eighth of them, and peers' resets another eighth.
     pub(crate) fn new(rows: u32) -> Self {
         Self {
-            live: AtomicU32::new(0),
+            active_resets: AtomicU32::new(0),
             cells: (0..CELLS).map(|_| AtomicU32::new(0)).collect(),
             capacity: RESETS_MAX.min(rows / 8),
         }
@@ -33,7 +33,7 @@ impl ResetFilter {
     /// Returns whether the client `key` may have been reset.
     #[inline]
     pub(crate) fn may_contain(&self, key: KeyHash) -> bool {
-        self.live.load(Relaxed) > 0 && self.cell(key).load(Relaxed) > 0
+        self.active_resets.load(Relaxed) > 0 && self.cell(key).load(Relaxed) > 0
     }
 
     #[inline]
@@ -42,29 +42,29 @@ impl ResetFilter {
     }
 
     /// Returns the number of active resets: one per client and window.
-    pub(crate) fn live(&self) -> u32 {
-        self.live.load(Relaxed)
+    pub(crate) fn active_resets(&self) -> u32 {
+        self.active_resets.load(Relaxed)
     }
 
     /// Returns whether operators may add `new` more resets.
     pub(crate) fn has_room_for(&self, new: usize) -> bool {
-        new == 0 || self.live() as usize + new <= self.capacity as usize
+        new == 0 || self.active_resets() as usize + new <= self.capacity as usize
     }
 
     /// Returns whether there is room for one more reset received from a peer.
     pub(crate) fn has_room_for_peers(&self) -> bool {
-        self.live.load(Relaxed) < self.capacity * 2
+        self.active_resets.load(Relaxed) < self.capacity * 2
     }
 
     /// Adds the reset row of `key`. Must be called before the row becomes visible.
     pub(crate) fn add(&self, key: KeyHash) {
         self.cell(key).fetch_add(1, SeqCst);
-        self.live.fetch_add(1, SeqCst);
+        self.active_resets.fetch_add(1, SeqCst);
     }
 
     /// Removes the reset row of `key`.
     pub(crate) fn remove(&self, key: KeyHash) {
-        self.live.fetch_sub(1, SeqCst);
+        self.active_resets.fetch_sub(1, SeqCst);
         self.cell(key).fetch_sub(1, SeqCst);
     }
 }

@@ -9,9 +9,9 @@ use std::sync::{Mutex, PoisonError};
 
 use super::slot_array::SlotArray;
 
-/// A link is [`UNLINKED`] (not listed), [`END`] (last in the list), or the next slot's index plus [`INDEX_OFFSET`].
+/// A link is [`UNLINKED`] (not listed), [`END_OF_LIST`] (last in the list), or the next slot's index plus [`INDEX_OFFSET`].
 const UNLINKED: u32 = 0;
-const END: u32 = 1;
+const END_OF_LIST: u32 = 1;
 const INDEX_OFFSET: u32 = 2;
 
 pub(crate) struct ChangedList {
@@ -24,8 +24,8 @@ pub(crate) struct ChangedList {
 impl ChangedList {
     pub(crate) fn new() -> Self {
         Self {
-            pushed_head: AtomicU32::new(END),
-            draining_head: Mutex::new(END),
+            pushed_head: AtomicU32::new(END_OF_LIST),
+            draining_head: Mutex::new(END_OF_LIST),
         }
     }
 
@@ -37,7 +37,7 @@ impl ChangedList {
     #[inline]
     pub(crate) fn push(&self, slots: &SlotArray, index: u32) {
         let link = slots[index].next_changed();
-        if link.load(SeqCst) != UNLINKED || link.compare_exchange(UNLINKED, END, SeqCst, Relaxed).is_err() {
+        if link.load(SeqCst) != UNLINKED || link.compare_exchange(UNLINKED, END_OF_LIST, SeqCst, Relaxed).is_err() {
             return;
         }
         let mut head = self.pushed_head.load(Relaxed);
@@ -57,8 +57,8 @@ impl ChangedList {
     pub(crate) fn pop(&self, slots: &SlotArray) -> Option<u32> {
         // Nothing here panics while the list is inconsistent, so a poisoned lock is safe to use.
         let mut head = self.draining_head.lock().unwrap_or_else(PoisonError::into_inner);
-        if *head == END {
-            *head = self.pushed_head.swap(END, AcqRel);
+        if *head == END_OF_LIST {
+            *head = self.pushed_head.swap(END_OF_LIST, AcqRel);
         }
         let index = head.checked_sub(INDEX_OFFSET)?;
         let link = slots[index].next_changed();

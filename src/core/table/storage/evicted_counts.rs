@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use super::slab::{Slab, Zeroable};
 
-const WAYS: usize = 15;
+const ENTRIES_PER_BUCKET: usize = 15;
 /// One bucket for this many rows of the group: 32 bytes per row. With three times as many keys as rows, one bucket in
 /// 2,000 overflows.
 const ROWS_PER_BUCKET: usize = 2;
@@ -24,7 +24,7 @@ const FRACTION_BITS: u32 = 10;
 
 #[repr(C, align(64))]
 struct Bucket {
-    entries: [AtomicU32; WAYS],
+    entries: [AtomicU32; ENTRIES_PER_BUCKET],
     /// The highest encoded count that has left `entries`.
     floor: AtomicU32,
 }
@@ -67,7 +67,7 @@ impl EvictedCounts {
     }
 
     /// Returns the count of the key's own entry; zero if it has none.
-    pub(crate) fn recorded(&self, fingerprint: u128) -> u64 {
+    pub(crate) fn recorded_count(&self, fingerprint: u128) -> u64 {
         let (bucket, tag) = self.bucket_and_tag(fingerprint);
         let entries = bucket.entries.iter().map(|word| word.load(SeqCst));
         let entry = entries.filter(|entry| has_tag(*entry, tag)).max();
@@ -76,7 +76,7 @@ impl EvictedCounts {
 
     /// Returns at least the highest count that was ever recorded for the key.
     pub(crate) fn upper_bound(&self, fingerprint: u128) -> u64 {
-        let recorded = self.recorded(fingerprint);
+        let recorded = self.recorded_count(fingerprint);
         recorded.max(decode(self.bucket_and_tag(fingerprint).0.floor.load(SeqCst)))
     }
 

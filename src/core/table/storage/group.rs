@@ -12,7 +12,7 @@ use weir_rules::{CompanionKind, KeyHash, RuleId, UnixMillis, Window};
 
 use super::evicted_counts::EvictedCounts;
 use super::register_format::level_priority;
-use super::slot::{Counts, OWN_MAX};
+use super::slot::{Counts, LOCAL_COUNT_MAX};
 
 /// The state shared by all rows of one (rule, window).
 #[derive(Debug)]
@@ -23,16 +23,16 @@ pub(crate) struct Group {
     expiry: AtomicU64,
     index: u32,
     salt: u128,
-    /// The number of rows that are live or being created, or [`CLOSED`].
-    rows: AtomicU32,
+    /// The number of rows that are live or being created, or [`CLOSED_ROW_COUNT`].
+    row_count: AtomicU32,
     /// The counts of evicted rows, allocated by the first eviction.
-    evicted: OnceLock<EvictedCounts>,
+    evicted_counts: OnceLock<EvictedCounts>,
     /// Whether the newest row was created in local mode.
-    is_local: AtomicBool,
+    is_local_mode: AtomicBool,
     is_bounded: AtomicBool,
 }
 
-const CLOSED: u32 = u32::MAX;
+const CLOSED_ROW_COUNT: u32 = u32::MAX;
 
 impl Group {
     fn new(rule: RuleId, window: Window, until: UnixMillis, index: u32) -> Self {
@@ -42,9 +42,9 @@ impl Group {
             expiry: AtomicU64::new(until.0),
             index,
             salt: weir_rules::table_salt(rule, window),
-            rows: AtomicU32::new(0),
-            evicted: OnceLock::new(),
-            is_local: AtomicBool::new(false),
+            row_count: AtomicU32::new(0),
+            evicted_counts: OnceLock::new(),
+            is_local_mode: AtomicBool::new(false),
             // Reset rows are pinned like bounded ones, so that they last as long as the counts that they reset.
             is_bounded: AtomicBool::new(rule == RuleId::RESETS),
         }
@@ -83,17 +83,17 @@ impl Group {
     /// Outside of local mode they count as hits of peers, which are never replicated. Every node inherits them, so as
     /// own hits they would count once per node.
     pub(crate) fn inherited_counts(&self, fingerprint: u128) -> Counts {
-        let hits = self.evicted.get().map_or(0, |evicted| {
+        let hits = self.evicted_counts.get().map_or(0, |evicted| {
             // Holds and refunds only make sense as a pair, so they are never taken from other keys.
             if self.rule.is_companion() {
-                evicted.recorded(fingerprint)
+                evicted.recorded_count(fingerprint)
             } else {
                 evicted.upper_bound(fingerprint)
             }
         });
         let mut counts = Counts::default();
-        if self.is_local.load(Relaxed) {
-            counts.own = hits.min(OWN_MAX);
+        if self.is_local_mode.load(Relaxed) {
+            counts.own = hits.min(LOCAL_COUNT_MAX);
         } else {
             counts.peers = hits.cast_signed();
         }
@@ -103,19 +103,19 @@ impl Group {
     /// Records the `counts` of an evicted row. Returns false if other keys may inherit them.
     pub(crate) fn record_evicted(&self, fingerprint: u128, counts: Counts) -> bool {
         let hits = match self.rule.companion_kind() {
-            None | Some(CompanionKind::Holds | CompanionKind::Refunds) if self.is_local.load(Relaxed) => {
+            None | Some(CompanionKind::Holds | CompanionKind::Refunds) if self.is_local_mode.load(Relaxed) => {
                 counts.own
             }
             None | Some(CompanionKind::Holds | CompanionKind::Refunds) => counts.total(),
             Some(_) => 0,
         };
-        let evicted = || self.evicted.get_or_init(|| EvictedCounts::new(self.len()));
+        let evicted = || self.evicted_counts.get_or_init(|| EvictedCounts::new(self.len()));
         hits == 0 || evicted().record(fingerprint, hits)
     }
 
     pub(crate) fn set_local(&self, is_local: bool) {
-        if self.is_local.load(Relaxed) != is_local {
-            self.is_local.store(is_local, Relaxed);
+        if self.is_local_mode.load(Relaxed) != is_local {
+            self.is_local_mode.store(is_local, Relaxed);
         }
     }
 
@@ -132,30 +132,30 @@ impl Group {
 
     /// Counts a row that is about to be created. Returns false if the group is closed.
     pub(crate) fn reserve_row(&self) -> bool {
-        self.rows
-            .fetch_update(AcqRel, Acquire, |rows| (rows < CLOSED - 1).then(|| rows + 1))
+        self.row_count
+            .fetch_update(AcqRel, Acquire, |rows| (rows < CLOSED_ROW_COUNT - 1).then(|| rows + 1))
             .is_ok()
     }
 
     /// Decrements the row count for one reserved or live row.
     pub(crate) fn release_row(&self) {
-        self.rows.fetch_sub(1, AcqRel);
+        self.row_count.fetch_sub(1, AcqRel);
     }
 
     /// Closes the group permanently if it has no rows, so that its index can be reused. Returns whether it did.
     fn close(&self) -> bool {
-        self.rows.compare_exchange(0, CLOSED, AcqRel, Acquire).is_ok()
+        self.row_count.compare_exchange(0, CLOSED_ROW_COUNT, AcqRel, Acquire).is_ok()
     }
 
     /// Returns the number of rows in the group.
     pub(crate) fn len(&self) -> u32 {
-        Some(self.rows.load(Acquire))
-            .filter(|rows| *rows != CLOSED)
+        Some(self.row_count.load(Acquire))
+            .filter(|rows| *rows != CLOSED_ROW_COUNT)
             .unwrap_or(0)
     }
 
     /// Returns the priority of a row with these `counts`. The row with the lowest is evicted first.
-    pub(crate) fn priority(&self, counts: Counts, now: UnixMillis) -> u64 {
+    pub(crate) fn eviction_priority(&self, counts: Counts, now: UnixMillis) -> u64 {
         match self.rule.companion_kind() {
             Some(CompanionKind::Ban | CompanionKind::Unban | CompanionKind::HoldGeneration) => u64::MAX,
             Some(CompanionKind::BucketLevel) => {
@@ -171,7 +171,7 @@ impl Group {
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        self.rows.load(Acquire) == CLOSED
+        self.row_count.load(Acquire) == CLOSED_ROW_COUNT
     }
 }
 
@@ -204,9 +204,9 @@ pub(crate) struct Groups {
     shards: Box<[ArcSwap<Shard>]>,
     /// The groups by index, in chunks that are allocated on first use.
     by_index: Box<[OnceLock<Chunk>]>,
-    free: SegQueue<u32>,
+    free_indices: SegQueue<u32>,
     next_index: AtomicU32,
-    used: AtomicU32,
+    used_count: AtomicU32,
 }
 
 /// The most groups at once. A thousand rules of four windows each need 8,000 at a window boundary.
@@ -220,14 +220,14 @@ impl Groups {
         Self {
             shards: (0..SHARDS).map(|_| ArcSwap::default()).collect(),
             by_index: (0..GROUPS_MAX / CHUNK_LEN).map(|_| OnceLock::new()).collect(),
-            free: SegQueue::new(),
+            free_indices: SegQueue::new(),
             next_index: AtomicU32::new(0),
-            used: AtomicU32::new(0),
+            used_count: AtomicU32::new(0),
         }
     }
 
     pub(crate) fn len(&self) -> u32 {
-        self.used.load(Acquire)
+        self.used_count.load(Acquire)
     }
 
     /// Returns the group with this index. If the caller read the index from a live row that is still live after this call, the
@@ -344,13 +344,13 @@ impl Groups {
             GROUPS_MAX
         };
         let one_more = |used: u32| (used < most).then(|| used + 1);
-        self.used.fetch_update(AcqRel, Acquire, one_more).ok()?;
+        self.used_count.fetch_update(AcqRel, Acquire, one_more).ok()?;
         // `used` counts the threads that hold or are about to hold an index, so one is left. It may not be back in the queue
         // yet.
         loop {
             let fresh = |next: u32| (next < GROUPS_MAX).then(|| next + 1);
             let index = self
-                .free
+                .free_indices
                 .pop()
                 .or_else(|| self.next_index.fetch_update(AcqRel, Acquire, fresh).ok());
             if index.is_some() {
@@ -368,7 +368,7 @@ impl Groups {
 
     fn release_index(&self, index: u32) {
         self.store_at(index, None);
-        self.free.push(index);
-        self.used.fetch_sub(1, AcqRel);
+        self.free_indices.push(index);
+        self.used_count.fetch_sub(1, AcqRel);
     }
 }

@@ -13,8 +13,8 @@ use super::slab::{Slab, Zeroable};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IndexEntry(u64);
 
-const PENDING: u64 = 1 << 31;
-const SLOT_MASK: u64 = PENDING - 1;
+const PENDING_FLAG: u64 = 1 << 31;
+const SLOT_MASK: u64 = PENDING_FLAG - 1;
 
 impl IndexEntry {
     fn new(tag: u32, slot: u32) -> Self {
@@ -27,7 +27,7 @@ impl IndexEntry {
 
     /// Returns whether the row is still being inserted.
     pub(crate) fn is_pending(self) -> bool {
-        self.0 & PENDING != 0
+        self.0 & PENDING_FLAG != 0
     }
 
     /// Returns the slot of the row. The entry must not be vacant.
@@ -40,11 +40,11 @@ impl IndexEntry {
     }
 }
 
-const WAYS: usize = 8;
+const ENTRIES_PER_BUCKET: usize = 8;
 
 #[repr(C, align(64))]
 struct Bucket {
-    entries: [AtomicU64; WAYS],
+    entries: [AtomicU64; ENTRIES_PER_BUCKET],
 }
 
 // SAFETY: a struct of atomics: any bytes are valid, nothing is dropped.
@@ -62,7 +62,7 @@ pub(crate) struct BucketPair {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EntryPosition {
     bucket: usize,
-    way: usize,
+    entry_index: usize,
 }
 
 pub(crate) struct Index {
@@ -73,7 +73,7 @@ impl Index {
     /// Returns an index for `rows` rows, a quarter to half full. At two thirds, one row in 66,000 would find both of its
     /// buckets full, and cause an eviction below the capacity.
     pub(crate) fn new(rows: u32) -> Self {
-        let buckets = (rows as usize * 2).div_ceil(WAYS).next_power_of_two();
+        let buckets = (rows as usize * 2).div_ceil(ENTRIES_PER_BUCKET).next_power_of_two();
         Self {
             buckets: Slab::new(buckets),
         }
@@ -113,13 +113,13 @@ impl Index {
     pub(crate) fn entries(&self, pair: BucketPair) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
         pair.buckets.into_iter().flat_map(move |bucket| {
             let entries = self.buckets[bucket].entries.iter().enumerate();
-            entries.map(move |(way, entry)| (EntryPosition { bucket, way }, IndexEntry(entry.load(SeqCst))))
+            entries.map(move |(way, entry)| (EntryPosition { bucket, entry_index: way }, IndexEntry(entry.load(SeqCst))))
         })
     }
 
     /// Inserts a pending entry for `slot`. Returns `None` if both buckets are full.
     pub(crate) fn insert(&self, pair: BucketPair, slot: u32) -> Option<EntryPosition> {
-        let entry = IndexEntry::new(pair.tag, slot).0 | PENDING;
+        let entry = IndexEntry::new(pair.tag, slot).0 | PENDING_FLAG;
         loop {
             let position = self.find_vacant(pair)?;
             // SeqCst: of two threads that insert the same fingerprint, one sees the other; see `rows/mod.rs`.
@@ -163,7 +163,7 @@ impl Index {
                 .map(|(way, _)| way);
             let first = ways.next();
             (
-                first.map(|way| EntryPosition { bucket, way }),
+                first.map(|way| EntryPosition { bucket, entry_index: way }),
                 first.map_or(0, |_| 1 + ways.count()),
             )
         });
@@ -174,6 +174,6 @@ impl Index {
     }
 
     fn at(&self, position: EntryPosition) -> &AtomicU64 {
-        &self.buckets[position.bucket].entries[position.way]
+        &self.buckets[position.bucket].entries[position.entry_index]
     }
 }

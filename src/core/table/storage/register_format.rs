@@ -7,8 +7,8 @@ use std::time::Duration;
 use weir_rules::{UnixMillis, Window};
 
 /// The number of length classes. Their lengths grow by a factor of four, from 64 seconds to 48 days.
-const CLASSES: usize = 9;
-const SHORTEST_MILLIS: u64 = 64_000;
+const LENGTH_CLASSES: usize = 9;
+const SHORTEST_CLASS_MS: u64 = 64_000;
 
 /// A level is stored as `version:16 | time:24`. A version above zero begins an epoch, and encodes its start in units of 2⁻¹⁵ of
 /// the class's length. The upper half of the versions is for epochs that follow each other more quickly.
@@ -19,20 +19,20 @@ pub(crate) const EPOCH_BITS: u32 = 15;
 
 /// The scale of a level's eviction priority. A bucket fills in 1/8 to 1/2 of its window, so an empty one ranks like 8 to 32
 /// hits.
-const LEVEL_RANKS: u64 = 64;
+const LEVEL_PRIORITY_SCALE: u64 = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct LengthClass(usize);
+pub(crate) struct WindowLengthClass(usize);
 
-impl LengthClass {
+impl WindowLengthClass {
     pub(crate) fn covering(span: Duration) -> Self {
-        let mut classes = (0..CLASSES).map(Self);
+        let mut classes = (0..LENGTH_CLASSES).map(Self);
         let fits = |class: &Self| u128::from(class.millis()) >= span.as_millis();
-        classes.find(fits).unwrap_or(Self(CLASSES - 1))
+        classes.find(fits).unwrap_or(Self(LENGTH_CLASSES - 1))
     }
 
     pub(crate) fn millis(self) -> u64 {
-        SHORTEST_MILLIS << (2 * self.0)
+        SHORTEST_CLASS_MS << (2 * self.0)
     }
 
     /// Returns the window to write to at `now`, and the one before it.
@@ -48,12 +48,12 @@ impl LengthClass {
 /// The time until which each class may hold registers of one kind. Readers search all classes in use, so a ban survives a
 /// change of its duration, and a level survives a change of the burst.
 #[derive(Default)]
-pub(crate) struct ClassesInUse([AtomicU64; CLASSES]);
+pub(crate) struct LengthClassesInUse([AtomicU64; LENGTH_CLASSES]);
 
-impl ClassesInUse {
+impl LengthClassesInUse {
     /// Records that `window` has registers.
     pub(crate) fn record(&self, window: Window) {
-        let class = LengthClass::covering(window.end.since(window.start) / 2);
+        let class = WindowLengthClass::covering(window.end.since(window.start) / 2);
         self.0[class.0].fetch_max(window.end.0, Relaxed);
     }
 
@@ -61,9 +61,9 @@ impl ClassesInUse {
         self.in_use(now).next().is_some()
     }
 
-    pub(crate) fn in_use(&self, now: UnixMillis) -> impl Iterator<Item = LengthClass> {
-        let in_use = (0..CLASSES).filter(move |class| self.0[*class].load(Relaxed) > now.0);
-        in_use.map(LengthClass)
+    pub(crate) fn in_use(&self, now: UnixMillis) -> impl Iterator<Item = WindowLengthClass> {
+        let in_use = (0..LENGTH_CLASSES).filter(move |class| self.0[*class].load(Relaxed) > now.0);
+        in_use.map(WindowLengthClass)
     }
 
     pub(crate) fn windows(&self, now: UnixMillis) -> impl Iterator<Item = Window> {
@@ -78,7 +78,7 @@ impl ClassesInUse {
 /// Returns the eviction priority of a level, comparable to a small count: the emptier the bucket, the higher.
 pub(crate) fn level_priority(window: Window, value: u64, now: UnixMillis) -> u64 {
     let refill = level_full_at(window, value).0.saturating_sub(now.0);
-    (LEVEL_RANKS * refill).div_ceil(window.end.0 - window.start.0)
+    (LEVEL_PRIORITY_SCALE * refill).div_ceil(window.end.0 - window.start.0)
 }
 
 pub(crate) fn level_full_at(window: Window, value: u64) -> UnixMillis {

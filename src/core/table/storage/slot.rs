@@ -41,18 +41,18 @@ use crate::lease::window::size::{self, Lease};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SlotState(u64);
 
-const OWN_SHIFT: u32 = 24;
-const PENDING_SHIFT: u32 = 10;
-const PENDING_MAX: u64 = 0x3fff;
+const LOCAL_COUNT_SHIFT: u32 = 24;
+const RESERVED_HITS_SHIFT: u32 = 10;
+const RESERVED_HITS_MAX: u64 = 0x3fff;
 const LIVE_EPOCH_MASK: u64 = 0x3ff;
 const EPOCH_MASK: u32 = 0x1ff;
-const LIVE: u64 = 1;
+const LIVE_FLAG: u64 = 1;
 /// The highest local count of a row. Each token transfer adds to `own`, so it can exceed the limit. Once it reaches this value,
 /// further tokens are unusable.
-pub(crate) const OWN_MAX: u64 = (1 << (64 - OWN_SHIFT)) - 1;
+pub(crate) const LOCAL_COUNT_MAX: u64 = (1 << (64 - LOCAL_COUNT_SHIFT)) - 1;
 
 const _: () = assert!(
-    Limit::MAX <= OWN_MAX,
+    Limit::MAX <= LOCAL_COUNT_MAX,
     "a limit and an allowance fit; what is counted beyond them stops at the most that does"
 );
 
@@ -60,29 +60,29 @@ const _: () = assert!(
 /// other decisions until this one ends.
 #[inline]
 fn reservation(hits: Hits) -> u64 {
-    u64::from(hits.get()).min(PENDING_MAX)
+    u64::from(hits.get()).min(RESERVED_HITS_MAX)
 }
 
 impl SlotState {
     fn new(own: u64, epoch: u32) -> Self {
-        Self(own << OWN_SHIFT | u64::from(epoch & EPOCH_MASK) << 1 | LIVE)
+        Self(own << LOCAL_COUNT_SHIFT | u64::from(epoch & EPOCH_MASK) << 1 | LIVE_FLAG)
     }
 
     /// Returns the hits admitted locally, plus the tokens granted to peers in bounded mode.
     #[inline]
     pub(crate) fn own(self) -> u64 {
-        self.0 >> OWN_SHIFT
+        self.0 >> LOCAL_COUNT_SHIFT
     }
 
     /// Returns the hits reserved by unfinished decisions over several windows.
     #[inline]
     pub(crate) fn pending(self) -> u64 {
-        self.0 >> PENDING_SHIFT & PENDING_MAX
+        self.0 >> RESERVED_HITS_SHIFT & RESERVED_HITS_MAX
     }
 
     #[inline]
     pub(crate) fn is_live(self) -> bool {
-        self.0 & LIVE != 0
+        self.0 & LIVE_FLAG != 0
     }
 
     #[inline]
@@ -115,7 +115,7 @@ pub(crate) struct Counts {
     /// subtracted, because peers may not have spent them.
     pub(crate) peers: i64,
     /// The local hits that have been sent to peers.
-    pub(crate) published: u64,
+    pub(crate) published_hits: u64,
     /// The upper bound of `own` in bounded mode.
     pub(crate) allowance: u64,
     /// The explicit lease in gossip mode, packed; zero if there is none.
@@ -123,27 +123,27 @@ pub(crate) struct Counts {
 }
 
 /// Marks a lease in the `allowance` word: `leased:1 | others:14 | ceiling:40`.
-const LEASED: u64 = 1 << (TAG_SHIFT - 1);
-const OTHERS_SHIFT: u32 = 64 - OWN_SHIFT;
+const LEASE_FLAG: u64 = 1 << (EPOCH_TAG_SHIFT - 1);
+const PEER_HITS_SHIFT: u32 = 64 - LOCAL_COUNT_SHIFT;
 /// The largest total of other nodes in a lease. It matters only for small limits; above it, replicated counts are close enough.
-const OTHERS_MAX: u64 = (LEASED - 1) >> OTHERS_SHIFT;
+const LEASE_PEER_HITS_MAX: u64 = (LEASE_FLAG - 1) >> PEER_HITS_SHIFT;
 
 fn pack_lease(lease: Lease) -> u64 {
-    LEASED | lease.others.min(OTHERS_MAX) << OTHERS_SHIFT | lease.ceiling.min(OWN_MAX)
+    LEASE_FLAG | lease.peer_hits.min(LEASE_PEER_HITS_MAX) << PEER_HITS_SHIFT | lease.ceiling.min(LOCAL_COUNT_MAX)
 }
 
 #[inline]
 fn unpack_lease(word: u64) -> Lease {
     Lease {
-        ceiling: word & OWN_MAX,
-        others: word >> OTHERS_SHIFT & OTHERS_MAX,
+        ceiling: word & LOCAL_COUNT_MAX,
+        peer_hits: word >> PEER_HITS_SHIFT & LEASE_PEER_HITS_MAX,
     }
 }
 
 /// Returns the allowance in an `allowance` word, or zero if the word holds a lease.
 #[inline]
 fn allowance_in(word: u64) -> u64 {
-    if word & LEASED == 0 { word } else { 0 }
+    if word & LEASE_FLAG == 0 { word } else { 0 }
 }
 
 impl Counts {
@@ -155,15 +155,15 @@ impl Counts {
 
     /// Returns these counts with the peers' hits raised to the total that the arbiter has reported.
     #[inline]
-    pub(crate) fn with_reported(mut self) -> Self {
+    pub(crate) fn with_arbiter_total(mut self) -> Self {
         if let Some(lease) = self.lease() {
-            self.peers = self.peers.max(lease.others.cast_signed());
+            self.peers = self.peers.max(lease.peer_hits.cast_signed());
         }
         self
     }
 
     /// Returns the upper bound of `own` under this node's lease, in a cluster of `nodes`.
-    pub(crate) fn ceiling(self, room: u64, nodes: u64) -> u64 {
+    pub(crate) fn lease_ceiling(self, room: u64, nodes: u64) -> u64 {
         size::ceiling(self.lease(), self.peers.max(0).cast_unsigned(), room, nodes)
     }
 
@@ -221,28 +221,28 @@ const _: () = assert!(size_of::<Slot>() == 64, "one cache line a row");
 unsafe impl Zeroable for Slot {}
 
 /// `published` holds the time of the last hit of a sliding window above its count.
-const LAST_HIT_SHIFT: u32 = 64 - OWN_SHIFT;
-pub(crate) const LAST_HIT_MAX: u64 = TAGGED_MAX >> LAST_HIT_SHIFT;
+const LAST_HIT_SHIFT: u32 = 64 - LOCAL_COUNT_SHIFT;
+pub(crate) const LAST_HIT_MAX: u64 = TAGGED_VALUE_MAX >> LAST_HIT_SHIFT;
 
 /// The flag that marks an eviction count in `Slot::claim`.
-const AFTER_EVICTION: u32 = 1 << 31;
+const EVICTION_COUNT_FLAG: u32 = 1 << 31;
 
-const TAG_SHIFT: u32 = 55;
-const TAGGED_MAX: u64 = (1 << TAG_SHIFT) - 1;
+const EPOCH_TAG_SHIFT: u32 = 55;
+const TAGGED_VALUE_MAX: u64 = (1 << EPOCH_TAG_SHIFT) - 1;
 
 /// The offset that encodes the signed sum in `peers`, so that words of one epoch are ordered like their values.
-const BIAS: i64 = 1 << (TAG_SHIFT - 1);
+const PEER_SUM_BIAS: i64 = 1 << (EPOCH_TAG_SHIFT - 1);
 
-fn biased(sum: i64) -> u64 {
-    sum.clamp(-BIAS, BIAS - 1).wrapping_add(BIAS).cast_unsigned()
+fn encode_peer_sum(sum: i64) -> u64 {
+    sum.clamp(-PEER_SUM_BIAS, PEER_SUM_BIAS - 1).wrapping_add(PEER_SUM_BIAS).cast_unsigned()
 }
 
-fn unbiased(word: u64) -> i64 {
-    (word & TAGGED_MAX).cast_signed() - BIAS
+fn decode_peer_sum(word: u64) -> i64 {
+    (word & TAGGED_VALUE_MAX).cast_signed() - PEER_SUM_BIAS
 }
 
-fn tagged(epoch: u32, count: u64) -> u64 {
-    u64::from(epoch & EPOCH_MASK) << TAG_SHIFT | count.min(TAGGED_MAX)
+fn tag_with_epoch(epoch: u32, count: u64) -> u64 {
+    u64::from(epoch & EPOCH_MASK) << EPOCH_TAG_SHIFT | count.min(TAGGED_VALUE_MAX)
 }
 
 impl Slot {
@@ -281,19 +281,19 @@ impl Slot {
 
     /// Returns whether the row that `before` was read from is still live in this slot (rule 3 of the module documentation).
     #[inline]
-    pub(crate) fn still_holds(&self, before: SlotState) -> bool {
+    pub(crate) fn has_same_row(&self, before: SlotState) -> bool {
         before.is_live() && before.is_same_row(self.state())
     }
 
     #[inline]
     pub(crate) fn counts(&self, state: SlotState) -> Counts {
         // SeqCst, because a lease can be lowered: see "Leases" in the module documentation.
-        let word = self.allowance.load(SeqCst) & TAGGED_MAX;
+        let word = self.allowance.load(SeqCst) & TAGGED_VALUE_MAX;
         let allowance = allowance_in(word);
         Counts {
             own: state.own(),
-            peers: unbiased(self.peers.load(Acquire)),
-            published: self.published.load(Acquire) & OWN_MAX,
+            peers: decode_peer_sum(self.peers.load(Acquire)),
+            published_hits: self.published.load(Acquire) & LOCAL_COUNT_MAX,
             allowance,
             lease: word - allowance,
         }
@@ -310,7 +310,7 @@ impl Slot {
         reason = "ages are differences of the low bits"
     )]
     pub(crate) fn record_insert(&self, evictions: u64) {
-        self.claim.store(evictions as u32 | AFTER_EVICTION, Relaxed);
+        self.claim.store(evictions as u32 | EVICTION_COUNT_FLAG, Relaxed);
     }
 
     /// Returns the evictions since [`Slot::record_insert`]; `None` if the table had room for the row.
@@ -320,7 +320,7 @@ impl Slot {
     )]
     pub(crate) fn evictions_since_insert(&self, evictions: u64) -> Option<u32> {
         let inserted = self.claim.load(Relaxed);
-        (inserted & AFTER_EVICTION != 0).then(|| (evictions as u32).wrapping_sub(inserted) & !AFTER_EVICTION)
+        (inserted & EVICTION_COUNT_FLAG != 0).then(|| (evictions as u32).wrapping_sub(inserted) & !EVICTION_COUNT_FLAG)
     }
 
     /// Releases a slot that this thread claimed, or whose row it removed.
@@ -343,10 +343,10 @@ impl Slot {
     /// Makes the prepared row live, with the initial counts `first`.
     pub(crate) fn activate(&self, first: Counts) {
         let epoch = self.epoch.load(Relaxed);
-        self.peers.store(tagged(epoch, biased(first.peers)), Release);
-        self.published.store(tagged(epoch, first.published), Release);
+        self.peers.store(tag_with_epoch(epoch, encode_peer_sum(first.peers)), Release);
+        self.published.store(tag_with_epoch(epoch, first.published_hits), Release);
         self.allowance
-            .store(tagged(epoch, first.allowance.min(OWN_MAX)), Release);
+            .store(tag_with_epoch(epoch, first.allowance.min(LOCAL_COUNT_MAX)), Release);
         self.state.store(SlotState::new(first.own, epoch).0, SeqCst);
     }
 
@@ -356,7 +356,7 @@ impl Slot {
             && state.pending() == 0
             && self
                 .state
-                .compare_exchange(state.0, state.0 & !LIVE, SeqCst, Relaxed)
+                .compare_exchange(state.0, state.0 & !LIVE_FLAG, SeqCst, Relaxed)
                 .is_ok()
     }
 
@@ -378,17 +378,17 @@ impl Slot {
                     (counts.own, request.limit)
                 }
                 SyncMode::Gossip => {
-                    counts = counts.with_reported();
+                    counts = counts.with_arbiter_total();
                     (counts.total(), request.limit)
                 }
                 SyncMode::Bounded => (counts.own, counts.allowance),
             };
             let pending = state.pending();
             // No term comes near 2^63.
-            if used + hits + pending > most || pending + hits > PENDING_MAX && pending > 0 {
+            if used + hits + pending > most || pending + hits > RESERVED_HITS_MAX && pending > 0 {
                 return if used + hits <= most {
                     AdmitResult::Contended
-                } else if self.still_holds(state) {
+                } else if self.has_same_row(state) {
                     AdmitResult::Rejected(counts)
                 } else {
                     AdmitResult::Gone
@@ -399,11 +399,11 @@ impl Slot {
                 && nodes > 0
                 && !counts.is_far_from_limit(counts.own + pending + hits, most, nodes)
             {
-                let ceiling = counts.ceiling(most, nodes);
+                let ceiling = counts.lease_ceiling(most, nodes);
                 if counts.own + pending + hits > ceiling {
                     return if counts.own + hits <= ceiling {
                         AdmitResult::Contended
-                    } else if self.still_holds(state) {
+                    } else if self.has_same_row(state) {
                         AdmitResult::NeedsLease
                     } else {
                         AdmitResult::Gone
@@ -411,9 +411,9 @@ impl Slot {
                 }
             }
             let added = if counting == CountMode::Count {
-                hits << OWN_SHIFT
+                hits << LOCAL_COUNT_SHIFT
             } else {
-                reservation(request.hits) << PENDING_SHIFT
+                reservation(request.hits) << RESERVED_HITS_SHIFT
             };
             match self
                 .state
@@ -436,7 +436,7 @@ impl Slot {
         // One addition moves the hits from `pending` to `own`, so every reader sees them exactly once.
         let before = SlotState(
             self.state
-                .fetch_add((hits << OWN_SHIFT) - (pending << PENDING_SHIFT), SeqCst),
+                .fetch_add((hits << LOCAL_COUNT_SHIFT) - (pending << RESERVED_HITS_SHIFT), SeqCst),
         );
         let mut counts = self.counts(before);
         counts.own += hits;
@@ -446,7 +446,7 @@ impl Slot {
     /// Releases the reservation of `hits`.
     #[inline]
     pub(crate) fn release(&self, hits: Hits) {
-        self.state.fetch_sub(reservation(hits) << PENDING_SHIFT, SeqCst);
+        self.state.fetch_sub(reservation(hits) << RESERVED_HITS_SHIFT, SeqCst);
     }
 
     /// Takes up to `want` remaining tokens from the row of `epoch` for a grant, and returns their number; `None` if the row is
@@ -458,15 +458,15 @@ impl Slot {
         }
         loop {
             let consumed = match state.pending() {
-                PENDING_MAX => u64::MAX,
+                RESERVED_HITS_MAX => u64::MAX,
                 pending => state.own() + pending,
             };
             let allowance = self.counts(state).allowance;
             let given = allowance.saturating_sub(consumed).min(want);
             if given == 0 {
-                return self.still_holds(state).then_some(0);
+                return self.has_same_row(state).then_some(0);
             }
-            let next = state.0 + (given << OWN_SHIFT);
+            let next = state.0 + (given << LOCAL_COUNT_SHIFT);
             match self.state.compare_exchange_weak(state.0, next, SeqCst, Acquire) {
                 Ok(_) => return Some(given),
                 Err(now) if state.is_same_row(SlotState(now)) => state = SlotState(now),
@@ -476,21 +476,21 @@ impl Slot {
     }
 
     /// Raises the local count of the row of `epoch` to `to`.
-    pub(crate) fn raise_own(&self, epoch: u32, to: u64) {
-        self.change_own(epoch, |own| own.max(to));
+    pub(crate) fn raise_local_count(&self, epoch: u32, to: u64) {
+        self.update_local_count(epoch, |own| own.max(to));
     }
 
     /// Adds `hits` to the local count of the row of `epoch`, even beyond its allowance.
     pub(crate) fn consume(&self, epoch: u32, hits: u64) {
-        self.change_own(epoch, |own| own.saturating_add(hits));
+        self.update_local_count(epoch, |own| own.saturating_add(hits));
     }
 
     /// Applies `change` to the local count of the row of `epoch`. The count never decreases.
-    fn change_own(&self, epoch: u32, change: impl Fn(u64) -> u64) {
+    fn update_local_count(&self, epoch: u32, change: impl Fn(u64) -> u64) {
         let mut state = self.state();
         while state.is_live() && self.epoch() == epoch {
-            let more = change(state.own()).min(OWN_MAX).saturating_sub(state.own());
-            let next = state.0 + (more << OWN_SHIFT);
+            let more = change(state.own()).min(LOCAL_COUNT_MAX).saturating_sub(state.own());
+            let next = state.0 + (more << LOCAL_COUNT_SHIFT);
             match self.state.compare_exchange_weak(state.0, next, SeqCst, Acquire) {
                 Ok(_) => return,
                 Err(now) => state = SlotState(now),
@@ -501,7 +501,7 @@ impl Slot {
     /// Raises the allowance of the row of `epoch`.
     pub(crate) fn raise_allowance(&self, epoch: u32, to: u64) {
         update_tagged(&self.allowance, epoch, |word| {
-            allowance_in(word).max(to.min(OWN_MAX))
+            allowance_in(word).max(to.min(LOCAL_COUNT_MAX))
         });
     }
 
@@ -509,12 +509,12 @@ impl Slot {
     pub(crate) fn revoke_lease(&self) {
         let (epoch, own) = (self.epoch(), self.state().own());
         update_tagged(&self.allowance, epoch, |word| {
-            if word & LEASED == 0 {
+            if word & LEASE_FLAG == 0 {
                 return word;
             }
             pack_lease(Lease {
                 ceiling: own.min(unpack_lease(word).ceiling),
-                others: 0,
+                peer_hits: 0,
             })
         });
     }
@@ -525,27 +525,27 @@ impl Slot {
     }
 
     /// Replaces the peers' sum of the row of `epoch`, even with a lower value.
-    pub(crate) fn replace_peers(&self, epoch: u32, sum: i64) {
-        update_tagged(&self.peers, epoch, |_| biased(sum));
+    pub(crate) fn set_peer_hits(&self, epoch: u32, sum: i64) {
+        update_tagged(&self.peers, epoch, |_| encode_peer_sum(sum));
     }
 
     /// Raises the peers' sum of the row of `epoch` to `sum`.
-    pub(crate) fn raise_peers(&self, epoch: u32, sum: u64) {
-        raise_tagged(&self.peers, epoch, biased(i64::try_from(sum).unwrap_or(i64::MAX)));
+    pub(crate) fn raise_peer_hits(&self, epoch: u32, sum: u64) {
+        raise_tagged(&self.peers, epoch, encode_peer_sum(i64::try_from(sum).unwrap_or(i64::MAX)));
     }
 
     /// Adds `hits` to the peers' sum of the row of `epoch`.
-    pub(crate) fn add_peers(&self, epoch: u32, hits: u64) {
+    pub(crate) fn add_peer_hits(&self, epoch: u32, hits: u64) {
         let hits = i64::try_from(hits).unwrap_or(i64::MAX);
         update_tagged(&self.peers, epoch, |word| {
-            biased(unbiased(word).saturating_add(hits))
+            encode_peer_sum(decode_peer_sum(word).saturating_add(hits))
         });
     }
 
     /// Raises the published count of the row of `epoch` to `own`.
-    pub(crate) fn raise_published(&self, epoch: u32, own: u64) {
+    pub(crate) fn raise_published_hits(&self, epoch: u32, own: u64) {
         update_tagged(&self.published, epoch, |word| {
-            word.max(word & !OWN_MAX | own.min(OWN_MAX))
+            word.max(word & !LOCAL_COUNT_MAX | own.min(LOCAL_COUNT_MAX))
         });
     }
 
@@ -558,7 +558,7 @@ impl Slot {
     pub(crate) fn raise_last_hit(&self, time: u64) {
         let time = time.min(LAST_HIT_MAX) << LAST_HIT_SHIFT;
         update_tagged(&self.published, self.epoch(), |word| {
-            word.max(time | word & OWN_MAX)
+            word.max(time | word & LOCAL_COUNT_MAX)
         });
     }
 }
@@ -571,8 +571,8 @@ fn raise_tagged(word: &AtomicU64, epoch: u32, count: u64) {
 /// Applies `change` to the value in a tagged `word`, if its tag matches `epoch`.
 fn update_tagged(word: &AtomicU64, epoch: u32, change: impl Fn(u64) -> u64) {
     let changed = |known: u64| {
-        let wanted = tagged(epoch, change(known & TAGGED_MAX));
-        (known >> TAG_SHIFT == wanted >> TAG_SHIFT && known != wanted).then_some(wanted)
+        let wanted = tag_with_epoch(epoch, change(known & TAGGED_VALUE_MAX));
+        (known >> EPOCH_TAG_SHIFT == wanted >> EPOCH_TAG_SHIFT && known != wanted).then_some(wanted)
     };
     // Fails if the row was replaced or the value is unchanged.
     let _ = word.fetch_update(SeqCst, Acquire, changed);

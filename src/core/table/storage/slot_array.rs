@@ -15,15 +15,15 @@ pub(crate) struct SlotArray {
     slots: Slab<Slot>,
     /// The number of slots in use: a power of two up to `base`, or all slots. It grows with the number of rows, so that few
     /// rows touch few pages.
-    range: AtomicU32,
+    slots_in_use: AtomicU32,
     /// The largest power of two that does not exceed the number of slots.
-    base: u32,
+    power_of_two_len: u32,
     /// The fraction of rows, in units of 2^-16, whose home is beyond `base` once all slots are in use.
-    extra_share: u16,
+    extra_slots_fraction: u16,
 }
 
 /// The number of slots in use in a new table: 128 KiB.
-const RANGE_MIN: u32 = 2048;
+const SLOTS_IN_USE_MIN: u32 = 2048;
 /// The most slots probed for a vacant one. At most four fifths are taken, so all probes fail once in 10^12.
 const PROBES_MAX: u32 = 128;
 
@@ -36,15 +36,15 @@ impl SlotArray {
         let extra_share = (u64::from(slots - base) << 16).div_ceil(u64::from(slots));
         Self {
             slots: Slab::in_huge_pages(slots as usize),
-            range: AtomicU32::new(if base <= RANGE_MIN { slots } else { RANGE_MIN }),
-            base,
-            extra_share: u16::try_from(extra_share).expect("less than half of 2^16"),
+            slots_in_use: AtomicU32::new(if base <= SLOTS_IN_USE_MIN { slots } else { SLOTS_IN_USE_MIN }),
+            power_of_two_len: base,
+            extra_slots_fraction: u16::try_from(extra_share).expect("less than half of 2^16"),
         }
     }
 
     /// Returns the number of slots in use. Slots from this index on have never held a row.
     pub(crate) fn in_use(&self) -> u32 {
-        self.range.load(SeqCst)
+        self.slots_in_use.load(SeqCst)
     }
 
     /// Returns the slot at this index, if it exists.
@@ -59,8 +59,8 @@ impl SlotArray {
         clippy::cast_possible_truncation,
         reason = "bits that the index does not place by, and others"
     )]
-    pub(crate) fn homes(&self, fingerprint: u128) -> [u32; 2] {
-        let range = self.range.load(Relaxed);
+    pub(crate) fn home_slots(&self, fingerprint: u128) -> [u32; 2] {
+        let range = self.slots_in_use.load(Relaxed);
         [
             self.home(range, (fingerprint >> 64) as u32, (fingerprint >> 96) as u16),
             self.home(range, (fingerprint >> 32) as u32, (fingerprint >> 112) as u16),
@@ -71,10 +71,10 @@ impl SlotArray {
     /// extra slots of the last take a proportional share of the rows, so that most rows keep their home.
     #[inline]
     fn home(&self, range: u32, word: u32, choice: u16) -> u32 {
-        let pairs = u64::from(range.max(self.base) - self.base) / 2;
-        let beyond = self.base + ((u64::from(word) * pairs) >> 32) as u32 * 2;
-        let within = word & (range.min(self.base) - 1) & !1;
-        let is_beyond = (range as usize == self.slots.len()) & (choice < self.extra_share);
+        let pairs = u64::from(range.max(self.power_of_two_len) - self.power_of_two_len) / 2;
+        let beyond = self.power_of_two_len + ((u64::from(word) * pairs) >> 32) as u32 * 2;
+        let within = word & (range.min(self.power_of_two_len) - 1) & !1;
+        let is_beyond = (range as usize == self.slots.len()) & (choice < self.extra_slots_fraction);
         select_unpredictable(is_beyond, beyond, within)
     }
 
@@ -87,7 +87,7 @@ impl SlotArray {
 
     /// Returns the live row of `fingerprint`, if it is in one of the two slots at `home`.
     #[inline]
-    pub(crate) fn at_home(&self, home: u32, fingerprint: u128) -> Option<(u32, SlotState)> {
+    pub(crate) fn find_at_home(&self, home: u32, fingerprint: u128) -> Option<(u32, SlotState)> {
         // All loads are issued before any result is needed, so their cache misses overlap. The matching slot is unpredictable,
         // so a branch would be mispredicted and resolved only after a cache miss.
         let rows = [home, home + 1].map(|slot| &self[slot]);
@@ -101,8 +101,8 @@ impl SlotArray {
     /// Claims a vacant slot for the row of `fingerprint`: a home slot, or else a scattered one, so that regions that filled up
     /// under a smaller range do not overflow into their neighbors.
     #[expect(clippy::cast_possible_truncation, reason = "mixes the fingerprint")]
-    pub(crate) fn take_near(&self, fingerprint: u128) -> Option<u32> {
-        let [home, second_home] = self.homes(fingerprint);
+    pub(crate) fn claim_vacant_slot(&self, fingerprint: u128) -> Option<u32> {
+        let [home, second_home] = self.home_slots(fingerprint);
         let stride = (fingerprint >> 16) as u32 | 1;
         let range = self.in_use();
         let scattered = (1..PROBES_MAX).map(|step| home.wrapping_add(step.wrapping_mul(stride)) % range);
@@ -115,11 +115,11 @@ impl SlotArray {
     /// home has moved are found through the index.
     #[expect(clippy::cast_possible_truncation, reason = "at most 2^30 slots")]
     pub(crate) fn grow_range(&self, live: u32) {
-        let range = self.range.load(Relaxed);
+        let range = self.slots_in_use.load(Relaxed);
         let all = self.slots.len() as u32;
         if live >= range / 2 && range < all {
-            let wider = if range < self.base { range * 2 } else { all };
-            self.range.fetch_max(wider, SeqCst);
+            let wider = if range < self.power_of_two_len { range * 2 } else { all };
+            self.slots_in_use.fetch_max(wider, SeqCst);
         }
     }
 }

@@ -87,36 +87,36 @@ fn admitted_counts(offer: AdmitResult) -> Option<Counts> {
 }
 
 #[derive(Clone, Debug)]
-enum Op {
+enum TableOp {
     Offer { key: u64, hits: u32 },
-    Peers { key: u64, sum: u64 },
-    Published { key: u64 },
+    StorePeers { key: u64, sum: u64 },
+    StorePublished { key: u64 },
     Forget { key: u64 },
     TakeChanged,
 }
 
-fn op() -> impl Strategy<Value = Op> {
+fn any_table_op() -> impl Strategy<Value = TableOp> {
     let key = 0u64..40;
     prop_oneof![
-        6 => (key.clone(), 1u32..5).prop_map(|(key, hits)| Op::Offer { key, hits }),
-        2 => (key.clone(), 0u64..12).prop_map(|(key, sum)| Op::Peers { key, sum }),
-        1 => key.clone().prop_map(|key| Op::Published { key }),
-        2 => key.prop_map(|key| Op::Forget { key }),
-        1 => Just(Op::TakeChanged),
+        6 => (key.clone(), 1u32..5).prop_map(|(key, hits)| TableOp::Offer { key, hits }),
+        2 => (key.clone(), 0u64..12).prop_map(|(key, sum)| TableOp::StorePeers { key, sum }),
+        1 => key.clone().prop_map(|key| TableOp::StorePublished { key }),
+        2 => key.prop_map(|key| TableOp::Forget { key }),
+        1 => Just(TableOp::TakeChanged),
     ]
 }
 
 proptest! {
     /// Below its bound, the table is a map.
     #[test]
-    fn the_table_behaves_as_a_map_of_counts(ops in proptest::collection::vec(op(), 1..300)) {
+    fn the_table_behaves_as_a_map_of_counts(ops in proptest::collection::vec(any_table_op(), 1..300)) {
         const LIMIT: u64 = 20;
         let table = Table::new(64);
         let mut model: HashMap<u64, Counts> = HashMap::new();
         let mut dirty: HashSet<u64> = HashSet::new();
-        for op in ops {
-            match op {
-                Op::Offer { key, hits } => {
+        for any_table_op in ops {
+            match any_table_op {
+                TableOp::Offer { key, hits } => {
                     let row = model.entry(key).or_default();
                     let fits = row.total() + u64::from(hits) <= LIMIT;
                     let answer = table.offer(key, hits, LIMIT);
@@ -130,18 +130,18 @@ proptest! {
                         prop_assert_eq!(answer, AdmitResult::Rejected(*row));
                     }
                 }
-                Op::Peers { key, sum } => {
+                TableOp::StorePeers { key, sum } => {
                     let row = model.entry(key).or_default();
                     row.peers = row.peers.max(sum.cast_signed());
                     table.counters.store_peers(table.counters.find_or_insert(&row_key(key), NOW).unwrap(), sum);
                 }
-                Op::Published { key } => {
+                TableOp::StorePublished { key } => {
                     if let Some(row) = model.get_mut(&key) {
-                        row.published = row.own;
+                        row.published_hits = row.own;
                         table.counters.store_published(table.counters.find(&row_key(key)).unwrap(), row.own);
                     }
                 }
-                Op::Forget { key } => {
+                TableOp::Forget { key } => {
                     let row = table.counters.find(&row_key(key));
                     prop_assert_eq!(row.is_some(), model.remove(&key).is_some());
                     dirty.remove(&key);
@@ -152,7 +152,7 @@ proptest! {
                         table.counters.store_peers(row, 1_000_000);
                     }
                 }
-                Op::TakeChanged => {
+                TableOp::TakeChanged => {
                     let mut seen = HashSet::new();
                     while let Some(row) = table.counters.take_changed() {
                         prop_assert!(seen.insert(table.counters.view(row).unwrap().key.key), "handed out twice");
@@ -164,7 +164,7 @@ proptest! {
         }
         let mut rows = HashMap::new();
         table.counters.for_each_live(|_, view| {
-            let counts = Counts { own: view.own, peers: view.peers.cast_signed(), published: view.published, allowance: view.allowance, lease: 0 };
+            let counts = Counts { own: view.own, peers: view.peers.cast_signed(), published_hits: view.published, allowance: view.allowance, lease: 0 };
             assert!(rows.insert(view.key.key, counts).is_none(), "two rows of one key");
         });
         prop_assert_eq!(rows, model.into_iter().map(|(n, counts)| (key(n), counts)).collect());

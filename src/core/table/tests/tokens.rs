@@ -29,7 +29,7 @@ impl Shares for UniformShare {
     }
 }
 
-fn bounded(rows: u32, share: u64) -> (Table, UniformShare) {
+fn bounded_table(rows: u32, share: u64) -> (Table, UniformShare) {
     let table = Table::new(rows);
     table.counters.set_schedules(schedules(LIMIT, SyncMode::Bounded));
     let shares = UniformShare(Arc::new(AtomicU64::new(share)));
@@ -60,7 +60,7 @@ fn admits(table: &Table, n: u64, hits: u32) -> bool {
 }
 
 /// Spends all remaining tokens of row `n`, and returns their number.
-fn drain(table: &Table, n: u64) -> u64 {
+fn drain_tokens(table: &Table, n: u64) -> u64 {
     std::iter::repeat_with(|| admits(table, n, 1))
         .take_while(|taken| *taken)
         .count() as u64
@@ -71,13 +71,13 @@ fn drain(table: &Table, n: u64) -> u64 {
 struct TokenTotals {
     allowed: AtomicU64,
     spent: AtomicU64,
-    given: AtomicU64,
-    done: AtomicBool,
+    granted: AtomicU64,
+    is_done: AtomicBool,
 }
 
 impl TokenTotals {
     fn is_within_allowance(&self) -> bool {
-        let consumed = self.spent.load(SeqCst) + self.given.load(SeqCst);
+        let consumed = self.spent.load(SeqCst) + self.granted.load(SeqCst);
         consumed <= self.allowed.load(SeqCst)
     }
 }
@@ -104,16 +104,16 @@ fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed()
     const RAISED_TO: u64 = 9_000;
     // Neither spenders nor givers take more than about this, so that it does not matter who runs first.
     const EACH: u64 = RAISED_TO / 3;
-    let (table, _) = bounded(64, 0);
+    let (table, _) = bounded_table(64, 0);
     let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
     let ledger = TokenTotals::default();
     run_on_threads(|at| {
         let mut step = 0;
         loop {
-            let last = ledger.done.load(SeqCst);
+            let last = ledger.is_done.load(SeqCst);
             step += 1;
             let spends = ledger.spent.load(SeqCst) < EACH;
-            let gives = ledger.given.load(SeqCst) < EACH;
+            let gives = ledger.granted.load(SeqCst) < EACH;
             match at {
                 0 if !last => {
                     let allowed = ledger.allowed.load(SeqCst) + 3;
@@ -121,12 +121,12 @@ fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed()
                     table.counters.raise_allowance(row, allowed);
                     // A grant that is told of late lowers nothing.
                     table.counters.raise_allowance(row, allowed / 2);
-                    ledger.done.store(allowed == RAISED_TO, SeqCst);
+                    ledger.is_done.store(allowed == RAISED_TO, SeqCst);
                 }
                 1 | 2 if gives => {
                     let given = table.counters.take_rights(row, step % 5).unwrap();
                     assert!(given <= step % 5);
-                    ledger.given.fetch_add(given, SeqCst);
+                    ledger.granted.fetch_add(given, SeqCst);
                 }
                 3 | 4 if spends => reserve(&table, &ledger, step),
                 5 => {
@@ -145,10 +145,10 @@ fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed()
         }
     });
     ledger
-        .given
+        .granted
         .fetch_add(table.counters.take_rights(row, EACH / 2).unwrap(), SeqCst);
-    ledger.spent.fetch_add(drain(&table, 1), SeqCst);
-    let (spent, given) = (ledger.spent.load(SeqCst), ledger.given.load(SeqCst));
+    ledger.spent.fetch_add(drain_tokens(&table, 1), SeqCst);
+    let (spent, given) = (ledger.spent.load(SeqCst), ledger.granted.load(SeqCst));
     assert!(spent > 0 && given > 0, "{spent} spent, {given} given");
     assert_eq!(spent + given, RAISED_TO, "rights were lost");
     let view = table.counters.view(row).unwrap();
@@ -160,7 +160,7 @@ fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed()
 fn rights_that_two_replicas_pass_to_and_fro_under_load_add_up_to_the_limit() {
     const SHARE: u64 = LIMIT / 2;
     const PASSES: u64 = 200;
-    let replicas = [bounded(64, SHARE).0, bounded(64, SHARE).0];
+    let replicas = [bounded_table(64, SHARE).0, bounded_table(64, SHARE).0];
     let rows = replicas
         .each_ref()
         .map(|table| table.counters.find_or_insert(&row_key(1), NOW).unwrap());
@@ -186,14 +186,14 @@ fn rights_that_two_replicas_pass_to_and_fro_under_load_add_up_to_the_limit() {
         }
     });
     assert!(passed.load(SeqCst) > 0, "nothing was passed");
-    let rest: u64 = replicas.iter().map(|table| drain(table, 1)).sum();
+    let rest: u64 = replicas.iter().map(|table| drain_tokens(table, 1)).sum();
     assert_eq!(spent.load(SeqCst) + rest, LIMIT);
 }
 
 #[test]
 fn the_last_right_goes_to_one_of_two_that_give_it_at_once() {
     const RAISED_TO: u64 = 300_000;
-    let (table, _) = bounded(64, 0);
+    let (table, _) = bounded_table(64, 0);
     let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
     let done = AtomicBool::new(false);
     let give = || table.counters.take_rights(row, 1).unwrap();
@@ -223,7 +223,7 @@ fn the_last_right_goes_to_one_of_two_that_give_it_at_once() {
 
 #[test]
 fn what_a_decision_has_reserved_is_not_given_away() {
-    let (table, _) = bounded(64, 5);
+    let (table, _) = bounded_table(64, 5);
     let request = request(&table, 1, 3);
     let (held, _) = table
         .counters
@@ -238,7 +238,7 @@ fn what_a_decision_has_reserved_is_not_given_away() {
 /// Returns no share to its first caller, but only after the roster has decided concurrently.
 struct RacingShares {
     was_called: AtomicBool,
-    deciding: Arc<Barrier>,
+    decision_barrier: Arc<Barrier>,
 }
 
 impl Shares for RacingShares {
@@ -246,9 +246,9 @@ impl Shares for RacingShares {
         if self.was_called.swap(true, SeqCst) {
             return 5;
         }
-        self.deciding.wait();
+        self.decision_barrier.wait();
         // Here the roster decides, and every live row is updated.
-        self.deciding.wait();
+        self.decision_barrier.wait();
         0
     }
 
@@ -259,11 +259,11 @@ impl Shares for RacingShares {
 
 #[test]
 fn a_row_whose_first_answer_was_overtaken_by_the_roster_asks_again() {
-    let (table, _) = bounded(64, 0);
+    let (table, _) = bounded_table(64, 0);
     let deciding = Arc::new(Barrier::new(2));
     table.counters.set_shares(Box::new(RacingShares {
         was_called: AtomicBool::new(false),
-        deciding: Arc::clone(&deciding),
+        decision_barrier: Arc::clone(&deciding),
     }));
     thread::scope(|scope| {
         scope.spawn(|| {
@@ -281,7 +281,7 @@ fn a_row_whose_first_answer_was_overtaken_by_the_roster_asks_again() {
 #[test]
 fn a_row_made_while_the_roster_decides_gets_its_share() {
     for _ in 0..50 {
-        let (table, shares) = bounded(1_024, 0);
+        let (table, shares) = bounded_table(1_024, 0);
         run_on_threads(|at| {
             for n in 0..20 {
                 if at == 0 && n == 3 {
@@ -311,7 +311,7 @@ fn next_window_row(n: u64) -> RowKey {
 }
 
 /// Raises the rows of windows that begin at `start` to `allowance`, and returns the number of rows visited.
-fn reassess(table: &Table, start: u64, allowance: u64) -> usize {
+fn raise_allowances(table: &Table, start: u64, allowance: u64) -> usize {
     let mut rows = 0;
     table.counters.reassess(UnixMillis(start), |_, view| {
         assert_eq!(
@@ -326,7 +326,7 @@ fn reassess(table: &Table, start: u64, allowance: u64) -> usize {
 
 #[test]
 fn reassessing_reaches_rows_of_that_start_that_had_no_share_and_lowers_nothing() {
-    let (table, shares) = bounded(64, 0);
+    let (table, shares) = bounded_table(64, 0);
     let make = |key| table.counters.find_or_insert(&key, NOW).unwrap();
     let former = |start| RowKey {
         window: window(start),
@@ -345,18 +345,18 @@ fn reassessing_reaches_rows_of_that_start_that_had_no_share_and_lowers_nothing()
     shares.0.store(4, SeqCst);
     let decided = make(row_key(4));
     let allowance = |row| table.counters.view(row).unwrap().allowance;
-    assert_eq!(reassess(&table, 60_000, LIMIT + 4), 2);
+    assert_eq!(raise_allowances(&table, 60_000, LIMIT + 4), 2);
     // Rights that were granted may be more than the limit, for as many were granted away.
     assert_eq!(
         [rows[0], rows[1], rows[3], decided].map(allowance),
         [LIMIT + 4, LIMIT + 4, 0, 4]
     );
-    assert_eq!(reassess(&table, 60_000, 4), 0);
+    assert_eq!(raise_allowances(&table, 60_000, 4), 0);
     // The other is still listed.
-    assert_eq!(reassess(&table, 61_000, 7), 1);
+    assert_eq!(raise_allowances(&table, 61_000, 7), 1);
     assert_eq!([rows[0], rows[3], decided].map(allowance), [LIMIT + 4, 7, 4]);
     // Nor is the one forgotten whose window began before.
-    assert_eq!(reassess(&table, 59_000, 3), 1);
+    assert_eq!(raise_allowances(&table, 59_000, 3), 1);
     assert_eq!(allowance(rows[4]), 3);
     #[expect(deprecated, reason = "it was released, and does what it did")]
     table.counters.reassess_all(|_, _| 6);
@@ -366,13 +366,13 @@ fn reassessing_reaches_rows_of_that_start_that_had_no_share_and_lowers_nothing()
 #[test]
 fn more_rows_than_can_be_listed_are_all_reached() {
     const ROWS: u64 = 3_000;
-    let (table, _) = bounded(16_384, 0);
+    let (table, _) = bounded_table(16_384, 0);
     for n in 0..ROWS {
         table.counters.find_or_insert(&row_key(n), NOW).unwrap();
         table.counters.find_or_insert(&next_window_row(n), NOW).unwrap();
     }
     for (start, allowance) in [(60_000, 5), (61_000, 6)] {
-        assert!(reassess(&table, start, allowance) as u64 >= ROWS);
+        assert!(raise_allowances(&table, start, allowance) as u64 >= ROWS);
     }
     let mut seen = 0;
     table.counters.for_each_live(|_, view| {
@@ -387,12 +387,12 @@ fn more_rows_than_can_be_listed_are_all_reached() {
         ..row_key(1)
     };
     table.counters.find_or_insert(&third, NOW).unwrap();
-    assert_eq!(reassess(&table, 62_000, 7), 1);
+    assert_eq!(raise_allowances(&table, 62_000, 7), 1);
 }
 
 #[test]
 fn bounded_rows_are_kept_until_their_window_ends_and_then_never_get_rights_again() {
-    let (table, _) = bounded(64, 3);
+    let (table, _) = bounded_table(64, 3);
     for n in 0..64 {
         assert!(admits(&table, n, 1));
     }
@@ -404,7 +404,7 @@ fn bounded_rows_are_kept_until_their_window_ends_and_then_never_get_rights_again
     assert!((0..64).all(|n| table.view(n).unwrap().own == 1));
     assert_eq!(table.counters.stats().evicted, 0);
     // Their window over, they do.
-    assert_eq!(drain(&table, 1), 2);
+    assert_eq!(drain_tokens(&table, 1), 2);
     let end = table.group.window.end;
     assert_eq!(table.counters.sweep_ended(end, u32::MAX), 64);
     // A thread whose clock reads the former window still is told of no rights: they were spent.
@@ -421,7 +421,7 @@ fn bounded_rows_are_kept_until_their_window_ends_and_then_never_get_rights_again
 fn under_threads_that_make_and_sweep_rows_no_key_spends_more_than_its_share() {
     const SHARE: u64 = 4;
     const KEYS: u64 = 100;
-    let (table, _) = bounded(64, SHARE);
+    let (table, _) = bounded_table(64, SHARE);
     let admitted: Vec<AtomicU64> = (0..KEYS).map(|_| AtomicU64::new(0)).collect();
     run_on_threads(|at| {
         for step in 0..5_000u64 {
@@ -441,7 +441,7 @@ fn under_threads_that_make_and_sweep_rows_no_key_spends_more_than_its_share() {
 
 #[test]
 fn what_comes_late_for_a_row_that_is_gone_changes_no_other() {
-    let (table, _) = bounded(64, 3);
+    let (table, _) = bounded_table(64, 3);
     let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
     assert!(table.counters.push_shortfall(Shortfall { row, hits: 2 }));
     assert_eq!(table.counters.take_rights(row, 2), Some(2));
@@ -469,7 +469,7 @@ fn what_comes_late_for_a_row_that_is_gone_changes_no_other() {
 
 #[test]
 fn the_list_of_wanted_rows_is_bounded_and_in_order() {
-    let (table, _) = bounded(64, 0);
+    let (table, _) = bounded_table(64, 0);
     let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
     let wanted = |hits| table.counters.push_shortfall(Shortfall { row, hits });
     let taken = (1..).take_while(|hits| wanted(*hits)).count() as u64;
@@ -481,7 +481,7 @@ fn the_list_of_wanted_rows_is_bounded_and_in_order() {
 
 #[test]
 fn threads_that_ask_for_a_new_row_at_once_find_its_share_in_it() {
-    let (table, _) = bounded(2_048, 8);
+    let (table, _) = bounded_table(2_048, 8);
     for n in 0..500 {
         run_on_threads(|_| assert!(admits(&table, n, 1)));
         assert!(!admits(&table, n, 1));

@@ -27,7 +27,7 @@ async fn wait_for_peers(limiter: &RateLimiter, count: usize) {
 
 /// Starts `count` nodes that encrypt gossip and have the rule `r` with one `window`.
 async fn embedded_cluster(count: usize, mode: &str, window: &str) -> Vec<RateLimiter> {
-    cluster_of(count, |builder| {
+    start_cluster(count, |builder| {
         let builder = builder.config(format!("sync: {{mode: {mode}}}"));
         builder.rule("r", "header:x-user", [window])
     })
@@ -35,7 +35,7 @@ async fn embedded_cluster(count: usize, mode: &str, window: &str) -> Vec<RateLim
 }
 
 /// Starts `count` nodes that encrypt gossip.
-pub(crate) async fn cluster_of(count: usize, configure: impl Fn(Builder) -> Builder) -> Vec<RateLimiter> {
+pub(crate) async fn start_cluster(count: usize, configure: impl Fn(Builder) -> Builder) -> Vec<RateLimiter> {
     let key = generate_key();
     let mut nodes = Vec::new();
     for index in 0..count {

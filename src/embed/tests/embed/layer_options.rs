@@ -22,7 +22,7 @@ fn builder(limiter: &RateLimiter) -> LayerBuilder {
     limiter.layer_builder(["r"]).client_ip(peer)
 }
 
-async fn one_per_address() -> RateLimiter {
+async fn one_per_ip_limiter() -> RateLimiter {
     RateLimiter::local()
         .rule("r", "ip", ["1/year"])
         .start()
@@ -66,7 +66,7 @@ async fn a_key_function_shares_the_counters_of_check_and_falls_back_to_the_addre
 
 #[tokio::test]
 async fn only_trusted_proxies_name_the_client_and_exempt_requests_are_not_limited() {
-    let limiter = one_per_address().await;
+    let limiter = one_per_ip_limiter().await;
     let layer = builder(&limiter)
         .trusted_proxies(["10.0.0.0/8"])
         .allowlist(["198.51.100.0/24"]);
@@ -97,7 +97,7 @@ async fn only_trusted_proxies_name_the_client_and_exempt_requests_are_not_limite
 
 #[tokio::test]
 async fn an_unreadable_client_address_does_not_pass_as_its_allowlisted_proxy() {
-    let limiter = one_per_address().await;
+    let limiter = one_per_ip_limiter().await;
     let layer = builder(&limiter)
         .trusted_proxies(["private"])
         .allowlist(["private"]);

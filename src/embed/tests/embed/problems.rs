@@ -5,7 +5,7 @@ use weir_embed::{Builder, Problem, RateLimiter};
 
 use crate::{admits, generate_key, node};
 
-fn limited(id: &str) -> Builder {
+fn builder_with_limit(id: &str) -> Builder {
     node(id).rule("r", "header:x-user", ["5/hour"])
 }
 
@@ -21,9 +21,9 @@ async fn wait_for_problems(limiter: &RateLimiter, expected: &[Problem]) {
 
 #[tokio::test]
 async fn a_peer_with_other_rules_is_reported_until_it_leaves() {
-    let first = limited("a").start().await.unwrap();
+    let first = builder_with_limit("a").start().await.unwrap();
     let seeds = [first.gossip_address()];
-    let _same = limited("same").seeds(seeds).start().await.unwrap();
+    let _same = builder_with_limit("same").seeds(seeds).start().await.unwrap();
     for (id, name, by, window) in [
         ("name", "s", "header:x-user", "5/hour"),
         ("key", "r", "ip", "5/hour"),
@@ -44,13 +44,13 @@ async fn a_peer_with_other_rules_is_reported_until_it_leaves() {
 #[tokio::test]
 async fn a_node_that_its_only_seed_rejects_is_reported() {
     let key = generate_key();
-    let seed = limited("a").key(&key).start().await.unwrap();
+    let seed = builder_with_limit("a").key(&key).start().await.unwrap();
     let join = async |builder: Builder| builder.seeds([seed.gossip_address()]).start().await.unwrap();
     let (no_key, other_key, other_id, local) = tokio::join!(
-        join(limited("b")),
-        join(limited("c").key(&generate_key())),
-        join(limited("d").key(&key).cluster_id("other")),
-        join(limited("e").config("sync: {mode: local}")),
+        join(builder_with_limit("b")),
+        join(builder_with_limit("c").key(&generate_key())),
+        join(builder_with_limit("d").key(&key).cluster_id("other")),
+        join(builder_with_limit("e").config("sync: {mode: local}")),
     );
     for limiter in [no_key, other_key, other_id] {
         wait_for_problems(&limiter, &[Problem::NoPeers]).await;
@@ -61,8 +61,8 @@ async fn a_node_that_its_only_seed_rejects_is_reported() {
 
 #[tokio::test]
 async fn the_older_of_two_processes_with_one_id_is_reported() {
-    let older = limited("a").start().await.unwrap();
-    let _newer = limited("a")
+    let older = builder_with_limit("a").start().await.unwrap();
+    let _newer = builder_with_limit("a")
         .seeds([older.gossip_address()])
         .start()
         .await
@@ -72,7 +72,7 @@ async fn the_older_of_two_processes_with_one_id_is_reported() {
 
 #[tokio::test]
 async fn a_full_counter_table_is_reported() {
-    let limiter = limited("a")
+    let limiter = builder_with_limit("a")
         .config("limits: {max_keys: 1024}")
         .start()
         .await

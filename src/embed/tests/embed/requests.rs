@@ -6,7 +6,7 @@ use cluster_tests::{DEADLINE, wait_until};
 use futures_util::FutureExt as _;
 use weir_embed::{Denial, Error, RateLimiter};
 
-use crate::cluster::cluster_of;
+use crate::cluster::start_cluster;
 
 pub(crate) async fn local(limits: &[&str]) -> RateLimiter {
     let builder = RateLimiter::local().rule("r", "consumer", limits.iter().copied());
@@ -161,7 +161,7 @@ async fn a_permit_corrects_its_cost_in_a_bucket_and_in_refundable_windows() {
 #[tokio::test]
 async fn slots_and_refunds_are_shared_by_all_nodes() {
     for limit in ["2 concurrent", "2/year", "1/day burst 2"] {
-        let nodes = cluster_of(3, |builder| match limit {
+        let nodes = start_cluster(3, |builder| match limit {
             "2/year" => builder.rule("r", "consumer", [limit]).refundable("r"),
             _ => builder.rule("r", "consumer", [limit]),
         })

@@ -18,30 +18,30 @@ use crate::compare::plan::ComparedMode;
 use crate::compare::statistics::millis;
 
 /// The width and height in CSS pixels: readable on a phone, and two or three charts fit side by side on a desktop.
-const SIZE: (u32, u32) = (460, 280);
+const CHART_SIZE: (u32, u32) = (460, 280);
 /// The number of segments in a time series or distribution curve.
 const CURVE_STEPS: u32 = 250;
 /// The number of series colours that the page defines. Further nodes reuse them, mixed with the foreground colour, so that
 /// every node has a distinct one.
-const HUES: usize = 7;
-const SHADES: [u8; 3] = [100, 60, 30];
+const HUE_COUNT: usize = 7;
+const SHADE_PERCENTS: [u8; 3] = [100, 60, 30];
 
 const FOREGROUND: RGBColor = RGBColor(1, 0, 0);
-const GRID: RGBColor = RGBColor(1, 0, 1);
-const LIMIT_LINE: RGBColor = RGBColor(1, 0, 2);
-const FAULT_SHADE: RGBColor = RGBColor(1, 0, 3);
+const GRID_COLOUR: RGBColor = RGBColor(1, 0, 1);
+const LIMIT_COLOUR: RGBColor = RGBColor(1, 0, 2);
+const FAULT_COLOUR: RGBColor = RGBColor(1, 0, 3);
 /// The background colour. All other colours contrast with it, so it also separates adjacent areas.
 const BACKGROUND: RGBColor = RGBColor(1, 0, 4);
 
 /// Returns the placeholder colour of the node or mode at `index`.
 fn series_colour(index: usize) -> RGBColor {
-    let slot = index % (HUES * SHADES.len());
+    let slot = index % (HUE_COUNT * SHADE_PERCENTS.len());
     RGBColor(2, 0, u8::try_from(slot).expect("a small number"))
 }
 
 /// Returns the CSS colour of the node or mode at `index`.
 pub(crate) fn css_colour(index: usize) -> String {
-    let (hue, shade) = (index % HUES, SHADES[index / HUES % SHADES.len()]);
+    let (hue, shade) = (index % HUE_COUNT, SHADE_PERCENTS[index / HUE_COUNT % SHADE_PERCENTS.len()]);
     match shade {
         // Browsers from before 2023 do not mix colours.
         100 => format!("var(--series-{hue})"),
@@ -54,13 +54,13 @@ pub(crate) fn css_colour(index: usize) -> String {
 pub(crate) fn css() -> String {
     let named = [
         (FOREGROUND, "ink"),
-        (GRID, "grid"),
-        (LIMIT_LINE, "limit"),
-        (FAULT_SHADE, "fault"),
+        (GRID_COLOUR, "grid"),
+        (LIMIT_COLOUR, "limit"),
+        (FAULT_COLOUR, "fault"),
         (BACKGROUND, "paper"),
     ];
     let named = named.map(|(colour, name)| (colour, format!("var(--{name})")));
-    let numbered = (0..HUES * SHADES.len()).map(|index| (series_colour(index), css_colour(index)));
+    let numbered = (0..HUE_COUNT * SHADE_PERCENTS.len()).map(|index| (series_colour(index), css_colour(index)));
     let mut css = String::new();
     for (RGBColor(red, green, blue), value) in named.into_iter().chain(numbered) {
         for property in ["fill", "stroke"] {
@@ -85,7 +85,7 @@ pub(crate) struct ChartLine {
 
 /// Draws each node's admitted requests in the current window as stacked areas, with a line for the limit. `y_max` is the end of
 /// the y axis, which all compared runs share.
-pub(crate) fn admitted(
+pub(crate) fn draw_admitted(
     run: &ModeResult,
     faults: &[Fault],
     duration: Duration,
@@ -104,7 +104,7 @@ pub(crate) fn admitted(
         // Behind the areas, so that the nodes keep the colors of the legend.
         for times in fault_intervals(run.mode, faults, duration) {
             let corners = [(times.start.as_secs_f64(), 0.0), (times.end.as_secs_f64(), y_max)];
-            chart.draw_series([Rectangle::new(corners, FAULT_SHADE.mix(0.35).filled())])?;
+            chart.draw_series([Rectangle::new(corners, FAULT_COLOUR.mix(0.35).filled())])?;
         }
         // Draws the highest sum first, so that each lower area is painted over the previous one.
         let curves = stacked_counts(run, duration);
@@ -114,7 +114,7 @@ pub(crate) fn admitted(
         }
         let limit = run.total_limit() as f64;
         let line = [(0.0, limit), (seconds, limit)];
-        for style in [BACKGROUND.stroke_width(4), LIMIT_LINE.stroke_width(2)] {
+        for style in [BACKGROUND.stroke_width(4), LIMIT_COLOUR.stroke_width(2)] {
             chart.draw_series(LineSeries::new(line, style))?;
         }
         Ok(())
@@ -139,7 +139,7 @@ pub(crate) fn fault_intervals(
     times
 }
 
-/// Returns the end of the y axis for the [`admitted`] charts of `runs`, which includes the limit.
+/// Returns the end of the y axis for the [`draw_admitted`] charts of `runs`, which includes the limit.
 pub(crate) fn y_max(runs: &[ModeResult], duration: Duration) -> f64 {
     let peak = |run: &ModeResult| {
         let last = stacked_counts(run, duration).pop().unwrap_or_default();
@@ -151,7 +151,7 @@ pub(crate) fn y_max(runs: &[ModeResult], duration: Duration) -> f64 {
 
 /// Returns one curve per node: its admitted count plus the counts of all earlier nodes. Counts reset with each window.
 fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> {
-    let mut requests: Vec<_> = run.details.exchanges.iter().collect();
+    let mut requests: Vec<_> = run.details.requests.iter().collect();
     requests.retain(|one| one.outcome == RequestOutcome::Admitted);
     requests.sort_by_key(|one| one.sent_at);
     let mut requests = requests.into_iter().peekable();
@@ -161,7 +161,7 @@ fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> 
     for step in 0..=CURVE_STEPS {
         let now = duration * step / CURVE_STEPS;
         while let Some(one) = requests.next_if(|one| one.sent_at <= now) {
-            if window.replace(one.window) != Some(one.window) {
+            if window.replace(one.window_start) != Some(one.window_start) {
                 counts.fill(0);
             }
             counts[one.node] += 1;
@@ -186,7 +186,7 @@ pub(crate) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
 }
 
 /// Draws cumulative distributions, with milliseconds on a logarithmic x axis.
-pub(crate) fn distributions(lines: &[ChartLine], label: &str) -> anyhow::Result<String> {
+pub(crate) fn draw_distributions(lines: &[ChartLine], label: &str) -> anyhow::Result<String> {
     let xs = || lines.iter().flat_map(|line| &line.points).map(|point| point.0);
     let (least, most) = (xs().fold(f64::MAX, f64::min).max(0.01), xs().fold(0.02, f64::max));
     render(label, |area| {
@@ -197,7 +197,7 @@ pub(crate) fn distributions(lines: &[ChartLine], label: &str) -> anyhow::Result<
 }
 
 /// Draws `lines` as time series.
-pub(crate) fn over_time(
+pub(crate) fn draw_time_series(
     lines: &[ChartLine],
     duration: Duration,
     unit: &str,
@@ -243,7 +243,7 @@ where
         .x_desc(x)
         .y_desc(y)
         .axis_style(FOREGROUND)
-        .bold_line_style(GRID)
+        .bold_line_style(GRID_COLOUR)
         .light_line_style(TRANSPARENT)
         .label_style(font.clone())
         .axis_desc_style(font)
@@ -268,11 +268,11 @@ fn draw_lines<X: Ranged<ValueType = f64>>(
 fn render(label: &str, plot: impl FnOnce(&Area<'_>) -> anyhow::Result<()>) -> anyhow::Result<String> {
     let mut svg = String::new();
     {
-        let area = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
+        let area = SVGBackend::with_string(&mut svg, CHART_SIZE).into_drawing_area();
         plot(&area)?;
         area.present()?;
     }
-    let (width, height) = SIZE;
+    let (width, height) = CHART_SIZE;
     let fixed = format!("<svg width=\"{width}\" height=\"{height}\"");
     Ok(svg.replacen(&fixed, &format!("<svg role=\"img\" aria-label=\"{label}\""), 1))
 }
@@ -311,7 +311,7 @@ mod tests {
         for palette in palettes {
             let paper = palette["paper"];
             let contrast = |other: f64| (paper.max(other) + 0.05) / (paper.min(other) + 0.05);
-            for hue in 0..HUES {
+            for hue in 0..HUE_COUNT {
                 let name = format!("series-{hue}");
                 assert!(contrast(palette[name.as_str()]) >= 3.0, "{name}");
             }

@@ -116,7 +116,7 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
     let top = charts::y_max(runs, duration);
     let mut admitted = Vec::new();
     for run in runs {
-        let svg = charts::admitted(run, &comparison.faults, duration, top)?;
+        let svg = charts::draw_admitted(run, &comparison.faults, duration, top)?;
         admitted.push((html! { (run.mode) ": " (run.tally.admitted) " admitted, ratio " (format!("{:.3}", run.tally.ratio)) }, svg));
     }
     let names: Vec<_> = (1..=runs[0].nodes).map(|node| format!("node {node}")).collect();
@@ -167,7 +167,7 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
     let gossip = lines(&|run| bytes_over_time(&run.details.gossip));
     if !gossip.is_empty() {
         let title = "Gossip traffic";
-        let svg = charts::over_time(&gossip, duration, "kB/s", title)?;
+        let svg = charts::draw_time_series(&gossip, duration, "kB/s", title)?;
         costs.push((caption(title, &gossip), svg));
     }
     if !costs.is_empty() {
@@ -187,16 +187,16 @@ fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
 /// Returns the traffic between consecutive samples, in kilobytes per second.
 fn bytes_over_time(samples: &[GossipSample]) -> Vec<(f64, f64)> {
     let pairs = samples.windows(2).map(|pair| {
-        let time = (pair[1].at - pair[0].at).as_secs_f64();
+        let time = (pair[1].elapsed - pair[0].elapsed).as_secs_f64();
         let rate = (pair[1].bytes - pair[0].bytes) / time.max(0.001) / 1_000.0;
-        (pair[1].at.as_secs_f64(), rate)
+        (pair[1].elapsed.as_secs_f64(), rate)
     });
     pairs.collect()
 }
 
 /// Returns the caption and the chart of the distributions in `lines`.
 fn distribution_figure(title: &str, lines: &[ChartLine]) -> anyhow::Result<(Markup, String)> {
-    Ok((caption(title, lines), charts::distributions(lines, title)?))
+    Ok((caption(title, lines), charts::draw_distributions(lines, title)?))
 }
 
 #[cfg(test)]

@@ -8,9 +8,9 @@ use crate::route_model::Route;
 /// The route of one path, before the routes of its host are ordered.
 pub(crate) struct RouteDraft<'i, 'o> {
     pub(crate) ingress: &'i Ingress<'o>,
-    pub(crate) role: RouteSource,
+    pub(crate) source: RouteSource,
     /// The sort key; routes with a higher rank come first.
     pub(crate) rank: (usize, String),
-    pub(crate) claim: Option<PathClaim<'i>>,
+    pub(crate) path_claim: Option<PathClaim<'i>>,
     pub(crate) route: Route<'o>,
 }

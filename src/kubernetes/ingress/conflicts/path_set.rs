@@ -5,22 +5,22 @@ use weir_config::{Pattern, literal_prefix};
 use crate::route_model::Path;
 
 /// The common regex endings that, after a literal prefix, match all paths with that prefix.
-const PREFIX_ENDINGS: [&str; 7] = ["", ".*", "(.*)", "(.*)?", "/?", "/?.*", "/?(.*)"];
+const PREFIX_REGEX_ENDINGS: [&str; 7] = ["", ".*", "(.*)", "(.*)?", "/?", "/?.*", "/?(.*)"];
 
 /// The common regex endings that match a literal prefix only at a segment boundary.
-const SEGMENT_ENDINGS: [&str; 5] = ["(/|$)", "(/|$).*", "(/|$)(.*)", "($|/)(.*)", "(?:/|$)(.*)"];
+const SEGMENT_REGEX_ENDINGS: [&str; 5] = ["(/|$)", "(/|$).*", "(/|$)(.*)", "($|/)(.*)", "(?:/|$)(.*)"];
 
 /// The set of request paths that one match accepts.
 pub(crate) struct PathSet<'p> {
     /// The common prefix of all paths in the set, in lowercase.
     pub(crate) prefix: String,
-    coverage: Coverage,
+    coverage: PrefixCoverage,
     path: &'p Path,
 }
 
 /// The extent to which a path set covers the paths that start with its prefix.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Coverage {
+enum PrefixCoverage {
     Exact,
     Segments,
     All,
@@ -30,10 +30,10 @@ enum Coverage {
 impl<'p> PathSet<'p> {
     pub(crate) fn new(path: &'p Path) -> Self {
         let (prefix, coverage) = match path {
-            Path::Exact(text) => (text.clone(), Coverage::Exact),
-            Path::Prefix(text) if text != "/" => (text.clone(), Coverage::Segments),
-            Path::Prefix(text) | Path::StartsWith(text) => (text.clone(), Coverage::All),
-            Path::Regex(pattern) => analyze(pattern),
+            Path::Exact(text) => (text.clone(), PrefixCoverage::Exact),
+            Path::Prefix(text) if text != "/" => (text.clone(), PrefixCoverage::Segments),
+            Path::Prefix(text) | Path::StartsWith(text) => (text.clone(), PrefixCoverage::All),
+            Path::Regex(pattern) => analyze_regex(pattern),
         };
         let prefix = if prefix.is_empty() {
             "/".to_owned()
@@ -48,11 +48,11 @@ impl<'p> PathSet<'p> {
     }
 
     pub(crate) fn is_exact(&self) -> bool {
-        self.coverage == Coverage::Exact
+        self.coverage == PrefixCoverage::Exact
     }
 
     pub(crate) fn matches_all(&self) -> bool {
-        self.coverage == Coverage::All && self.prefix == "/"
+        self.coverage == PrefixCoverage::All && self.prefix == "/"
     }
 
     pub(crate) fn is_regex(&self) -> bool {
@@ -69,9 +69,9 @@ impl<'p> PathSet<'p> {
     pub(crate) fn may_contain(&self, path: &str) -> bool {
         path.strip_prefix(&self.prefix)
             .is_some_and(|rest| match self.coverage {
-                Coverage::Exact => rest.is_empty(),
-                Coverage::Segments => rest.is_empty() || rest.starts_with('/'),
-                Coverage::All | Coverage::Unknown => true,
+                PrefixCoverage::Exact => rest.is_empty(),
+                PrefixCoverage::Segments => rest.is_empty() || rest.starts_with('/'),
+                PrefixCoverage::All | PrefixCoverage::Unknown => true,
             })
     }
 
@@ -92,22 +92,22 @@ impl<'p> PathSet<'p> {
     /// Whether the set contains all paths of `other`, ignoring case and segment boundaries.
     pub(crate) fn covers(&self, other: &Self) -> bool {
         match self.coverage {
-            Coverage::Exact => other.is_exact() && self.prefix == other.prefix,
-            Coverage::Segments | Coverage::All => self.may_contain(&other.prefix),
-            Coverage::Unknown => self.path == other.path,
+            PrefixCoverage::Exact => other.is_exact() && self.prefix == other.prefix,
+            PrefixCoverage::Segments | PrefixCoverage::All => self.may_contain(&other.prefix),
+            PrefixCoverage::Unknown => self.path == other.path,
         }
     }
 
     /// Whether both denote the same path, ignoring the path type and a trailing slash.
     pub(crate) fn is_same_path(&self, other: &Self) -> bool {
-        match self.coverage == Coverage::Unknown || other.coverage == Coverage::Unknown {
+        match self.coverage == PrefixCoverage::Unknown || other.coverage == PrefixCoverage::Unknown {
             true => self.path == other.path,
             false => self.prefix.trim_end_matches('/') == other.prefix.trim_end_matches('/'),
         }
     }
 }
 
-fn analyze(pattern: &str) -> (String, Coverage) {
+fn analyze_regex(pattern: &str) -> (String, PrefixCoverage) {
     let (prefix, _, inner) = literal_prefix(pattern);
     let is_open_ended = pattern.ends_with(".*");
     // The pattern of a protected path writes `$` in this form.
@@ -128,12 +128,12 @@ fn analyze(pattern: &str) -> (String, Coverage) {
                     .is_some_and(|ending| endings.contains(&ending))
         })
     };
-    let coverage = if is_in(&PREFIX_ENDINGS) {
-        Coverage::All
-    } else if is_in(&SEGMENT_ENDINGS) && !prefix.is_empty() {
-        Coverage::Segments
+    let coverage = if is_in(&PREFIX_REGEX_ENDINGS) {
+        PrefixCoverage::All
+    } else if is_in(&SEGMENT_REGEX_ENDINGS) && !prefix.is_empty() {
+        PrefixCoverage::Segments
     } else {
-        Coverage::Unknown
+        PrefixCoverage::Unknown
     };
     (prefix, coverage)
 }

@@ -34,7 +34,7 @@ pub(crate) struct PathClaim<'i> {
     is_exact: bool,
     is_regex: bool,
     /// Whether only some of the paths that start with `prefix` may match.
-    is_partial: bool,
+    is_partial_prefix: bool,
     is_protected: bool,
 }
 
@@ -62,7 +62,7 @@ impl<'i> PathClaim<'i> {
             prefix: prefix.to_ascii_lowercase(),
             is_exact: matches!(matched, Path::Exact(_)),
             is_regex: matches!(matched, Path::Regex(_)),
-            is_partial,
+            is_partial_prefix: is_partial,
             is_protected: ingress.may_restrict_access(),
         })
     }
@@ -74,7 +74,7 @@ impl<'i> PathClaim<'i> {
 
     /// Whether both may match a request for which `self` is not clearly more specific than `other`.
     fn overlaps(&self, other: &Self) -> bool {
-        other.prefix.starts_with(&self.prefix) || (other.is_partial && self.prefix.starts_with(&other.prefix))
+        other.prefix.starts_with(&self.prefix) || (other.is_partial_prefix && self.prefix.starts_with(&other.prefix))
     }
 
     /// Returns the tier of the longest `protected` path that is a prefix of this one, or the tier just below a protected path
@@ -102,7 +102,7 @@ impl<'i> PathClaim<'i> {
 /// Sets the tiers of `routes` on the hosts that need them, and adds a note to each path that yields to a protected one.
 pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy) {
     let mut by_host = BTreeMap::<(&Hostname, &str), Vec<_>>::new();
-    for (index, RouteDraft { claim, route, .. }) in routes.iter().enumerate() {
+    for (index, RouteDraft { path_claim: claim, route, .. }) in routes.iter().enumerate() {
         for host in &route.hostnames {
             let claims = by_host
                 .entry((host, tenancy.tenant(host, &route.name.namespace)))
@@ -126,7 +126,7 @@ pub(crate) fn assign_tiers(routes: &mut [RouteDraft<'_, '_>], tenancy: &Tenancy)
         let protected_tiers: Vec<_> = protected.iter().map(|claim| claim.tier(&protected)).collect();
         // The locations of a snippet may deny requests, so no path must outrank them by its tier.
         let is_own_snippet = |draft: &RouteDraft<'_, '_>| {
-            draft.role == RouteSource::Snippet
+            draft.source == RouteSource::Snippet
                 && draft.route.hostnames.contains(host)
                 && tenancy.tenant(host, &draft.route.name.namespace) == tenant
         };

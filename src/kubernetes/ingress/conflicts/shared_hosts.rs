@@ -25,23 +25,23 @@ use crate::report::{Diagnostics, Warnings};
 use crate::resources::{Hostname, Kind, Name, Objects};
 use crate::route_model::{Filters, Match, Route};
 
-const REMEDY: &str = "if the namespaces trust each other, add the host to `kubernetes.shared_hosts`";
+const SHARED_HOST_REMEDY: &str = "if the namespaces trust each other, add the host to `kubernetes.shared_hosts`";
 
 /// One match of a route on one host.
 struct HostMatch<'d> {
     /// The position of the route, which orders regular expressions.
-    index: usize,
+    route_index: usize,
     ingress: &'d Ingress<'d>,
-    role: RouteSource,
+    source: RouteSource,
     paths: PathSet<'d>,
     has_conditions: bool,
     /// Whether the route also has a match for plain HTTP only, which outranks other regular expressions.
     has_http_match: bool,
-    is_limited: bool,
+    is_rate_limited: bool,
     /// Whether this is the exact path of an HTTP-01 challenge, without a plugin that could undo the [`sandbox`].
     is_acme_solver: bool,
     /// The precedence layer of the route's namespace. A higher layer wins.
-    layer: isize,
+    namespace_rank: isize,
 }
 
 /// The routes of one host, while its namespaces are added oldest first.
@@ -53,20 +53,20 @@ struct SharedHost<'d> {
     auth_paths: &'d [(String, &'d Ingress<'d>)],
     /// The matches of the namespaces added so far, by path prefix.
     older_matches: BTreeMap<String, Vec<HostMatch<'d>>>,
-    layer_range: (isize, isize),
+    rank_range: (isize, isize),
 }
 
 /// A change to one route on one host.
 enum RouteChange {
     Drop(String),
     /// Drops the host's 404 route, because a newer namespace matches all requests.
-    DropNotFound,
-    Note(String),
-    Tier(usize),
+    Drop404Route,
+    AddNote(String),
+    SetTier(usize),
     /// Applies the [`sandbox`].
     Sandbox,
     /// The route gets the requests for `path`, which the route at the index `older` matches too.
-    TakesRequests {
+    ShadowsOlderRoute {
         path: String,
         older: usize,
     },
@@ -74,7 +74,7 @@ enum RouteChange {
 
 /// Drops and reorders the paths of newer namespaces in `drafts`, which are in configuration order, and reports the changes.
 /// Returns advisories about the requests that newer namespaces still take from older ones.
-pub(crate) fn confine(
+pub(crate) fn restrict_newer_paths(
     drafts: &mut [RouteDraft<'_, '_>],
     (tenancy, restrictions): (&Tenancy, &Restrictions),
     (limits, objects): (&LimitPolicies<'_>, &Objects),
@@ -103,7 +103,7 @@ pub(crate) fn confine(
             "Ingress `{newer}` gets the requests for {requests}, which the older Ingress `{older}` of another namespace matches too; \
              set `kubernetes.exclusive_hosts` to forbid this, or add the host to `kubernetes.shared_hosts`"
         );
-        let names = [newer, older].into_iter().filter(|_| !tenancy.is_exclusive);
+        let names = [newer, older].into_iter().filter(|_| !tenancy.has_exclusive_hosts);
         advice.extend(names.map(|name| ((Kind::Ingress, name.clone()), message.clone())));
     };
     for (host, newer, older) in hosts_below_wildcards(&hosts, drafts) {
@@ -116,9 +116,9 @@ pub(crate) fn confine(
             restrictions,
             auth_paths: auth_paths.get(name).map_or(&[], Vec::as_slice),
             older_matches: BTreeMap::new(),
-            layer_range: (0, 0),
+            rank_range: (0, 0),
         };
-        let host_changes = host.arrange(tenants.into_values().collect(), drafts, limits);
+        let host_changes = host.plan_changes(tenants.into_values().collect(), drafts, limits);
         for (index, change) in host_changes {
             changes.push((index, name.clone(), change));
         }
@@ -127,12 +127,12 @@ pub(crate) fn confine(
         let RouteDraft { ingress, route, .. } = &mut drafts[index];
 
         let message = match change {
-            RouteChange::TakesRequests { path, older } => {
+            RouteChange::ShadowsOlderRoute { path, older } => {
                 let requests = format!("path `{path}` of host `{host}`");
                 advise(ingress.object.name, drafts[older].route.name, requests);
                 continue;
             }
-            RouteChange::Tier(tier) => {
+            RouteChange::SetTier(tier) => {
                 route.host_ranks.insert(host, tier);
                 continue;
             }
@@ -141,8 +141,8 @@ pub(crate) fn confine(
                 continue;
             }
             // The newer namespace that would take all requests loses its routes.
-            RouteChange::DropNotFound if tenancy.is_exclusive => continue,
-            RouteChange::DropNotFound => {
+            RouteChange::Drop404Route if tenancy.has_exclusive_hosts => continue,
+            RouteChange::Drop404Route => {
                 route.hostnames.retain(|other| *other != host);
                 continue;
             }
@@ -150,7 +150,7 @@ pub(crate) fn confine(
                 route.hostnames.retain(|other| *other != host);
                 message
             }
-            RouteChange::Note(message) => message,
+            RouteChange::AddNote(message) => message,
         };
         ingress.warn_shadowed(message, diagnostics);
     }
@@ -167,30 +167,30 @@ fn hosts_below_wildcards<'h, 'i, 'o>(
         let named = tenants.iter().filter(|(tenant, _)| !tenant.is_empty());
         let indexes = named.flat_map(|(_, indexes)| indexes);
         let ingresses = indexes.map(|index| drafts[*index].ingress);
-        Some((*host, ingresses.min_by_key(|ingress| ingress.order)?))
+        Some((*host, ingresses.min_by_key(|ingress| ingress.age_rank)?))
     };
     let owners: BTreeMap<_, _> = hosts.iter().filter_map(oldest).collect();
     let below = owners.iter().filter_map(|(host, newer)| {
-        let wildcards = host.wildcards();
+        let wildcards = host.covering_wildcards();
         let older = *wildcards.iter().find_map(|wildcard| owners.get(wildcard))?;
         let is_foreign = older.object.name.namespace != newer.object.name.namespace;
-        (is_foreign && older.order < newer.order).then_some((*host, *newer, older))
+        (is_foreign && older.age_rank < newer.age_rank).then_some((*host, *newer, older))
     });
     below.collect()
 }
 
 impl<'d> SharedHost<'d> {
     /// Computes the changes to the routes of all `tenants`. Each tenant is a list of indexes into `drafts`.
-    fn arrange(
+    fn plan_changes(
         mut self,
         mut tenants: Vec<Vec<usize>>,
         drafts: &'d [RouteDraft<'d, 'd>],
         limits: &LimitPolicies<'_>,
     ) -> Vec<(usize, RouteChange)> {
-        tenants.sort_by_cached_key(|indexes| indexes.iter().map(|index| drafts[*index].ingress.order).min());
+        tenants.sort_by_cached_key(|indexes| indexes.iter().map(|index| drafts[*index].ingress.age_rank).min());
         let (mut changes, mut ranks) = (Vec::new(), Vec::new());
         let current_tier = |index: usize| drafts[index].route.host_ranks.get(self.name).copied();
-        let is_not_found = |index: &usize| drafts[*index].role == RouteSource::NotFound;
+        let is_not_found = |index: &usize| drafts[*index].source == RouteSource::NotFound;
         let mut unmatched: Vec<_> = tenants.iter().flatten().copied().filter(is_not_found).collect();
         let has_tier = |index: &usize| current_tier(*index).is_some();
         let has_any_tier = tenants.iter().flatten().any(has_tier);
@@ -198,7 +198,7 @@ impl<'d> SharedHost<'d> {
         for indexes in tenants {
             let (mut entries, mut challenges) = (Vec::new(), Vec::new());
             for index in indexes.iter().copied().filter(|index| !is_not_found(index)) {
-                let route_entries = self.entries(index, &drafts[index], limits);
+                let route_entries = self.host_matches(index, &drafts[index], limits);
                 match self.drop_reason(&route_entries) {
                     Some(message) => changes.push((index, RouteChange::Drop(message))),
                     None if route_entries.iter().all(|one| self.is_allowed_challenge(one)) => {
@@ -207,53 +207,53 @@ impl<'d> SharedHost<'d> {
                     None => entries.extend(route_entries),
                 }
             }
-            changes.extend(self.taken_paths(&challenges, isize::MAX));
-            solvers.extend(challenges.iter().map(|one| one.index));
+            changes.extend(self.shadowing_routes(&challenges, isize::MAX));
+            solvers.extend(challenges.iter().map(|one| one.route_index));
             let exempt = entries.iter().chain(&challenges).filter(|newer| {
                 newer.is_acme_solver
                     && self
                         .overlapping(newer)
                         .any(|older| older.is_restricted_for(newer))
             });
-            changes.extend(exempt.map(|newer| (newer.index, RouteChange::Sandbox)));
+            changes.extend(exempt.map(|newer| (newer.route_index, RouteChange::Sandbox)));
             let takes_all = |one: &HostMatch<'_>| one.paths.matches_all() && !one.has_conditions;
             if entries.iter().any(takes_all) {
                 let dropped = unmatched.drain(..);
-                changes.extend(dropped.map(|index| (index, RouteChange::DropNotFound)));
+                changes.extend(dropped.map(|index| (index, RouteChange::Drop404Route)));
             }
             let has_tiers = indexes.iter().any(has_tier);
-            let layer = self.layer(&entries, has_tiers, &mut changes);
-            self.layer_range = (self.layer_range.0.min(layer), self.layer_range.1.max(layer));
-            changes.extend(self.taken_paths(&entries, layer));
+            let layer = self.namespace_rank(&entries, has_tiers, &mut changes);
+            self.rank_range = (self.rank_range.0.min(layer), self.rank_range.1.max(layer));
+            changes.extend(self.shadowing_routes(&entries, layer));
             let claiming: BTreeSet<_> = entries
                 .iter()
-                .filter(|one| one.role != RouteSource::DefaultBackend || one.is_restricted())
-                .map(|one| one.index)
+                .filter(|one| one.source != RouteSource::DefaultBackend || one.is_restricted())
+                .map(|one| one.route_index)
                 .collect();
             // Open default backends and the 404 only get what no path of any namespace matches.
             let ranked = |index| (index, (layer, current_tier(index).unwrap_or(0)));
             ranks.extend(claiming.into_iter().map(ranked));
             for entry in entries.into_iter().chain(challenges) {
                 let matches = self.older_matches.entry(entry.paths.prefix.clone());
-                matches.or_default().push(HostMatch { layer, ..entry });
+                matches.or_default().push(HostMatch { namespace_rank: layer, ..entry });
             }
         }
-        if self.layer_range != (0, 0) {
+        if self.rank_range != (0, 0) {
             let distinct: BTreeSet<_> = ranks.iter().map(|(_, rank)| *rank).collect();
             let tiers: BTreeMap<_, _> = distinct.into_iter().zip(1..).collect();
             for (index, rank) in &ranks {
-                changes.push((*index, RouteChange::Tier(tiers[rank])));
+                changes.push((*index, RouteChange::SetTier(tiers[rank])));
             }
         }
         // Within one tier, an exact path comes first anyway.
-        if has_any_tier || self.layer_range != (0, 0) {
-            let to_top_tier = |index| (index, RouteChange::Tier(usize::MAX));
+        if has_any_tier || self.rank_range != (0, 0) {
+            let to_top_tier = |index| (index, RouteChange::SetTier(usize::MAX));
             changes.extend(solvers.into_iter().map(to_top_tier));
         }
         changes
     }
 
-    fn entries(
+    fn host_matches(
         &self,
         index: usize,
         draft: &'d RouteDraft<'d, 'd>,
@@ -264,17 +264,17 @@ impl<'d> SharedHost<'d> {
         let (options, mut services) = (&draft.ingress.options, draft.route.services.iter());
         let has_plugins = options.has_restricting_plugins
             || services.any(|name| self.restrictions.is_service_restricted(name, self.objects));
-        let is_limited = has_plugins || options.is_limited() || limits.has_policy_for(&draft.route);
+        let is_limited = has_plugins || options.is_rate_limited() || limits.has_policy_for(&draft.route);
         let entry = |one: &'d Match| HostMatch {
-            index,
+            route_index: index,
             ingress: draft.ingress,
-            role: draft.role,
+            source: draft.source,
             paths: PathSet::new(&one.path),
             has_conditions: one.has_conditions(),
             has_http_match,
-            is_limited,
-            is_acme_solver: draft.role == RouteSource::Path && one.path.is_acme_challenge() && !has_plugins,
-            layer: 0,
+            is_rate_limited: is_limited,
+            is_acme_solver: draft.source == RouteSource::Path && one.path.is_acme_challenge() && !has_plugins,
+            namespace_rank: 0,
         };
         matches().filter(|one| !one.is_plain_http).map(entry).collect()
     }
@@ -307,13 +307,13 @@ impl<'d> SharedHost<'d> {
         let owners: Vec<_> = owners.collect::<Option<_>>()?;
         let (newer, older) = owners.first()?;
         Some(format!(
-            "path `{}` of host `{}` is not served, because the older Ingress `{}` has `{}` in another namespace; {REMEDY}",
+            "path `{}` of host `{}` is not served, because the older Ingress `{}` has `{}` in another namespace; {SHARED_HOST_REMEDY}",
             newer.paths.prefix, self.name, older.ingress.object.name, older.paths.prefix
         ))
     }
 
     /// Returns the layer for the `entries` of one namespace: 0, which keeps the router's order, if that is safe.
-    fn layer(
+    fn namespace_rank(
         &self,
         entries: &[HostMatch<'d>],
         has_tiers: bool,
@@ -329,42 +329,42 @@ impl<'d> SharedHost<'d> {
                     continue;
                 }
                 has_conflict = true;
-                if older.layer < 0 || (older.layer == 0 && (has_tiers || newer.may_outrank(older))) {
-                    yielding.entry(newer.index).or_insert((newer, older));
+                if older.namespace_rank < 0 || (older.namespace_rank == 0 && (has_tiers || newer.may_outrank(older))) {
+                    yielding.entry(newer.route_index).or_insert((newer, older));
                 }
             }
         }
         if yielding.is_empty() {
             let needs_layer = is_hidden && !has_conflict;
-            return if needs_layer { self.layer_range.1 + 1 } else { 0 };
+            return if needs_layer { self.rank_range.1 + 1 } else { 0 };
         }
         for (index, (newer, older)) in yielding {
             let message = format!(
                 "the paths of this namespace on `{}` only get requests that match no path of an older namespace, because one at `{}` \
-                 could take those of Ingress `{}`; {REMEDY}",
+                 could take those of Ingress `{}`; {SHARED_HOST_REMEDY}",
                 self.name, newer.paths.prefix, older.ingress.object.name
             );
-            changes.push((index, RouteChange::Note(message)));
+            changes.push((index, RouteChange::AddNote(message)));
         }
-        self.layer_range.0 - 1
+        self.rank_range.0 - 1
     }
 
     /// Returns the routes with these `entries` that, in `layer`, take requests from an older namespace, unless it delegates
     /// authentication to them.
-    fn taken_paths(&self, entries: &[HostMatch<'d>], layer: isize) -> BTreeMap<usize, RouteChange> {
+    fn shadowing_routes(&self, entries: &[HostMatch<'d>], layer: isize) -> BTreeMap<usize, RouteChange> {
         let mut taken = BTreeMap::new();
         for newer in entries {
             let loses = |older: &&HostMatch<'d>| {
-                let is_fallback = older.role == RouteSource::DefaultBackend && !older.is_restricted();
+                let is_fallback = older.source == RouteSource::DefaultBackend && !older.is_restricted();
                 let is_first =
-                    is_fallback || layer > older.layer || (layer == older.layer && newer.may_outrank(older));
+                    is_fallback || layer > older.namespace_rank || (layer == older.namespace_rank && newer.may_outrank(older));
                 is_first && self.may_precede(newer, older) && !self.delegates_auth(older, newer)
             };
             let candidates = self.overlapping(newer).filter(loses);
             if let Some(older) = candidates.max_by_key(|older| older.paths.prefix.len()) {
-                let (path, older) = (newer.paths.prefix.clone(), older.index);
-                let change = RouteChange::TakesRequests { path, older };
-                taken.entry(newer.index).or_insert(change);
+                let (path, older) = (newer.paths.prefix.clone(), older.route_index);
+                let change = RouteChange::ShadowsOlderRoute { path, older };
+                taken.entry(newer.route_index).or_insert(change);
             }
         }
         taken
@@ -372,14 +372,14 @@ impl<'d> SharedHost<'d> {
 
     /// Whether `newer` may get requests that `older` matches too.
     fn may_precede(&self, newer: &HostMatch<'d>, older: &HostMatch<'d>) -> bool {
-        let is_new = match older.role {
-            RouteSource::DefaultBackend => newer.role != RouteSource::DefaultBackend,
+        let is_new = match older.source {
+            RouteSource::DefaultBackend => newer.source != RouteSource::DefaultBackend,
             _ => !newer.paths.is_same_path(&older.paths),
         };
         let is_below = is_new && newer.paths.prefix.starts_with(&older.paths.prefix);
         let is_exempt = newer.is_acme_solver && !older.paths.is_for_acme();
         let is_open = is_exempt || !older.is_restricted_for(newer);
-        is_below && (self.delegates_auth(older, newer) || (is_open && !self.would_take_authentication(newer)))
+        is_below && (self.delegates_auth(older, newer) || (is_open && !self.would_intercept_auth(newer)))
     }
 
     /// Whether `older` relies on `newer` for its logins: the namespace of `newer` has the Service of `auth-url`, or its path
@@ -400,10 +400,10 @@ impl<'d> SharedHost<'d> {
     }
 
     /// Whether `newer` would answer the authentication requests of an older Ingress in another namespace.
-    fn would_take_authentication(&self, newer: &HostMatch<'d>) -> bool {
+    fn would_intercept_auth(&self, newer: &HostMatch<'d>) -> bool {
         self.auth_paths.iter().any(|(path, ingress)| {
             let is_foreign = ingress.object.name.namespace != newer.ingress.object.name.namespace;
-            is_foreign && ingress.order < newer.ingress.order && newer.paths.may_contain(path)
+            is_foreign && ingress.age_rank < newer.ingress.age_rank && newer.paths.may_contain(path)
         })
     }
 }
@@ -412,8 +412,8 @@ impl HostMatch<'_> {
     /// Whether the match has a limit or access control of its own.
     fn is_restricted(&self) -> bool {
         let options = &self.ingress.options;
-        self.is_limited
-            || self.role == RouteSource::Snippet
+        self.is_rate_limited
+            || self.source == RouteSource::Snippet
             || options.closed_reason.is_some()
             || (options.is_protected() && options.has_own_access_rules)
     }
@@ -436,7 +436,7 @@ impl HostMatch<'_> {
             (true, true) => {
                 self.has_conditions
                     || (self.has_http_match && !other.has_http_match)
-                    || self.index < other.index
+                    || self.route_index < other.route_index
             }
             (false, false) => self.paths.prefix.len() >= other.paths.prefix.len(),
             (is_regex, _) => is_regex,
@@ -451,7 +451,7 @@ fn sandbox(route: &mut Route<'_>) {
     let response = json!({"set": {"Content-Security-Policy": "sandbox"}, "remove": ["Set-Cookie"]});
     let response = Item::of_json(&origin, &response);
     for rule in &mut route.rules {
-        let Filters { forward, common, .. } = &mut rule.action.filters;
+        let Filters { forward_settings: forward, common_settings: common, .. } = &mut rule.action.filters;
         forward.retain(|(key, _)| !matches!(*key, "request_headers" | "session_cookie"));
         forward.push(("request_headers", request.clone()));
         common.retain(|(key, _)| *key != "response_headers");

@@ -9,7 +9,7 @@ use crate::resources::split_list;
 use crate::validation::has_all_addresses;
 
 /// nginx variables in `auth-signin` and their placeholders, longest first.
-const VARIABLES: [(&str, &str); 8] = [
+const SIGN_IN_VARIABLES: [(&str, &str); 8] = [
     ("$escaped_request_uri", "{uri}"),
     ("$pass_access_scheme", "{scheme}"),
     ("$best_http_host", "{host}"),
@@ -21,8 +21,8 @@ const VARIABLES: [(&str, &str); 8] = [
 ];
 
 /// Whether the Ingress adds an access rule, or disables one from the ConfigMap.
-pub(crate) fn has_own_rules(annotations: &Annotations<'_>) -> bool {
-    let global = |key| annotations.global(key);
+pub(crate) fn has_own_access_rules(annotations: &Annotations<'_>) -> bool {
+    let global = |key| annotations.global_setting(key);
     let restricts = |list: &str| !has_all_addresses(split_list(list));
     let allowed = annotations
         .explicit("allowlist-source-range")
@@ -39,7 +39,7 @@ pub(crate) fn source_ranges(annotations: &Annotations<'_>, options: &mut Ingress
     let allowed = annotations
         .explicit("allowlist-source-range")
         .or(annotations.get("whitelist-source-range"));
-    let blocked = annotations.global("block-cidrs");
+    let blocked = annotations.global_setting("block-cidrs");
     let denied = annotations
         .get("denylist-source-range")
         .filter(|list| Some(*list) != blocked);
@@ -52,7 +52,7 @@ pub(crate) fn source_ranges(annotations: &Annotations<'_>, options: &mut Ingress
         if !networks.is_empty() {
             item.put(key, networks);
         } else if lists != [None, None] {
-            return options.close("a source range list has no address");
+            return options.fail_closed("a source range list has no address");
         }
     }
     options.common_settings.push(("ip_restriction", item));
@@ -61,7 +61,7 @@ pub(crate) fn source_ranges(annotations: &Annotations<'_>, options: &mut Ingress
 pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let is_global = annotations.explicit("auth-url").is_none();
     let get = |name: &str| match is_global {
-        true => annotations.global(&format!("global-{name}")),
+        true => annotations.global_setting(&format!("global-{name}")),
         false => annotations.explicit(name),
     };
     if is_global && annotations.flag("enable-global-auth") == Some(false) {
@@ -70,7 +70,7 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut Ingress
     let Some(url) = get("auth-url") else { return };
     // An Ingress of another class must not be able to make Weir call other namespaces or hosts.
     if annotations.defaults.is_none() {
-        return options.close(&format!(
+        return options.fail_closed(&format!(
             "`{PREFIX}auth-url` is supported only for Ingresses of ingress-nginx"
         ));
     }
@@ -78,13 +78,13 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut Ingress
         .explicit("auth-snippet")
         .is_some_and(|text| !is_redundant_snippet(text))
     {
-        return options.close(&format!(
+        return options.fail_closed(&format!(
             "`{PREFIX}auth-snippet` is not supported and may restrict access (it can only set headers that Weir sends anyway; \
              pass other values in the query of `auth-url`)"
         ));
     }
     let Some(mut service) = AuthService::parse(url, annotations.origin) else {
-        return options.close("`auth-url` must be an HTTP URL whose only variable is `$host`, as its host");
+        return options.fail_closed("`auth-url` must be an HTTP URL whose only variable is `$host`, as its host");
     };
     if let Some(method) = get("auth-method") {
         service.settings.set("method", method);
@@ -106,7 +106,7 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut Ingress
 /// Converts the nginx variables in a sign-in `url`, and appends the original request URL as `parameter` unless it is already
 /// there.
 fn sign_in_url(url: &str, parameter: &str) -> String {
-    let url = VARIABLES
+    let url = SIGN_IN_VARIABLES
         .iter()
         .fold(url.to_owned(), |url, (variable, placeholder)| {
             url.replace(variable, placeholder)

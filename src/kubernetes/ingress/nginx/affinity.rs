@@ -10,8 +10,8 @@ pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) 
     if annotations.get("affinity") == Some("cookie") {
         cookie(annotations, options);
     } else if let Some(variable) = annotations.get("upstream-hash-by") {
-        options.tuning.hash_by = hash_key(variable);
-        if options.tuning.hash_by.is_none() {
+        options.upstream_options.hash_by = hash_key(variable);
+        if options.upstream_options.hash_by.is_none() {
             options.warn_unsupported(
                 &format!("{PREFIX}upstream-hash-by: {variable}"),
                 "requests are balanced round robin",
@@ -44,7 +44,7 @@ fn cookie(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     if annotations.flag("session-cookie-secure") == Some(true) {
         attributes.push("Secure".to_owned());
     }
-    options.tuning.hash_by = Some(key);
+    options.upstream_options.hash_by = Some(key);
     options.cookie = Some(SessionCookie {
         name: name.to_owned(),
         path: annotations.get("session-cookie-path").map(str::to_owned),

@@ -22,9 +22,9 @@ pub(crate) struct Annotations<'a> {
 
 impl<'a> Annotations<'a> {
     /// Resolves the annotation value `written`, which is `NAME` or `NAMESPACE/NAME`, to the name of a Secret.
-    pub(super) fn secret(&self, written: &str) -> Result<Name, String> {
+    pub(super) fn secret_name(&self, written: &str) -> Result<Name, String> {
         let (namespace, name) = written.split_once('/').unwrap_or((self.namespace, written));
-        let may_cross = self.global("allow-cross-namespace-resources");
+        let may_cross = self.global_setting("allow-cross-namespace-resources");
         if namespace != self.namespace && may_cross.and_then(parse_bool) != Some(true) {
             return Err(format!(
                 "Secret `{written}` is in another namespace, which requires `allow-cross-namespace-resources` in the ConfigMap"
@@ -34,13 +34,13 @@ impl<'a> Annotations<'a> {
     }
 
     /// The value of `key` in the controller's ConfigMap.
-    pub(super) fn global(&self, key: &str) -> Option<&'a str> {
+    pub(super) fn global_setting(&self, key: &str) -> Option<&'a str> {
         self.defaults?.get(key)
     }
 
     /// Returns the value of the annotation `name`, or else the controller's default.
     pub(super) fn get(&self, name: &str) -> Option<&'a str> {
-        self.explicit(name).or_else(|| self.defaults?.annotation(name))
+        self.explicit(name).or_else(|| self.defaults?.annotation_default(name))
     }
 
     pub(super) fn explicit(&self, name: &str) -> Option<&'a str> {
@@ -51,7 +51,7 @@ impl<'a> Annotations<'a> {
     pub(super) fn flag(&self, name: &str) -> Option<bool> {
         self.explicit(name)
             .and_then(parse_bool)
-            .or_else(|| parse_bool(self.defaults?.annotation(name)?))
+            .or_else(|| parse_bool(self.defaults?.annotation_default(name)?))
     }
 
     /// Returns a numeric annotation. An invalid value is reported and counts as absent.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::directives;
-use crate::gateway_api::{NGINX_SETTINGS, services};
+use crate::gateway_api::{NGINX_SETTINGS_ANNOTATION, services};
 use crate::ingress::settings::{HeaderChanges, IngressOptions};
 use crate::options::{NginxConfigMap, Options};
 use crate::report::Diagnostics;
@@ -11,7 +11,7 @@ use crate::resources::spec::core::DataObject;
 use crate::resources::{Kind, Objects};
 
 /// The ConfigMap keys that set the default of the annotation with the same name.
-const INHERITED: &[&str] = &[
+const INHERITED_KEYS: &[&str] = &[
     "denylist-source-range",
     "force-ssl-redirect",
     "limit-rate",
@@ -24,7 +24,7 @@ const INHERITED: &[&str] = &[
 ];
 
 /// Other keys that are translated, or that only let ingress-nginx accept annotations.
-const SUPPORTED: &[&str] = &[
+const SUPPORTED_KEYS: &[&str] = &[
     "allow-cross-namespace-resources",
     "allow-snippet-annotations",
     "annotations-risk-level",
@@ -43,7 +43,7 @@ const SUPPORTED: &[&str] = &[
 ];
 
 /// Access controls for all Ingresses that Weir cannot enforce.
-const ACCESS_KEYS: &[&str] = &[
+const UNSUPPORTED_ACCESS_KEYS: &[&str] = &[
     "block-referers",
     "block-user-agents",
     "enable-modsecurity",
@@ -51,10 +51,10 @@ const ACCESS_KEYS: &[&str] = &[
 ];
 
 /// Snippets that nginx adds to every host or path.
-const SNIPPETS: &[&str] = &["location-snippet", "server-snippet"];
+const SNIPPET_KEYS: &[&str] = &["location-snippet", "server-snippet"];
 
 /// The keys that determine the client address that allowlists check.
-const CLIENT_ADDRESS: &[&str] = &[
+const CLIENT_IP_KEYS: &[&str] = &[
     "enable-real-ip",
     "proxy-real-ip-cidr",
     "use-forwarded-headers",
@@ -62,10 +62,10 @@ const CLIENT_ADDRESS: &[&str] = &[
 ];
 
 /// The maximum size of the stored copy of the settings. All annotations of an object together are limited to 256 KiB.
-const COPY_BYTES_MAX: usize = 128 * 1024;
+const BACKUP_BYTES_MAX: usize = 128 * 1024;
 
 /// The placeholder for settings that are too large to copy.
-const TOO_LARGE: &str = "too large";
+const TOO_LARGE_MARKER: &str = "too large";
 
 /// The settings that all Ingresses of ingress-nginx share.
 pub(crate) struct Defaults {
@@ -86,14 +86,14 @@ pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<Str
     else {
         return options.last_nginx_settings.clone().or_else(|| {
             let mut service = objects.metadata(Kind::Service, &services::ingress_service(options))?;
-            service.annotations.remove(NGINX_SETTINGS)
+            service.annotations.remove(NGINX_SETTINGS_ANNOTATION)
         });
     };
-    let effective = [INHERITED, SUPPORTED, ACCESS_KEYS, SNIPPETS];
+    let effective = [INHERITED_KEYS, SUPPORTED_KEYS, UNSUPPORTED_ACCESS_KEYS, SNIPPET_KEYS];
     data.retain(|key, _| effective.iter().any(|keys| keys.contains(&key.as_str())));
     let text = serde_json::to_string(&data).ok();
-    let text = text.filter(|text| text.len() <= COPY_BYTES_MAX);
-    Some(text.unwrap_or_else(|| TOO_LARGE.to_owned()))
+    let text = text.filter(|text| text.len() <= BACKUP_BYTES_MAX);
+    Some(text.unwrap_or_else(|| TOO_LARGE_MARKER.to_owned()))
 }
 
 /// Returns the data of the ConfigMap, or of its stored copy. Returns `None` if it is missing but may restrict access.
@@ -108,14 +108,14 @@ fn load(
     }
     let Some(copy) = nginx_settings(objects, options) else {
         let is_optional = options.nginx_config_map == NginxConfigMap::Standard
-            || objects.is_assumed(Kind::ConfigMap, &name);
+            || objects.is_assumed_valid(Kind::ConfigMap, &name);
         return is_optional.then(BTreeMap::new);
     };
     let data: BTreeMap<String, String> = serde_json::from_str(&copy).ok()?;
     if !data.is_empty() {
         let service = services::ingress_service(options);
         let message = format!(
-            "ConfigMap `{name}` was deleted; its last settings stay in force, from the annotation `{NGINX_SETTINGS}` of Service \
+            "ConfigMap `{name}` was deleted; its last settings stay in force, from the annotation `{NGINX_SETTINGS_ANNOTATION}` of Service \
              `{service}`; create it again, or name another one in `kubernetes.nginx_config_map`"
         );
         diagnostics.warn((Kind::Service, service), &message);
@@ -145,19 +145,19 @@ impl Defaults {
         let mut ignored = Vec::new();
         for (key, value) in &data {
             let (key, is_on) = (key.as_str(), parse_bool(value.trim()) != Some(false));
-            if (ACCESS_KEYS.contains(&key) && is_on)
-                || (SNIPPETS.contains(&key) && !directives::is_harmless(value))
+            if (UNSUPPORTED_ACCESS_KEYS.contains(&key) && is_on)
+                || (SNIPPET_KEYS.contains(&key) && !directives::is_harmless(value))
                 || (key == "global-auth-snippet" && !directives::is_redundant_snippet(value))
             {
                 closed = Some(format!(
                     "`{key}` in ConfigMap `{name}` is not supported and may restrict access"
                 ));
-            } else if CLIENT_ADDRESS.contains(&key) && is_on {
+            } else if CLIENT_IP_KEYS.contains(&key) && is_on {
                 let message = format!(
                     "`{key}` is ignored; configure `proxy.trusted_proxies`, or allowlists and limits see the load balancer's address"
                 );
                 diagnostics.warn((Kind::ConfigMap, name.clone()), message);
-            } else if ![INHERITED, SUPPORTED, ACCESS_KEYS, CLIENT_ADDRESS]
+            } else if ![INHERITED_KEYS, SUPPORTED_KEYS, UNSUPPORTED_ACCESS_KEYS, CLIENT_IP_KEYS]
                 .iter()
                 .any(|known| known.contains(&key))
             {
@@ -180,27 +180,27 @@ impl Defaults {
     }
 
     /// Returns the default of the annotation `name`, for Ingresses that do not set it.
-    pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
+    pub(crate) fn annotation_default(&self, name: &str) -> Option<&str> {
         match name {
             "proxy-body-size" => self.get(name).or(Some("1m")),
             // These defaults make the annotations' table rows apply to every Ingress.
             "denylist-source-range" => self.get(name).or(self.get("block-cidrs")),
             "enable-global-auth" => self.get("global-auth-url").and(Some("true")),
-            _ => self.get(name).filter(|_| INHERITED.contains(&name)),
+            _ => self.get(name).filter(|_| INHERITED_KEYS.contains(&name)),
         }
     }
 
     /// Applies the settings that have no annotation.
     pub(crate) fn apply(&self, options: &mut IngressOptions) {
         if let Some(reason) = &self.closed_reason {
-            options.close(reason);
+            options.fail_closed(reason);
         }
         let status = self.get("http-redirect-code").and_then(|code| code.parse().ok());
-        options.https_status = status
+        options.https_redirect_status = status
             .filter(|status| matches!(status, 301 | 302 | 307 | 308))
-            .or(options.https_status);
+            .or(options.https_redirect_status);
         options.hsts = self.hsts();
-        options.request_headers = HeaderChanges::forwarded();
+        options.request_headers = HeaderChanges::nginx_forwarding();
         if let Some(snippet) = self.get("location-snippet") {
             directives::protect_headers(snippet, options);
         }

@@ -5,7 +5,7 @@ use crate::ingress::settings::IngressOptions;
 use crate::resources::matches_wildcard;
 
 /// Directives that cannot deny a request or keep it from its backend. A final `*` matches any ending.
-const HARMLESS: &[&str] = &[
+const HARMLESS_DIRECTIVES: &[&str] = &[
     "access_log",
     "add_header",
     "brotli*",
@@ -47,7 +47,7 @@ const HARMLESS: &[&str] = &[
 ];
 
 /// The maximum nesting depth of blocks.
-const DEPTH_MAX: usize = 16;
+const BLOCK_DEPTH_MAX: usize = 16;
 
 /// One directive of a snippet.
 #[derive(Default)]
@@ -102,7 +102,7 @@ fn is_harmless_directive(words: &[String]) -> bool {
         }
         // This variable selects the backend.
         ("set", [variable, ..]) => variable != "$proxy_upstream_name",
-        _ => HARMLESS.iter().any(|known| matches_wildcard(known, name)),
+        _ => HARMLESS_DIRECTIVES.iter().any(|known| matches_wildcard(known, name)),
     }
 }
 
@@ -115,7 +115,7 @@ pub(crate) fn parse(snippet: &str) -> Option<Vec<Directive>> {
     let mut chars = snippet.chars().chain("\n;".chars()).peekable();
     while let Some(first) = chars.next() {
         match first {
-            '{' if words.is_empty() || open.len() > DEPTH_MAX => return None,
+            '{' if words.is_empty() || open.len() > BLOCK_DEPTH_MAX => return None,
             '{' => open.push(Directive {
                 words: std::mem::take(&mut words),
                 block: Vec::new(),

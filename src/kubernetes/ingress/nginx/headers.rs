@@ -1,13 +1,13 @@
 //! Reads header changes from annotations and from simple snippets.
 
 use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::{BUILT_IN_HEADERS, HeaderChange, IngressOptions, is_constant};
+use crate::ingress::settings::{BUILT_IN_HEADERS, HeaderChange, IngressOptions, is_constant_per_path};
 
 pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     for name in ["upstream-vhost", "x-forwarded-prefix"] {
         match (name, annotations.get(name)) {
             (_, None) | ("upstream-vhost", Some("$host" | "$http_host")) => {}
-            (_, Some(value)) if !is_constant(value) => {
+            (_, Some(value)) if !is_constant_per_path(value) => {
                 options.warn_unsupported(
                     &format!("{PREFIX}{name}: {value}"),
                     "use a value without request variables",
@@ -29,7 +29,7 @@ pub(crate) fn apply_snippet(directives: &[Vec<String>], options: &mut IngressOpt
     for words in directives {
         match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
             [] | ["proxy_http_version", "1.1"] => {}
-            ["proxy_set_header", name, value] if is_built_in(name, value) => {}
+            ["proxy_set_header", name, value] if is_built_in_header(name, value) => {}
             ["proxy_set_header" | "grpc_set_header", name, value] => {
                 request.apply(name, set_or_remove(value))?;
             }
@@ -57,7 +57,7 @@ pub(crate) fn apply_snippet(directives: &[Vec<String>], options: &mut IngressOpt
     Some(())
 }
 
-fn is_built_in(name: &str, value: &str) -> bool {
+fn is_built_in_header(name: &str, value: &str) -> bool {
     BUILT_IN_HEADERS.iter().any(|(known, values)| {
         known.eq_ignore_ascii_case(name) && values.iter().any(|known| known.eq_ignore_ascii_case(value))
     })

@@ -9,7 +9,7 @@ use crate::resources::Kind;
 use crate::resources::spec::core::DataObject;
 
 /// A placeholder for the users of a Secret that is not in the input of `weir check`.
-const ASSUMED_USER: &str = "assumed:{PLAIN}";
+const PLACEHOLDER_USER: &str = "assumed:{PLAIN}";
 
 pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let users = match annotations.explicit("auth-type") {
@@ -32,7 +32,7 @@ pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) 
             }
             options.basic_auth = Some(item);
         }
-        Err(reason) => options.close(&reason),
+        Err(reason) => options.fail_closed(&reason),
     }
 }
 
@@ -41,10 +41,10 @@ pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) 
 fn users(annotations: &Annotations<'_>, options: &mut IngressOptions) -> Result<Vec<String>, String> {
     let written = annotations.explicit("auth-secret");
     let name =
-        annotations.secret(written.ok_or_else(|| format!("`{PREFIX}auth-type` requires `auth-secret`"))?)?;
+        annotations.secret_name(written.ok_or_else(|| format!("`{PREFIX}auth-type` requires `auth-secret`"))?)?;
     options.htpasswd_secret = Some(name.clone());
-    if annotations.objects.is_assumed(Kind::Secret, &name) {
-        return Ok(vec![ASSUMED_USER.to_owned()]);
+    if annotations.objects.is_assumed_valid(Kind::Secret, &name) {
+        return Ok(vec![PLACEHOLDER_USER.to_owned()]);
     }
     let secret = annotations.objects.parse::<DataObject>(Kind::Secret, &name);
     let secret = secret.ok_or_else(|| format!("htpasswd Secret `{name}` not found"))?;

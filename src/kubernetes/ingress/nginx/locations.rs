@@ -17,7 +17,7 @@ use crate::route_model::normalize_path;
 const DIRECTIVES_MAX: usize = 64;
 
 /// The URL prefixes that denote the request's own scheme and host.
-const SAME_ORIGINS: [&str; 3] = [
+const SAME_ORIGIN_PREFIXES: [&str; 3] = [
     "$scheme://$host",
     "$scheme://$http_host",
     "$scheme://$server_name",
@@ -74,7 +74,7 @@ fn rewrite(pattern: &str, target: &str, flag: &str, is_host_wide: bool) -> Optio
         redirect,
         is_host_wide,
         falls_through: flag.is_empty(),
-        keeps_backend: flag == "break" && !is_host_wide,
+        has_break_flag: flag == "break" && !is_host_wide,
     })
 }
 
@@ -132,7 +132,7 @@ fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location>
 
 /// The `redirect` section for `url`, whose path may have variables.
 fn redirect(url: &str, status: u16) -> Option<Item> {
-    let path = SAME_ORIGINS
+    let path = SAME_ORIGIN_PREFIXES
         .iter()
         .find_map(|origin| url.strip_prefix(origin))
         .unwrap_or(url);

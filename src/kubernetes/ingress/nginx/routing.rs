@@ -15,9 +15,9 @@ const DEFAULT_CORS_HEADERS: &str = "DNT,Keep-Alive,User-Agent,X-Requested-With,I
 pub(crate) fn https_redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     if annotations.flag("force-ssl-redirect") == Some(true) {
         options.is_https_forced = true;
-        options.https_status = options.https_status.or(Some(308));
+        options.https_redirect_status = options.https_redirect_status.or(Some(308));
     } else if annotations.flag("ssl-redirect") == Some(false) {
-        options.https_status = None;
+        options.https_redirect_status = None;
     }
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn redirect(annotations: &Annotations<'_>, options: &mut IngressOptio
     let keeps_path = location != url;
     let item = redirect_to(location, status, keeps_path, annotations.origin);
     let Some(mut item) = item.filter(|_| !location.contains('$')) else {
-        return options.close(&format!(
+        return options.fail_closed(&format!(
             "`{PREFIX}{name}` must be a URL whose only variable is a final `$request_uri`"
         ));
     };
@@ -67,11 +67,11 @@ pub(crate) fn rewrite(annotations: &Annotations<'_>, options: &mut IngressOption
         .skip(1)
         .any(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
     if has_variable || target.contains('?') {
-        options.close(&format!(
+        options.fail_closed(&format!(
             "`{PREFIX}rewrite-target` with a query or a named variable is not supported"
         ));
     }
-    options.nginx_target = Some(target.to_owned());
+    options.nginx_rewrite_target = Some(target.to_owned());
 }
 
 pub(crate) fn app_root(annotations: &Annotations<'_>, options: &mut IngressOptions) {
@@ -89,7 +89,7 @@ pub(crate) fn www_redirect(annotations: &Annotations<'_>, options: &mut IngressO
 pub(crate) fn aliases(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     for alias in annotations.get("server-alias").into_iter().flat_map(split_list) {
         match Hostname::parse(alias) {
-            Some(host) => options.aliases.push(host),
+            Some(host) => options.host_aliases.push(host),
             None => options.warn_unsupported(&format!("{PREFIX}server-alias: {alias}"), "use a hostname"),
         }
     }

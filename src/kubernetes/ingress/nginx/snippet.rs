@@ -6,7 +6,7 @@ use super::headers::apply_snippet;
 use crate::ingress::settings::IngressOptions;
 
 /// Directives that only concern nginx's own version header and error log.
-const NO_EFFECT: [&str; 2] = ["log_not_found", "server_tokens"];
+const NO_OP_DIRECTIVES: [&str; 2] = ["log_not_found", "server_tokens"];
 
 /// Applies the snippet in `annotation` and returns true, if it only changes headers, or if it has supported rewrites and locations
 /// and is otherwise harmless.
@@ -25,7 +25,7 @@ pub(crate) fn apply(
         !directive
             .words()
             .first()
-            .is_some_and(|name| NO_EFFECT.contains(name))
+            .is_some_and(|name| NO_OP_DIRECTIVES.contains(name))
     });
     let mut routes = options.snippet_routes.clone();
     if routing

@@ -4,7 +4,7 @@
 use super::annotations::{AccessScope, Annotations};
 use super::{access, affinity, canary, headers, htpasswd, limits, routing, upstream};
 use crate::ingress::settings::IngressOptions;
-use Handling::{Closes, Ignored, NoEffect, Snippet, Supported, Unenforced};
+use Handling::{FailClosed, Ignored, NoEffect, Snippet, Supported, Unenforced};
 
 /// Annotations that are handled together.
 pub(crate) struct AnnotationGroup {
@@ -27,7 +27,7 @@ pub(crate) enum Handling {
     /// A limit that is ignored, with an Event and a problem in `weir status`.
     Unenforced,
     /// An unsupported access control: requests get 503.
-    Closes(AccessScope),
+    FailClosed(AccessScope),
     /// An nginx snippet. It is applied if it only changes headers, rewrites paths or responds; ignored with an Event if it
     /// cannot restrict access; and otherwise handled like `Closes`.
     Snippet(AccessScope),
@@ -43,7 +43,7 @@ const fn row(names: &'static [&'static str], handling: Handling, note: &'static 
 }
 
 impl AnnotationGroup {
-    const fn off_when(mut self, off_values: &'static [&'static str]) -> Self {
+    const fn with_off_values(mut self, off_values: &'static [&'static str]) -> Self {
         self.off_values = off_values;
         self
     }
@@ -84,29 +84,29 @@ pub(crate) const TABLE: &[AnnotationGroup] = &[
           "session-cookie-samesite", "session-cookie-secure", "upstream-hash-by"], Supported(affinity::read),
         "`upstream-hash-by` takes one client IP, path, header, cookie or query variable"),
 
-    row(&["enable-modsecurity", "enable-owasp-core-rules", "modsecurity-snippet"], Closes(AccessScope::Ingress), "run the firewall in front of Weir").off_when(&["false"]),
-    row(&["auth-proxy-set-headers"], Closes(AccessScope::Ingress), "pass these values in the query of `auth-url`"),
-    row(&["auth-tls-secret", "auth-tls-match-cn"], Closes(AccessScope::Host), "use a Gateway with client certificate validation"),
+    row(&["enable-modsecurity", "enable-owasp-core-rules", "modsecurity-snippet"], FailClosed(AccessScope::Ingress), "run the firewall in front of Weir").with_off_values(&["false"]),
+    row(&["auth-proxy-set-headers"], FailClosed(AccessScope::Ingress), "pass these values in the query of `auth-url`"),
+    row(&["auth-tls-secret", "auth-tls-match-cn"], FailClosed(AccessScope::Host), "use a Gateway with client certificate validation"),
     row(&["configuration-snippet"], Snippet(AccessScope::Ingress), "use an HTTPRoute with filters"),
     row(&["server-snippet"], Snippet(AccessScope::Host), "use an HTTPRoute with filters"),
 
-    row(&["limit-rate", "limit-rate-after"], Unenforced, "bandwidth is not limited").off_when(&["0"]),
+    row(&["limit-rate", "limit-rate-after"], Unenforced, "bandwidth is not limited").with_off_values(&["0"]),
 
-    row(&["satisfy"], Ignored, "requests must pass all access controls").off_when(&["all"]),
+    row(&["satisfy"], Ignored, "requests must pass all access controls").with_off_values(&["all"]),
     row(&["auth-cache-key", "auth-cache-duration"], Ignored, "every request is checked"),
     row(&["auth-request-redirect"], Ignored, "`X-Auth-Request-Redirect` is the request's path and query"),
-    row(&["custom-headers", "connection-proxy-header"], Ignored, "use an HTTPRoute with header filters").off_when(&["keep-alive"]),
+    row(&["custom-headers", "connection-proxy-header"], Ignored, "use an HTTPRoute with header filters").with_off_values(&["keep-alive"]),
     row(&["custom-http-errors", "default-backend"], Ignored, "error responses are not replaced"),
-    row(&["affinity-mode"], Ignored, "some sessions move when pods are added").off_when(&["balanced"]),
-    row(&["session-cookie-conditional-samesite-none"], Ignored, "all browsers get the same cookie").off_when(&["false"]),
-    row(&["relative-redirects", "use-port-in-redirects"], Ignored, "redirects are absolute, and use port 443 for HTTPS").off_when(&["false"]),
-    row(&["proxy-cookie-domain", "proxy-cookie-path", "proxy-redirect-from", "proxy-redirect-to"], Ignored, "response headers are not rewritten").off_when(&["off"]),
+    row(&["affinity-mode"], Ignored, "some sessions move when pods are added").with_off_values(&["balanced"]),
+    row(&["session-cookie-conditional-samesite-none"], Ignored, "all browsers get the same cookie").with_off_values(&["false"]),
+    row(&["relative-redirects", "use-port-in-redirects"], Ignored, "redirects are absolute, and use port 443 for HTTPS").with_off_values(&["false"]),
+    row(&["proxy-cookie-domain", "proxy-cookie-path", "proxy-redirect-from", "proxy-redirect-to"], Ignored, "response headers are not rewritten").with_off_values(&["off"]),
     row(&["proxy-next-upstream", "proxy-next-upstream-timeout", "proxy-next-upstream-tries"], Ignored, "the default retry policy applies"),
-    row(&["load-balance", "upstream-hash-by-subset"], Ignored, "requests are balanced over all pods").off_when(&["round_robin", "false"]),
-    row(&["service-upstream"], Ignored, "requests go to the pods instead of the cluster IP").off_when(&["false"]),
+    row(&["load-balance", "upstream-hash-by-subset"], Ignored, "requests are balanced over all pods").with_off_values(&["round_robin", "false"]),
+    row(&["service-upstream"], Ignored, "requests go to the pods instead of the cluster IP").with_off_values(&["false"]),
     row(&["mirror-target"], Ignored, "use an HTTPRoute with a RequestMirror filter"),
     row(&["ssl-ciphers", "proxy-ssl-ciphers", "proxy-ssl-protocols"], Ignored, "Weir's TLS versions and cipher suites apply"),
-    row(&["enable-access-log"], Ignored, "`access_log` applies to all routes").off_when(&["true"]),
+    row(&["enable-access-log"], Ignored, "`access_log` applies to all routes").with_off_values(&["true"]),
     row(&["enable-opentelemetry"], Ignored, "`tracing` applies to all routes"),
     row(&["stream-snippet"], Ignored, "TCP and UDP are not proxied"),
 
@@ -135,8 +135,8 @@ mod tests {
             Supported(_) => "Supported",
             NoEffect => "No effect",
             Ignored | Unenforced => "Ignored, with an Event",
-            Closes(AccessScope::Ingress) => "Closes the Ingress",
-            Closes(AccessScope::Host) => "Closes the host",
+            FailClosed(AccessScope::Ingress) => "Closes the Ingress",
+            FailClosed(AccessScope::Host) => "Closes the host",
             Snippet(AccessScope::Ingress) => "[Applied, ignored or closes](#snippets) the Ingress",
             Snippet(AccessScope::Host) => "[Applied, ignored or closes](#snippets) the host",
         };
@@ -147,7 +147,7 @@ mod tests {
     fn the_manual_has_the_annotation_table() {
         let rows: String = TABLE.iter().map(line).collect();
         let table = format!("| Annotations | Result | Notes |\n|---|---|---|\n{rows}");
-        crate::tests::assert_generated("src/kubernetes/ingress/nginx/table.rs", &table);
+        crate::tests::assert_docs_table("src/kubernetes/ingress/nginx/table.rs", &table);
     }
 
     /// The source of ingress-nginx 1.15 defines 136 annotations and two aliases.

@@ -9,13 +9,13 @@ use super::config_map::Defaults;
 use super::table::{AnnotationGroup, Handling, TABLE};
 use super::{access, canary, directives, snippet};
 use crate::ingress::settings::IngressOptions;
-use crate::resources::{Objects, with_prefix};
+use crate::resources::{Objects, prefixed_annotations};
 
 /// Annotation prefixes that resemble that of ingress-nginx: its previous prefix, and those of F5's controller.
 const SIMILAR_PREFIXES: [&str; 3] = ["ingress.kubernetes.io/", "nginx.com/", "nginx.org/"];
 
 /// Parts of the names of annotations that only older versions of ingress-nginx have.
-const OBSOLETE: [&str; 7] = [
+const OBSOLETE_NAMES: [&str; 7] = [
     "base-url",
     "global-rate-limit",
     "grpc-backend",
@@ -50,7 +50,7 @@ pub(crate) fn read(
     };
 
     let annotations = Annotations {
-        explicit: with_prefix(annotations, PREFIX),
+        explicit: prefixed_annotations(annotations, PREFIX),
         defaults,
         origin,
         namespace,
@@ -61,7 +61,7 @@ pub(crate) fn read(
         return canary::read(&annotations, options);
     }
     annotations.check_empty_values(is_empty, options);
-    options.has_own_access_rules = access::has_own_rules(&annotations);
+    options.has_own_access_rules = access::has_own_access_rules(&annotations);
     if let Some(defaults) = defaults {
         defaults.apply(options);
     }
@@ -72,7 +72,7 @@ pub(crate) fn read(
         if TABLE.iter().any(|row| row.names.contains(name)) {
             continue;
         }
-        if OBSOLETE.iter().any(|part| name.contains(part)) {
+        if OBSOLETE_NAMES.iter().any(|part| name.contains(part)) {
             options.warn_unsupported(
                 &format!("{PREFIX}{name}"),
                 "current versions of ingress-nginx ignore it too",
@@ -107,11 +107,11 @@ impl Annotations<'_> {
                     }
                     options.warn_unsupported(&annotation, &format!("it is ignored; {note}"));
                 }
-                Handling::Closes(scope) | Handling::Snippet(scope) => {
+                Handling::FailClosed(scope) | Handling::Snippet(scope) => {
                     let reason = format!("`{annotation}` is not supported and may restrict access");
-                    options.close(&format!("{reason} ({note})"));
+                    options.fail_closed(&format!("{reason} ({note})"));
                     if matches!(scope, AccessScope::Host) {
-                        options.host_closed_by.get_or_insert(annotation);
+                        options.host_closing_annotation.get_or_insert(annotation);
                     }
                 }
             }
@@ -136,18 +136,18 @@ impl Annotations<'_> {
         let has_list = self.explicit(allowlist).or(self.get(whitelist)).is_some();
         // ingress-nginx denies all clients in the first case, even if the ConfigMap has a list.
         if is_empty(allowlist) && self.explicit(whitelist).is_none() {
-            options.close(&format!("`{allowlist}` has no address"));
+            options.fail_closed(&format!("`{allowlist}` has no address"));
         } else if !has_list && is_empty(whitelist) {
-            options.close(&format!(
+            options.fail_closed(&format!(
                 "`{whitelist}` has no address; to admit all clients, remove it"
             ));
         } else if !has_list && self.defaults.is_some_and(|defaults| defaults.has_empty_allowlist) {
-            options.close(&format!(
+            options.fail_closed(&format!(
                 "`{whitelist}` in the ConfigMap has no address; to admit all clients, remove it"
             ));
         }
         let has_global_auth =
-            self.flag("enable-global-auth") != Some(false) && self.global("global-auth-url").is_some();
+            self.flag("enable-global-auth") != Some(false) && self.global_setting("global-auth-url").is_some();
         // ingress-nginx denies all clients for an empty denylist. It ignores the other three, but does not document that.
         for (name, is_harmless) in [
             ("denylist-source-range", false),
@@ -156,11 +156,11 @@ impl Annotations<'_> {
             ("auth-tls-secret", self.is_switched_off("auth-tls-secret")),
         ] {
             if is_empty(name) && !is_harmless {
-                options.close(&format!(
+                options.fail_closed(&format!(
                     "`{PREFIX}{name}` is empty; set it, or remove it to lift the restriction"
                 ));
                 if name == "auth-tls-secret" {
-                    options.host_closed_by = Some(format!("{PREFIX}{name}"));
+                    options.host_closing_annotation = Some(format!("{PREFIX}{name}"));
                 }
             }
         }

@@ -7,10 +7,10 @@ use crate::backend::timeout_item;
 use crate::ingress::settings::{IngressOptions, ProxyTls};
 
 /// The default read timeout in seconds, of ingress-nginx and of Weir.
-const READ_TIMEOUT: u32 = 60;
+const READ_TIMEOUT_SECS: u32 = 60;
 
 /// The default of `proxy.tunnel_timeout`, in seconds.
-const TUNNEL_TIMEOUT: u32 = 60 * 60;
+const TUNNEL_TIMEOUT_SECS: u32 = 60 * 60;
 
 /// The largest `connect_timeout` and `idle_timeout` of an upstream, in seconds.
 const CONNECT_TIMEOUT_MAX: u32 = 5 * 60;
@@ -24,22 +24,22 @@ pub(crate) fn protocol(annotations: &Annotations<'_>, options: &mut IngressOptio
     match &*protocol {
         "HTTP" | "GRPC" => {}
         "AUTO_HTTP" => options.uses_listener_scheme = true,
-        "HTTPS" | "GRPCS" => options.is_tls = true,
-        "FCGI" => options.close(&format!("`{PREFIX}backend-protocol: FCGI` is not supported")),
+        "HTTPS" | "GRPCS" => options.is_backend_tls = true,
+        "FCGI" => options.fail_closed(&format!("`{PREFIX}backend-protocol: FCGI` is not supported")),
         _ => options.advisories.push(format!(
             "`{PREFIX}backend-protocol: {protocol}` is invalid; as in ingress-nginx, the backend is called over HTTP"
         )),
     }
-    options.is_http2 = matches!(&*protocol, "GRPC" | "GRPCS");
+    options.is_backend_http2 = matches!(&*protocol, "GRPC" | "GRPCS");
     let secret = annotations
         .get("proxy-ssl-secret")
-        .map(|written| annotations.secret(written));
+        .map(|written| annotations.secret_name(written));
     options.proxy_tls = ProxyTls {
         server_name: annotations.get("proxy-ssl-name").map(str::to_owned),
-        secret: secret.and_then(|secret| secret.map_err(|reason| options.close(&reason)).ok()),
+        secret: secret.and_then(|secret| secret.map_err(|reason| options.fail_closed(&reason)).ok()),
         verifies_server: annotations.get("proxy-ssl-verify") == Some("on"),
     };
-    if (options.is_tls || options.uses_listener_scheme) && !options.proxy_tls.verifies_server {
+    if (options.is_backend_tls || options.uses_listener_scheme) && !options.proxy_tls.verifies_server {
         let note = "backend certificates are not verified, as in ingress-nginx; create a BackendTLSPolicy to verify them";
         options.advisories.push(note.to_owned());
     }
@@ -63,15 +63,15 @@ pub(crate) fn timeouts(annotations: &Annotations<'_>, options: &mut IngressOptio
         "proxy-send-timeout",
     ]
     .map(|name| annotations.number(name, options).filter(|seconds| *seconds > 0));
-    options.tuning.connect_seconds = connect.map(|seconds| seconds.min(CONNECT_TIMEOUT_MAX));
+    options.upstream_options.connect_timeout_secs = connect.map(|seconds| seconds.min(CONNECT_TIMEOUT_MAX));
     // One timeout covers both directions, so its default must not undercut the send timeout.
-    let read = read.unwrap_or(READ_TIMEOUT.max(send.unwrap_or_default()));
-    if read != READ_TIMEOUT {
-        options.tuning.idle_seconds = Some(read.min(IDLE_TIMEOUT_MAX));
+    let read = read.unwrap_or(READ_TIMEOUT_SECS.max(send.unwrap_or_default()));
+    if read != READ_TIMEOUT_SECS {
+        options.upstream_options.idle_timeout_secs = Some(read.min(IDLE_TIMEOUT_MAX));
         let response = timeout_item(Duration::from_secs(read.into()), annotations.origin);
         options.forward_settings.push(("response_timeout", response));
     }
-    if read > TUNNEL_TIMEOUT {
+    if read > TUNNEL_TIMEOUT_SECS {
         options.advisories.push(format!(
             "to keep idle WebSockets open for the {read} seconds of `{PREFIX}proxy-read-timeout`, raise `proxy.tunnel_timeout`"
         ));

@@ -3,7 +3,7 @@
 use weir_config::document::Item;
 use weir_config::required_prefix;
 
-use super::encoding::{literal_percent_matches, matches, reject_encodings};
+use super::encoding::{literal_percent_matches, matches, encoding_reject_rule};
 use super::paths::PathEntry;
 use super::rewrites::target_redirect;
 use crate::backend::{Resolver, Upstream, nginx_port, service_port};
@@ -28,7 +28,7 @@ impl<'o> Ingress<'o> {
         let mut route = self.empty_route(self.hostnames(path.host_name, path.host)?, parent);
         let (matched, unsupported_pattern) = self.path_match(path, &mut route.warnings)?;
         let is_closed = self.options.closed_reason.is_some() || path.host_closed_reason().is_some();
-        let mut matches = match self.matches_decoded() {
+        let mut matches = match self.matches_decoded_path() {
             true => matches(&matched),
             false => vec![matched.clone().into()],
         };
@@ -40,7 +40,7 @@ impl<'o> Ingress<'o> {
         if let Some(problem) = unsupported_pattern {
             main.reject(problem);
         } else if !is_closed {
-            match self.action(path, &matched, backends, &mut route.unresolved) {
+            match self.action(path, &matched, backends, &mut route.unresolved_ref) {
                 Ok(action) => main.action = action,
                 Err(problem) => main.reject(problem),
             }
@@ -53,7 +53,7 @@ impl<'o> Ingress<'o> {
         }
         self.add_redirects(&mut route.rules, path, &matched);
         if self.may_restrict_access() {
-            route.rules.extend(reject_encodings(&path.label, &matched));
+            route.rules.extend(encoding_reject_rule(&path.label, &matched));
         }
         finish_route(&mut route);
         Ok((matched, route))
@@ -74,7 +74,7 @@ impl<'o> Ingress<'o> {
             let aliases = if self.options.is_nginx {
                 &host.aliases
             } else {
-                &self.options.aliases
+                &self.options.host_aliases
             };
             hostnames.extend(aliases.iter().cloned());
         }
@@ -91,7 +91,7 @@ impl<'o> Ingress<'o> {
             hostnames,
             host_ranks: Default::default(),
             rules: Vec::new(),
-            unresolved: None,
+            unresolved_ref: None,
             services: Default::default(),
             warnings: Vec::new(),
         }
@@ -116,7 +116,7 @@ impl<'o> Ingress<'o> {
         unresolved: &mut Option<Problem>,
     ) -> Result<Action, Problem> {
         let (options, origin) = (&self.options, &self.origin);
-        let target = entry.path.and_then(|path| options.target_for(path));
+        let target = entry.path.and_then(|path| options.rewrite_target_for(path));
         let redirect = options.redirect.clone();
         let redirect = redirect.or_else(|| target_redirect(target?, matched, origin));
         let variables = self.variables(entry.backend);
@@ -126,7 +126,7 @@ impl<'o> Ingress<'o> {
             (None, None) => {
                 // nginx checks the address and the body size first.
                 let mut action = Action::error(404);
-                action.filters.common.clone_from(&options.common_settings);
+                action.filters.common_settings.clone_from(&options.common_settings);
                 action
             }
             (None, Some(backend)) => {
@@ -134,8 +134,8 @@ impl<'o> Ingress<'o> {
                 let upstream = self.upstream(entry, backend, backends);
                 let upstream = upstream.map_err(|problem| *unresolved = Some(problem)).ok();
                 action.backends.push(Backend::new(upstream));
-                action.filters.common.clone_from(&options.common_settings);
-                action.filters.forward = self.forwarding_settings(entry, matched, variables);
+                action.filters.common_settings.clone_from(&options.common_settings);
+                action.filters.forward_settings = self.forwarding_settings(entry, matched, variables);
                 if let Some(auth) = &options.auth
                     && !self.is_acme_challenge(entry, matched)
                 {
@@ -151,7 +151,7 @@ impl<'o> Ingress<'o> {
         }
         if let Some(mut changes) = headers.to_item(variables, origin) {
             changes.set("always", true);
-            action.filters.common.push(("response_headers", changes));
+            action.filters.common_settings.push(("response_headers", changes));
         }
         Ok(action)
     }
@@ -175,7 +175,7 @@ impl<'o> Ingress<'o> {
         variables: Variables<'_>,
     ) -> Vec<(&'static str, Item)> {
         let (options, origin) = (&self.options, &self.origin);
-        let target = entry.path.and_then(|path| options.target_for(path));
+        let target = entry.path.and_then(|path| options.rewrite_target_for(path));
         let mut keys = options.forward_settings.clone();
         if let Some(host) = &options.upstream_host {
             let host = expand_variables(host, variables);
@@ -276,14 +276,14 @@ impl<'o> Ingress<'o> {
         let backend = Backend::new(Some(upstream));
         let mut rules = Vec::new();
         // Among regular expressions, a header condition would outrank longer paths, including protected ones.
-        if !entry.host.has_patterns {
+        if !entry.host.has_regex_paths {
             rules = canary.conditional_rules(main, &backend);
         } else if canary.has_conditions() {
             let note =
                 format!("canary `{name}` is selected by weight only, because the host has regex paths");
             notes.push(note);
         }
-        canary.split(&mut main.action, backend);
+        canary.split_by_weight(&mut main.action, backend);
         rules
     }
 }

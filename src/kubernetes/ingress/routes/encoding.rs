@@ -34,7 +34,7 @@ fn can_be_raw(byte: u8) -> bool {
 }
 
 /// Whether `byte` can occur both raw and percent-encoded. Encoded slashes are left to `routing.escaped_slashes`.
-fn is_ambiguous(byte: u8) -> bool {
+fn has_two_encodings(byte: u8) -> bool {
     can_be_encoded(byte) && can_be_raw(byte) && !b"/%".contains(&byte)
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn supported_prefix(path: &str) -> Option<&str> {
 
 /// Whether a literal path has too many possible percent-encodings to enumerate.
 pub(crate) fn has_too_many_encodings(path: &str) -> bool {
-    path.bytes().filter(|byte| is_ambiguous(*byte)).count() > AMBIGUOUS_BYTES_MAX
+    path.bytes().filter(|byte| has_two_encodings(*byte)).count() > AMBIGUOUS_BYTES_MAX
 }
 
 /// Returns a match for each percent-encoding of `path`.
@@ -108,7 +108,7 @@ fn path_encodings(path: &Path) -> Vec<Path> {
 fn all_encodings(text: &str) -> Vec<String> {
     let mut all = vec![text.to_owned()];
     // From the end, so that the earlier positions stay valid.
-    let ambiguous = text.bytes().enumerate().filter(|(_, byte)| is_ambiguous(*byte));
+    let ambiguous = text.bytes().enumerate().filter(|(_, byte)| has_two_encodings(*byte));
     for (at, byte) in ambiguous.rev() {
         let encode = |one: &String| format!("{}%{byte:02X}{}", &one[..at], &one[at + 1..]);
         all.extend(all.iter().map(encode).collect::<Vec<_>>());
@@ -117,11 +117,11 @@ fn all_encodings(text: &str) -> Vec<String> {
 }
 
 /// Returns a rule that rejects the other percent-encodings of a protected literal path, if there are too many to enumerate.
-pub(crate) fn reject_encodings(label: &str, path: &Path) -> Option<Rule> {
+pub(crate) fn encoding_reject_rule(label: &str, path: &Path) -> Option<Rule> {
     let (Path::Exact(text) | Path::Prefix(text) | Path::StartsWith(text)) = path else {
         return None;
     };
-    let ambiguous = text.bytes().enumerate().filter(|(_, byte)| is_ambiguous(*byte));
+    let ambiguous = text.bytes().enumerate().filter(|(_, byte)| has_two_encodings(*byte));
     let mut later = ambiguous.skip(AMBIGUOUS_BYTES_MAX);
     // These prefixes are longer than any enumerated encoding of a parent path, and so take precedence over it.
     let (end, _) = later.next()?;
@@ -164,7 +164,7 @@ pub(crate) fn for_normalized_paths(pattern: &str, source: PatternSource) -> Stri
         pattern: &text,
         edits: Vec::new(),
         trailing_dot: None,
-        unencoded_end: None,
+        plain_literal_end: None,
         source,
     };
     let Ok(edits) = ast::visit(&tree, visitor);
@@ -181,7 +181,7 @@ struct PatternEditor<'p> {
     /// The span of the dot in a final `.*` or `.+`, which already matches all encodings.
     trailing_dot: Option<Span>,
     /// The offset after the last literal that is never percent-encoded.
-    unencoded_end: Option<usize>,
+    plain_literal_end: Option<usize>,
     source: PatternSource,
 }
 
@@ -211,13 +211,13 @@ impl ast::Visitor for PatternEditor<'_> {
                 AssertionKind::EndLine => self.source.is_nginx.then(|| "(?:%0A)?$".to_owned()),
                 AssertionKind::StartLine | AssertionKind::StartText | AssertionKind::EndText => None,
                 // The rest are word boundaries, which would treat the last digit of an escape as a word character.
-                _ => (self.unencoded_end != Some(range.start)).then(|| "(?:)".to_owned()),
+                _ => (self.plain_literal_end != Some(range.start)).then(|| "(?:)".to_owned()),
             },
             Ast::Dot(span) => (self.trailing_dot != Some(**span)).then(|| "(?:[^%]|%..)".to_owned()),
             Ast::Literal(literal) => {
                 let byte = u8::try_from(literal.c).ok();
                 let spelled = byte.and_then(|byte| encode_literal(written, byte));
-                self.unencoded_end = spelled.is_none().then_some(range.end);
+                self.plain_literal_end = spelled.is_none().then_some(range.end);
                 spelled
             }
             Ast::ClassPerl(_) | Ast::ClassBracketed(_) => encode_class(written),
@@ -232,7 +232,7 @@ fn encode_literal(written: &str, byte: u8) -> Option<String> {
     match byte {
         // The pattern may be written for encoded paths, as in `/a%20b`.
         b'%' => Some("(?:%25|%)".to_owned()),
-        _ if is_ambiguous(byte) => Some(format!("(?:{written}|%{byte:02X})")),
+        _ if has_two_encodings(byte) => Some(format!("(?:{written}|%{byte:02X})")),
         _ if !can_be_raw(byte) => Some(format!("(?:%{byte:02X})")),
         _ => None,
     }
@@ -343,7 +343,7 @@ mod tests {
             let original = Pattern::try_new(&pattern).unwrap();
             let converted = Pattern::try_new(&for_normalized_paths(&pattern, source)).unwrap();
             for path in paths {
-                let spell = |byte: u8| match can_be_encoded(byte) && (!is_ambiguous(byte) || random.random())
+                let spell = |byte: u8| match can_be_encoded(byte) && (!has_two_encodings(byte) || random.random())
                 {
                     true => format!("%{byte:02X}"),
                     false => char::from(byte).to_string(),

@@ -14,7 +14,7 @@ use crate::route_model::{Path, normalize_path, trim_trailing_slash};
 impl Ingress<'_> {
     /// Whether the paths match every percent-encoding of a request. This holds for nginx, and for protected paths, because a
     /// backend treats `/%40me` as `/@me`.
-    pub(super) fn matches_decoded(&self) -> bool {
+    pub(super) fn matches_decoded_path(&self) -> bool {
         self.options.is_nginx || self.may_restrict_access()
     }
 
@@ -42,7 +42,7 @@ impl Ingress<'_> {
         if let Some(pattern) = self.kong_pattern(path).filter(|_| !is_exact) {
             return Ok(self.regex_match("", pattern, notes));
         }
-        if entry.host.has_patterns && (!is_exact || self.options.is_nginx) {
+        if entry.host.has_regex_paths && (!is_exact || self.options.is_nginx) {
             return Ok(self.regex_match("(?i)", path, notes));
         }
         // Normalizing it would let it take the requests of another path, which may be protected.
@@ -77,7 +77,7 @@ impl Ingress<'_> {
         const PREFIX_BYTES_MAX: usize = 64;
         let as_written = |pattern: &str| format!("{flags}{}", prefix_regex(&percent_encode(pattern, false)));
         let whole = |pattern: &str| {
-            if !self.matches_decoded() {
+            if !self.matches_decoded_path() {
                 return as_written(pattern);
             }
             let source = PatternSource {
@@ -88,7 +88,7 @@ impl Ingress<'_> {
             format!("{flags}{}", prefix_regex(&pattern))
         };
         let regex = match self.options.is_nginx {
-            true => whole(&anchor_first_alternative(&keep_pcre_literals(pattern))),
+            true => whole(&anchor_first_alternative(&escape_pcre_literals(pattern))),
             false => whole(pattern),
         };
         let Some(error) = self
@@ -116,7 +116,7 @@ impl Ingress<'_> {
 }
 
 /// Rewrites syntax that is literal in PCRE but an operator in Rust's `regex_match`: `&&` and `~~` in a class, `\<` and `\>`.
-pub(crate) fn keep_pcre_literals(pattern: &str) -> String {
+pub(crate) fn escape_pcre_literals(pattern: &str) -> String {
     let mut text = String::new();
     let mut characters = pattern.chars().peekable();
     while let Some(character) = characters.next() {

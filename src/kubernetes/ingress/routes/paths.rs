@@ -13,7 +13,7 @@ pub(crate) struct PathEntry<'p> {
     pub(crate) host: &'p HostSettings<'p>,
     pub(crate) path: Option<&'p IngressPath>,
     /// Whether this entry is the variant of `path` with a trailing slash; see [`HostSettings::needs_slash_variant`].
-    pub(crate) appends_slash: bool,
+    pub(crate) is_slash_variant: bool,
     /// The backend, or `None` for the entry that returns 404 when no path of the host matches.
     pub(crate) backend: Option<&'p IngressBackend>,
 }
@@ -41,7 +41,7 @@ impl PathEntry<'_> {
 
     /// Returns the path as written, with any appended slash; `None` for a default backend.
     pub(crate) fn path_text(&self) -> Option<String> {
-        let slash = if self.appends_slash { "/" } else { "" };
+        let slash = if self.is_slash_variant { "/" } else { "" };
         Some(format!("{}{slash}", self.path?.path))
     }
 }
@@ -91,7 +91,7 @@ impl Ingress<'_> {
                 host_name,
                 host,
                 path,
-                appends_slash,
+                is_slash_variant: appends_slash,
                 backend,
             };
             if path.is_some_and(|path| host.needs_slash_variant(self, path)) {
@@ -105,7 +105,7 @@ impl Ingress<'_> {
                 add(label, &*rule.host, Some(path), Some(&path.backend));
             }
         }
-        for (label, host_name) in self.default_hosts() {
+        for (label, host_name) in self.default_backend_hosts() {
             let answers_rest = |host: &HostSettings<'_>| host.is_fallback(self, host_name);
             if spec.default_backend.is_some() || hosts.get(self, host_name).is_some_and(answers_rest) {
                 add(label, host_name, None, spec.default_backend.as_ref());
@@ -119,7 +119,7 @@ impl Ingress<'_> {
         let shadowed = shadowed.iter().filter(|_| self.options.is_protected());
         let shadowed = shadowed
             .map(|message| format!("{message}, so the access control of this Ingress does not apply to it"));
-        let of_hosts = paths.iter().filter_map(|entry| match &self.options.host_closed_by {
+        let of_hosts = paths.iter().filter_map(|entry| match &self.options.host_closing_annotation {
             None => Some(format!("{}; requests are rejected with 503", entry.host_closed_reason()?)),
             Some(annotation) => Some(format!(
                 "`{annotation}` does not protect the older Ingress `{}`, which has the same host in another namespace",
@@ -134,7 +134,7 @@ impl Ingress<'_> {
     /// Warns if TLS passthrough on the path's host differs from ingress-nginx, or bypasses a rate limit.
     pub(crate) fn report_passthrough(&self, entry: &PathEntry<'_>, diagnostics: &mut Diagnostics) {
         let host = entry.host_name;
-        if let Some(relay) = entry.host.passthrough_by {
+        if let Some(relay) = entry.host.passthrough_owner {
             let message = format!(
                 "it gets no HTTPS requests for `{host}`: TLS is passed through to the older Ingress `{relay}`"
             );

@@ -12,7 +12,7 @@ impl Ingress<'_> {
         let options = &self.options;
         let is_redirected = !self.is_acme_challenge(entry, matched)
             && self.add_https_redirect(rules, &entry.label, entry.host.has_tls);
-        if !is_redirected && options.is_nginx && entry.host.has_patterns && entry.host.may_redirect {
+        if !is_redirected && options.is_nginx && entry.host.has_regex_paths && entry.host.may_redirect {
             add_http_matches(rules);
         }
         rules.extend(self.slash_redirect(entry));
@@ -36,7 +36,7 @@ impl Ingress<'_> {
     pub(crate) fn add_https_redirect(&self, rules: &mut Vec<Rule>, label: &str, has_tls: bool) -> bool {
         let options = &self.options;
         let Some(status) = options
-            .https_status
+            .https_redirect_status
             .filter(|_| options.is_https_forced || has_tls)
         else {
             return false;
@@ -48,7 +48,7 @@ impl Ingress<'_> {
             .common_settings
             .iter()
             .filter(|(key, _)| *key == "body_bytes_max");
-        action.filters.common.extend(limit.cloned());
+        action.filters.common_settings.extend(limit.cloned());
         let matches = rules
             .iter()
             .flat_map(|rule| &rule.matches)
@@ -62,7 +62,7 @@ impl Ingress<'_> {
     fn slash_redirect(&self, entry: &PathEntry<'_>) -> Option<Rule> {
         let written = &entry
             .path
-            .filter(|_| self.options.is_nginx && !entry.host.has_patterns)?
+            .filter(|_| self.options.is_nginx && !entry.host.has_regex_paths)?
             .path;
         let bare = written.strip_suffix('/');
         let bare = bare.filter(|bare| !bare.is_empty() && !entry.host.has_path(bare))?;
@@ -92,7 +92,7 @@ impl Ingress<'_> {
     /// Returns the extra host of `from-to-www-redirect`, and the rule that redirects it to `host`.
     pub(crate) fn www_redirect(&self, host: &str, label: String) -> Option<(String, Rule)> {
         let other = self.www_alias(host)?;
-        let status = self.options.https_status.unwrap_or(308);
+        let status = self.options.https_redirect_status.unwrap_or(308);
         let action = Action::redirect(section_of(&self.origin, &[("status", &status), ("host", &host)]));
         Some((other, Rule::new(label, vec![Match::default()], action)))
     }

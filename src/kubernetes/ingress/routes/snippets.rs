@@ -14,7 +14,7 @@ use weir_kong::prefix_regex;
 
 use super::builder::{NO_BACKEND_STATUS, finish_route};
 use super::encoding::{PatternSource, for_normalized_paths, matches, parse_bytes};
-use super::matching::keep_pcre_literals;
+use super::matching::escape_pcre_literals;
 use super::paths::PathEntry;
 use super::redirects::add_http_matches;
 use super::rewrites::replacement;
@@ -46,7 +46,7 @@ impl<'o> Ingress<'o> {
                 let mut route = self.empty_route(hostnames.clone(), parent);
                 let own = paths.iter().filter(|other| other.host_name == entry.host_name);
                 let own: Vec<_> = own.collect();
-                let is_reached = |one: &&PathEntry<'_>| may_reach(one, &literal_prefixes(&rewrite.pattern));
+                let is_reached = |one: &&PathEntry<'_>| may_match_prefixes(one, &literal_prefixes(&rewrite.pattern));
                 if rewrite.is_host_wide || own.iter().any(is_reached) {
                     let label = format!("{number}-rewrite-{index}");
                     self.add_snippet_rewrite(&mut route, (label, index), &own, backends);
@@ -85,7 +85,7 @@ impl<'o> Ingress<'o> {
             path.set("path", &rewrite.path);
         }
         let action = self
-            .check_source(rewrite, own[0])
+            .check_rewrite_scope(rewrite, own[0])
             .and_then(|()| match &rewrite.redirect {
                 Some(redirect) => {
                     put_all(&mut path, redirect.entries());
@@ -94,7 +94,7 @@ impl<'o> Ingress<'o> {
                 None => {
                     let target = self.rewrite_destination(index, own)?;
                     let root = Path::Prefix("/".to_owned());
-                    let mut action = self.action(target, &root, backends, &mut route.unresolved)?;
+                    let mut action = self.action(target, &root, backends, &mut route.unresolved_ref)?;
                     rule.counter_label = Some(target.label.trim_end_matches("-below").to_owned());
                     apply_rewrite(&mut action, path, rewrite);
                     Ok(action)
@@ -112,11 +112,11 @@ impl<'o> Ingress<'o> {
     }
 
     /// Checks that a rewrite in a `configuration-snippet` does not match the requests of another Ingress.
-    fn check_source(&self, rewrite: &Rewrite, entry: &PathEntry<'_>) -> Result<(), Problem> {
+    fn check_rewrite_scope(&self, rewrite: &Rewrite, entry: &PathEntry<'_>) -> Result<(), Problem> {
         let is_own = |prefix: &String| {
             let (certain, possible) = candidate_paths(entry, prefix, false);
             let mut candidates = certain.into_iter().chain(possible);
-            certain.is_some() && candidates.all(|(ingress, _)| ingress.order == self.order)
+            certain.is_some() && candidates.all(|(ingress, _)| ingress.age_rank == self.age_rank)
         };
         if rewrite.is_host_wide || literal_prefixes(&rewrite.pattern).iter().all(is_own) {
             return Ok(());
@@ -133,12 +133,12 @@ impl<'o> Ingress<'o> {
     ) -> Result<&'p PathEntry<'p>, Problem> {
         let options = &self.options;
         let rewrite = &options.snippet_routes.rewrites[index];
-        if options.is_passthrough || options.nginx_target.is_some() || options.redirect.is_some() {
+        if options.is_passthrough || options.nginx_rewrite_target.is_some() || options.redirect.is_some() {
             let reason = "it cannot be combined with `rewrite-target`, a redirect or TLS passthrough";
             return Err(unsupported_rewrite(rewrite, reason));
         }
         let start = rewrite.path.split('$').next().unwrap_or_default();
-        let starts = match rewrite.keeps_backend {
+        let starts = match rewrite.has_break_flag {
             true => literal_prefixes(&rewrite.pattern),
             false if self.is_routed_again(index, start, own[0]) => {
                 let reason = "another rewrite or location may apply to its result";
@@ -155,7 +155,7 @@ impl<'o> Ingress<'o> {
         let first = targets.first().copied().flatten();
         // Paths of one Ingress with the same backend are interchangeable.
         let is_same = |(ingress, path): (&Ingress<'_>, &IngressPath)| {
-            ingress.order == self.order
+            ingress.age_rank == self.age_rank
                 && first.is_some_and(|(_, first)| first.backend.service == path.backend.service)
         };
         let first = first.filter(|_| targets.iter().all(|target| target.is_some_and(is_same)));
@@ -178,7 +178,7 @@ impl<'o> Ingress<'o> {
         };
         let mut seen = BTreeSet::new();
         let paths = entry.host.owned_paths();
-        let mut ingresses = paths.filter(|(ingress, _)| seen.insert(ingress.order));
+        let mut ingresses = paths.filter(|(ingress, _)| seen.insert(ingress.age_rank));
         ingresses.any(|(ingress, _)| {
             let snippets = &ingress.options.snippet_routes;
             // Server-level rewrites run once, and location-level rewrites each time the location is entered.
@@ -186,7 +186,7 @@ impl<'o> Ingress<'o> {
                 !later.is_host_wide || (rewrite.is_host_wide && rewrite.falls_through && *other > index)
             };
             let rewrites = snippets.rewrites.iter().enumerate();
-            let rewrites = rewrites.filter(|one| ingress.order == self.order && runs_later(one));
+            let rewrites = rewrites.filter(|one| ingress.age_rank == self.age_rank && runs_later(one));
             let locations = snippets.locations.iter();
             let locations = locations.flat_map(|location| match &*location.modifier {
                 "~" | "~*" => literal_prefixes(&location.path),
@@ -198,7 +198,7 @@ impl<'o> Ingress<'o> {
     }
 }
 
-type OwnedPath<'p> = (&'p Ingress<'p>, &'p IngressPath);
+type PathWithIngress<'p> = (&'p Ingress<'p>, &'p IngressPath);
 
 /// Returns the longest path of the host that matches all requests beginning with `start`, and the other paths that may match
 /// some. If `is_exact`, `start` is the complete request path.
@@ -206,15 +206,15 @@ fn candidate_paths<'p>(
     entry: &PathEntry<'p>,
     start: &str,
     is_exact: bool,
-) -> (Option<OwnedPath<'p>>, Vec<OwnedPath<'p>>) {
-    let fold = |text: &str| match entry.host.has_patterns {
+) -> (Option<PathWithIngress<'p>>, Vec<PathWithIngress<'p>>) {
+    let fold = |text: &str| match entry.host.has_regex_paths {
         true => text.to_ascii_lowercase(),
         false => text.to_owned(),
     };
     let start = fold(start);
-    let (mut certain, mut possible) = (None::<OwnedPath<'p>>, Vec::new());
+    let (mut certain, mut possible) = (None::<PathWithIngress<'p>>, Vec::new());
     for (ingress, path) in entry.host.owned_paths() {
-        let literal = if entry.host.has_patterns {
+        let literal = if entry.host.has_regex_paths {
             required_prefix(&path.path)
         } else {
             path.path.clone()
@@ -224,7 +224,7 @@ fn candidate_paths<'p>(
         let takes_all = start
             .strip_prefix(&literal)
             .is_some_and(|rest| match &*path.path_type {
-                _ if entry.host.has_patterns => is_literal,
+                _ if entry.host.has_regex_paths => is_literal,
                 "Exact" => is_exact && rest.is_empty(),
                 "Prefix" => literal.ends_with('/') || rest.starts_with('/') || (is_exact && rest.is_empty()),
                 _ => true,
@@ -243,7 +243,7 @@ fn candidate_paths<'p>(
 }
 
 /// Whether `entry` may get a request whose path begins with one of the given prefixes.
-fn may_reach(entry: &PathEntry<'_>, prefixes: &[String]) -> bool {
+fn may_match_prefixes(entry: &PathEntry<'_>, prefixes: &[String]) -> bool {
     let own = entry.path.map(|one| required_prefix(&one.path));
     let own = own.unwrap_or_default().to_ascii_lowercase();
     let mut prefixes = prefixes.iter().map(|prefix| prefix.to_ascii_lowercase());
@@ -271,7 +271,7 @@ fn full_path_pattern(pattern: &str, flags: &str) -> String {
         is_nginx: true,
         is_protected: true,
     };
-    let converted = for_normalized_paths(&keep_pcre_literals(pattern), source);
+    let converted = for_normalized_paths(&escape_pcre_literals(pattern), source);
     match parse_anchored(pattern) {
         Some(_) => format!("{flags}{}", prefix_regex(&converted)),
         None => format!("{flags}.*?(?:{converted}).*"),
@@ -285,7 +285,7 @@ fn location_rule(label: String, location: &Location, entry: &PathEntry<'_>) -> R
         "~" => Path::Regex(full_path_pattern(&location.path, "")),
         "~*" => Path::Regex(full_path_pattern(&location.path, "(?i)")),
         // A literal path would lose to every regular expression.
-        _ if entry.host.has_patterns => Path::Regex(full_path_pattern(
+        _ if entry.host.has_regex_paths => Path::Regex(full_path_pattern(
             &format!("^{}", regex_syntax::escape(&location.path)),
             "(?i)",
         )),
@@ -302,7 +302,7 @@ fn location_rule(label: String, location: &Location, entry: &PathEntry<'_>) -> R
 
 /// Makes `action` forward requests with the path settings in `path` and the query parameters of `rewrite`.
 fn apply_rewrite(action: &mut Action, mut path: Item, rewrite: &Rewrite) {
-    let keys = &mut action.filters.forward;
+    let keys = &mut action.filters.forward_settings;
     if let Some(index) = keys.iter().position(|(key, _)| *key == "rewrite")
         && let Some(host) = keys.remove(index).1.take("host")
     {

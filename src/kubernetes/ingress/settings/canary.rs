@@ -47,7 +47,7 @@ impl Canary {
     }
 
     /// Adds the canary `backend` to `main`, and splits the requests between the two by weight.
-    pub(crate) fn split(&self, main: &mut Action, backend: Backend) {
+    pub(crate) fn split_by_weight(&self, main: &mut Action, backend: Backend) {
         if let Some(first) = main.backends.first_mut().filter(|_| self.weight > 0) {
             first.weight = self.weight_total - self.weight;
             main.backends.push(Backend {

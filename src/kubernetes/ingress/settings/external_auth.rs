@@ -110,8 +110,8 @@ impl AuthService {
             tls: self.is_https.then(|| BackendTls::verified(host.clone(), None)),
             external_name: Some(host),
 
-            tuning: UpstreamOptions {
-                transport: (self.is_https != (self.port == 443))
+            options: UpstreamOptions {
+                tls_label: (self.is_https != (self.port == 443))
                     .then(|| if self.is_https { "tls" } else { "plain" }.to_owned()),
                 ..UpstreamOptions::default()
             },

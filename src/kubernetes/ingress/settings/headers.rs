@@ -46,7 +46,7 @@ pub(crate) enum HeaderChange {
 
 impl HeaderChanges {
     /// Returns the forwarding headers that ingress-nginx sends in addition to those that Weir sends.
-    pub(crate) fn forwarded() -> Self {
+    pub(crate) fn nginx_forwarding() -> Self {
         let scheme = r#"$(headers["x-forwarded-proto"])"#;
         let port = r#"$(headers["x-forwarded-proto"] == "https" and "443" or "80")"#;
         Self(vec![
@@ -100,7 +100,7 @@ impl HeaderChanges {
             HeaderChange::Add(values) => values.first()?,
             HeaderChange::Remove => "",
         };
-        if name.contains('*') || !is_constant(value) || header_change_error(name, value).is_some() {
+        if name.contains('*') || !is_constant_per_path(value) || header_change_error(name, value).is_some() {
             return None;
         }
         let Some((_, existing)) = self
@@ -154,6 +154,6 @@ pub(crate) fn expand_variables(text: &str, variables: Variables<'_>) -> String {
     pairs.fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
 }
 
-pub(crate) fn is_constant(text: &str) -> bool {
+pub(crate) fn is_constant_per_path(text: &str) -> bool {
     !expand_variables(text, [""; 4]).contains('$')
 }

@@ -10,14 +10,14 @@ use super::session_cookie::SessionCookie;
 use super::snippet_routes::SnippetRoutes;
 use crate::backend::{Upstream, UpstreamOptions};
 use crate::resources::spec::ingress::IngressPath;
-use crate::resources::{Hostname, Keychain, Name, Problem};
+use crate::resources::{Hostname, CertificateLoader, Name, Problem};
 use crate::validation::{is_enforcing, restricts_addresses};
 
 /// The settings that the annotations of an Ingress add to its `spec`.
 #[derive(Default)]
 pub(crate) struct IngressOptions {
     /// The status of the redirect to HTTPS; `None` disables it.
-    pub(crate) https_status: Option<u16>,
+    pub(crate) https_redirect_status: Option<u16>,
     /// Whether the redirect to HTTPS applies even to hosts without a certificate.
     pub(crate) is_https_forced: bool,
     /// Whether the Ingress has Kong's class, whose wildcards and default backend differ from the specification.
@@ -52,19 +52,19 @@ pub(crate) struct IngressOptions {
     /// The rewritten path that is sent upstream, in which `$1` is the first capture group.
     pub(crate) rewrite_target: Option<String>,
     /// The rewritten path from nginx's `rewrite-target`. It does not apply to an Ingress path that equals it.
-    pub(crate) nginx_target: Option<String>,
+    pub(crate) nginx_rewrite_target: Option<String>,
     /// Whether the matched part of the path is removed before forwarding.
     pub(crate) strips_path: bool,
     /// The prefix that marks a path as a regular expression, if it is not `/~`.
     pub(crate) regex_prefix: Option<String>,
     /// Additional hosts that serve the same paths.
-    pub(crate) aliases: Vec<Hostname>,
+    pub(crate) host_aliases: Vec<Hostname>,
     /// Proxy route settings for all requests, and for forwarded requests only.
     pub(crate) common_settings: Vec<(&'static str, Item)>,
     pub(crate) forward_settings: Vec<(&'static str, Item)>,
     /// Whether the backend uses HTTP/2, and whether it uses TLS.
-    pub(crate) is_http2: bool,
-    pub(crate) is_tls: bool,
+    pub(crate) is_backend_http2: bool,
+    pub(crate) is_backend_tls: bool,
     /// Whether the backend is called over TLS when the client connected over TLS.
     pub(crate) uses_listener_scheme: bool,
     pub(crate) proxy_tls: ProxyTls,
@@ -74,13 +74,13 @@ pub(crate) struct IngressOptions {
     pub(crate) has_own_access_rules: bool,
     /// Whether the Ingress has Kong plugins that may limit or restrict requests.
     pub(crate) has_restricting_plugins: bool,
-    pub(crate) tuning: UpstreamOptions,
+    pub(crate) upstream_options: UpstreamOptions,
     /// Rate limit rules, each with the suffix of its name.
     pub(crate) limits: Vec<(&'static str, Item)>,
     /// The reason for rejecting all requests: an access control that Weir cannot enforce.
     pub(crate) closed_reason: Option<String>,
     /// The unenforceable annotation that causes all Ingresses with the same host to reject requests.
-    pub(crate) host_closed_by: Option<String>,
+    pub(crate) host_closing_annotation: Option<String>,
     /// Messages about unsupported annotations.
     pub(crate) warnings: Vec<String>,
     /// Informational messages that do not indicate a difference from the previous controller.
@@ -91,7 +91,7 @@ pub(crate) struct IngressOptions {
 
 impl IngressOptions {
     /// Makes the Ingress reject all requests with 503, and reports `reason`.
-    pub(crate) fn close(&mut self, reason: &str) {
+    pub(crate) fn fail_closed(&mut self, reason: &str) {
         let text = format!("{reason}; requests are rejected with 503");
         self.unenforced.push(text.clone());
         self.closed_reason.get_or_insert(text);
@@ -125,14 +125,14 @@ impl IngressOptions {
     }
 
     /// Whether the Ingress has a rate limit that can reject a request.
-    pub(crate) fn is_limited(&self) -> bool {
+    pub(crate) fn is_rate_limited(&self) -> bool {
         self.limits.iter().any(|(_, rule)| is_enforcing(rule))
     }
 
     /// Returns the `rewrite-target` that applies to `path`.
-    pub(crate) fn target_for(&self, path: &IngressPath) -> Option<&str> {
+    pub(crate) fn rewrite_target_for(&self, path: &IngressPath) -> Option<&str> {
         let written = if path.path.is_empty() { "/" } else { &path.path };
-        self.nginx_target.as_deref().filter(|target| *target != written)
+        self.nginx_rewrite_target.as_deref().filter(|target| *target != written)
     }
 
     /// Adds the protocol and the connection settings to an upstream, for requests to `host`.
@@ -140,12 +140,12 @@ impl IngressOptions {
         &self,
         mut upstream: Upstream,
         (host, variables): (&str, Variables<'_>),
-        keychain: Keychain<'_>,
+        keychain: CertificateLoader<'_>,
     ) -> Result<Upstream, Problem> {
-        upstream.is_http2 |= self.is_http2;
-        upstream.tuning = UpstreamOptions {
-            transport: upstream.tuning.transport.take(),
-            ..self.tuning.clone()
+        upstream.is_http2 |= self.is_backend_http2;
+        upstream.options = UpstreamOptions {
+            tls_label: upstream.options.tls_label.take(),
+            ..self.upstream_options.clone()
         };
         if self.uses_tls() {
             upstream.override_tls(self.proxy_tls.resolve(&upstream, (host, variables), keychain)?);
@@ -158,6 +158,6 @@ impl IngressOptions {
 
     /// Whether the backend is always called over TLS. With TLS passthrough, plain HTTP requests are also forwarded over TLS.
     pub(crate) fn uses_tls(&self) -> bool {
-        self.is_tls || self.is_passthrough
+        self.is_backend_tls || self.is_passthrough
     }
 }

@@ -2,7 +2,7 @@
 
 use super::headers::{Variables, expand_variables};
 use crate::backend::{BackendTls, Upstream};
-use crate::resources::{Hostname, Keychain, Name, Problem, unsupported};
+use crate::resources::{Hostname, CertificateLoader, Name, Problem, unsupported};
 
 /// The `proxy-ssl-*` annotations.
 #[derive(Default)]
@@ -19,7 +19,7 @@ impl ProxyTls {
         &self,
         upstream: &Upstream,
         (host, variables): (&str, Variables<'_>),
-        keychain: Keychain<'_>,
+        keychain: CertificateLoader<'_>,
     ) -> Result<BackendTls, Problem> {
         let mut tls = upstream
             .tls
@@ -28,7 +28,7 @@ impl ProxyTls {
         let secret = self
             .secret
             .as_ref()
-            .map(|name| keychain.proxy_secret(name))
+            .map(|name| keychain.proxy_ssl_secret(name))
             .transpose()?;
         let (authorities, client) = secret.unwrap_or_default();
         tls.client_cert = client.or(tls.client_cert);

@@ -25,7 +25,7 @@ pub(crate) struct Rewrite {
     /// Whether the directive has no flag, so that the following rewrites apply to its result.
     pub(crate) falls_through: bool,
     /// Whether the directive has the flag `break` in a `configuration-snippet`, so that its result is not routed again.
-    pub(crate) keeps_backend: bool,
+    pub(crate) has_break_flag: bool,
 }
 
 /// An nginx `location` block that responds directly, without a backend.

@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::resources::GATEWAY_API;
+use crate::resources::GATEWAY_API_GROUP;
 use crate::resources::parse::{Lenient, Reference};
 
 #[derive(Clone, Debug, Deserialize)]
@@ -36,7 +36,7 @@ pub(crate) struct ParentRef {
 }
 
 fn default_group() -> String {
-    GATEWAY_API.to_owned()
+    GATEWAY_API_GROUP.to_owned()
 }
 
 fn default_kind() -> String {

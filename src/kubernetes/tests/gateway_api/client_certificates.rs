@@ -1,6 +1,6 @@
 //! A Gateway's client certificate goes to the TLS backends of its own routes only.
 
-use crate::tests::{Cluster, assert_resolves, elements};
+use crate::tests::{Cluster, assert_valid_config, elements};
 
 fn cluster(reference: &str) -> Cluster {
     Cluster::new(&format!(
@@ -17,7 +17,7 @@ fn cluster(reference: &str) -> Cluster {
 
 fn presents_certificate(cluster: &Cluster, listener: &str) -> bool {
     let name = cluster.send(listener, "a.test/");
-    let mut upstreams = elements(&cluster.document["upstreams"]).into_iter();
+    let mut upstreams = elements(&cluster.config_document["upstreams"]).into_iter();
     let upstream = upstreams.find(|one| one["name"] == *name).unwrap();
     assert_eq!(upstream["tls"]["server_name"], "one.test");
     upstream["tls"]["certificate"].is_string()
@@ -29,7 +29,7 @@ fn a_route_on_two_gateways_presents_the_certificate_only_for_its_owner() {
     assert!(presents_certificate(&cluster, "infra_g_80"));
     assert!(!presents_certificate(&cluster, "infra_same_80"));
     assert_eq!(cluster.send("infra_g_80", "a.test/plain"), "infra_two_8080");
-    assert_resolves(&cluster, "two Gateways");
+    assert_valid_config(&cluster, "two Gateways");
 }
 
 #[test]

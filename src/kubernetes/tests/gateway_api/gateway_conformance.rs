@@ -167,13 +167,13 @@ fn listeners_come_and_go_with_their_gateway() {
     let mut cluster = Cluster::new(&(gateway(https) + route));
     assert_eq!(cluster.send("infra_a_443", "secure.test.com/"), "infra_one_8080");
     let pod_port = |cluster: &Cluster, name: &str| {
-        let listen = elements(&cluster.document["listen"]);
+        let listen = elements(&cluster.config_document["listen"]);
         let found = listen.iter().find(|one| text(&one["name"]) == name);
         found.map(|one| text(&one["address"]))
     };
     let before = pod_port(&cluster, "infra_a_443");
     cluster.put(&gateway(&format!("{https}, {http}")));
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(cluster.send("infra_a_80", "data.test.com/"), "infra_one_8080");
     assert_eq!(pod_port(&cluster, "infra_a_443"), before);
     let told = cluster.conditions("Gateway a");
@@ -182,7 +182,7 @@ fn listeners_come_and_go_with_their_gateway() {
         "{told}"
     );
     cluster.put(&gateway(http));
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(pod_port(&cluster, "infra_a_443"), None);
     assert_eq!(cluster.send("infra_a_80", "data.test.com/"), "infra_one_8080");
     let status = &cluster.object("Gateway a")["status"];
@@ -202,7 +202,7 @@ fn a_class_is_accepted_with_its_features_and_follows_its_changes() {
         "- {kind: GatewayClass, namespace: '', name: theirs, spec: {controllerName: example.com/other}}",
     );
     cluster.put("- {kind: GatewayClass, namespace: '', name: weir, spec: {controllerName: weir-gateway.github.io/gateway, description: new}}");
-    cluster.settle();
+    cluster.reconcile();
     let status = &cluster.object("GatewayClass weir")["status"];
     assert_eq!(status["conditions"][0]["observedGeneration"], 2);
     assert_eq!(cluster.conditions("GatewayClass weir"), "Accepted");
@@ -258,11 +258,11 @@ fn a_gateway_can_require_client_certificates() {
             .conditions("Gateway a")
             .contains("https: Accepted=NoValidCACertificate Programmed=Invalid")
     );
-    assert_eq!(cluster.document["listen"].as_array().map(Vec::len), Some(3));
+    assert_eq!(cluster.config_document["listen"].as_array().map(Vec::len), Some(3));
     cluster.put(&map.to_string());
-    cluster.settle();
+    cluster.reconcile();
     assert!(cluster.conditions("Gateway a").starts_with("Accepted Programmed"));
-    let listen = elements(&cluster.document["listen"]);
+    let listen = elements(&cluster.config_document["listen"]);
     let found = listen.iter().find(|one| one["name"] == "infra_a_443").unwrap();
     assert_eq!(text(&found["tls"]["client_ca"]), authority);
 }

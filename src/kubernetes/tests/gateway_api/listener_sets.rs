@@ -1,8 +1,8 @@
 //! A `ListenerSet` adds listeners to a Gateway that allows it, and cannot disable other listeners.
 
-use crate::tests::{Cluster, assert_resolves, elements};
+use crate::tests::{Cluster, assert_valid_config, elements};
 
-const HEALTHY: &str = "Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute]";
+const HEALTHY_CONDITIONS: &str = "Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute]";
 
 fn gateway(allowed: &str) -> String {
     format!(
@@ -11,7 +11,7 @@ fn gateway(allowed: &str) -> String {
     )
 }
 
-fn open_gateway() -> String {
+fn gateway_allowing_all() -> String {
     gateway("allowedListeners: {namespaces: {from: All}},")
 }
 
@@ -26,7 +26,7 @@ fn listener_set(namespace: &str, name: &str, year: u16, listener: &str) -> Strin
     )
 }
 
-const HTTP: &str = "port: 80, protocol: HTTP, hostname: a.test";
+const HTTP_LISTENER: &str = "port: 80, protocol: HTTP, hostname: a.test";
 
 #[test]
 fn a_set_is_served_only_if_the_gateway_allows_its_namespace() {
@@ -43,9 +43,9 @@ fn a_set_is_served_only_if_the_gateway_allows_its_namespace() {
         (&selector("backend"), true),
         ("allowedListeners: {namespaces: {from: All}},", true),
     ] {
-        let cluster = Cluster::new(&(gateway(allowed) + &listener_set("app", "a", 2026, HTTP)));
+        let cluster = Cluster::new(&(gateway(allowed) + &listener_set("app", "a", 2026, HTTP_LISTENER)));
         let expected = if is_served {
-            (format!("Accepted Programmed; http: {HEALTHY} 1"), "app_one_8080")
+            (format!("Accepted Programmed; http: {HEALTHY_CONDITIONS} 1"), "app_one_8080")
         } else {
             ("Accepted=NotAllowed Programmed=NotAllowed".to_owned(), "404")
         };
@@ -60,7 +60,7 @@ fn a_set_is_served_only_if_the_gateway_allows_its_namespace() {
 #[test]
 fn a_conflict_rejects_only_the_later_listener() {
     for (listener, reason) in [
-        (HTTP, "HostnameConflict"),
+        (HTTP_LISTENER, "HostnameConflict"),
         ("port: 80, protocol: HTTP, hostname: own.test", "HostnameConflict"),
         (
             "port: 80, protocol: HTTPS, hostname: b.test, tls: {certificateRefs: [{name: cert}]}",
@@ -69,8 +69,8 @@ fn a_conflict_rejects_only_the_later_listener() {
         ("port: 80, protocol: TCP", "ProtocolConflict"),
     ] {
         let cluster = Cluster::new(
-            &(open_gateway()
-                + &listener_set("web", "old", 2020, HTTP)
+            &(gateway_allowing_all()
+                + &listener_set("web", "old", 2020, HTTP_LISTENER)
                 + &listener_set("infra", "new", 2021, listener)),
         );
         let expected = format!(
@@ -80,11 +80,11 @@ fn a_conflict_rejects_only_the_later_listener() {
         assert!(told.starts_with(&expected), "{told}");
         assert_eq!(
             cluster.conditions("Gateway g"),
-            format!("Accepted Programmed ResolvedRefs; http: {HEALTHY} 0")
+            format!("Accepted Programmed ResolvedRefs; http: {HEALTHY_CONDITIONS} 0")
         );
         assert_eq!(cluster.send("infra_g_80", "a.test/"), "web_one_8080");
         assert_eq!(cluster.send("infra_g_80", "own.test/"), "404");
-        assert_resolves(&cluster, listener);
+        assert_valid_config(&cluster, listener);
     }
 }
 
@@ -97,7 +97,7 @@ fn a_set_needs_its_own_grant_for_a_certificate_in_another_namespace() {
     spec: {{from: [{{group: gateway.networking.k8s.io, kind: {kind}, namespace: infra}}], to: [{{kind: Secret}}]}}}}"
         );
         let listener = "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert, namespace: web}]}";
-        let cluster = Cluster::new(&(open_gateway() + &listener_set("infra", "a", 2026, listener) + &grant));
+        let cluster = Cluster::new(&(gateway_allowing_all() + &listener_set("infra", "a", 2026, listener) + &grant));
         assert_eq!(
             cluster.send("infra_g_443", "a.test/") == "infra_one_8080",
             is_served
@@ -117,7 +117,7 @@ fn limits_of_the_gateway_apply_to_its_sets_unless_they_name_a_section() {
 - {{kind: LimitPolicy, name: p,
     spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: Gateway, name: g{section}}}], rules: [{{windows: 5/minute}}]}}}}"
         );
-        let cluster = Cluster::new(&(open_gateway() + &listener_set("app", "a", 2026, HTTP) + &policy));
-        assert_eq!(elements(&cluster.document["rules"]).len(), rules, "{section}");
+        let cluster = Cluster::new(&(gateway_allowing_all() + &listener_set("app", "a", 2026, HTTP_LISTENER) + &policy));
+        assert_eq!(elements(&cluster.config_document["rules"]).len(), rules, "{section}");
     }
 }

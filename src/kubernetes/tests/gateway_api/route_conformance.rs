@@ -2,7 +2,7 @@
 
 use crate::tests::{Cluster, ConformanceCase, check};
 
-const HEALTHY: &str = "same: Accepted ResolvedRefs";
+const HEALTHY_CONDITIONS: &str = "same: Accepted ResolvedRefs";
 
 #[test]
 fn routes_match_as_the_conformance_suite_expects() {
@@ -10,7 +10,7 @@ fn routes_match_as_the_conformance_suite_expects() {
         ConformanceCase {
             name: "HTTPRouteSimpleSameNamespace",
             objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
-            conditions: &[("HTTPRoute a", HEALTHY)],
+            conditions: &[("HTTPRoute a", HEALTHY_CONDITIONS)],
             requests: &[("infra_same_80 a.test/", "infra_one_8080")],
         },
         ConformanceCase {
@@ -19,7 +19,7 @@ fn routes_match_as_the_conformance_suite_expects() {
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
     {matches: [{path: {type: Exact, value: /one}}], backendRefs: [{name: one, port: 8080}]},
     {matches: [{path: {type: Exact, value: /two}}], backendRefs: [{name: two, port: 8080}]}]}}",
-            conditions: &[("HTTPRoute a", HEALTHY)],
+            conditions: &[("HTTPRoute a", HEALTHY_CONDITIONS)],
             requests: &[
                 ("infra_same_80 a.test/one", "infra_one_8080"),
                 ("infra_same_80 a.test/two", "infra_two_8080"),
@@ -37,7 +37,7 @@ fn routes_match_as_the_conformance_suite_expects() {
     {matches: [{headers: [{name: version, value: two}]}], backendRefs: [{name: two, port: 8080}]},
     {matches: [{headers: [{name: version, value: two}, {name: color, value: orange}]}], backendRefs: [{name: one, port: 8080}]},
     {matches: [{headers: [{name: color, value: blue}]}, {headers: [{name: color, value: green}]}], backendRefs: [{name: one, port: 8080}]}]}}",
-            conditions: &[("HTTPRoute a", HEALTHY)],
+            conditions: &[("HTTPRoute a", HEALTHY_CONDITIONS)],
             requests: &[
                 ("infra_same_80 a.test/ Version:one", "infra_one_8080"),
                 ("infra_same_80 a.test/ Version:two", "infra_two_8080"),
@@ -54,7 +54,7 @@ fn routes_match_as_the_conformance_suite_expects() {
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
     {matches: [{path: {type: PathPrefix, value: /}}, {headers: [{name: version, value: one}]}], backendRefs: [{name: one, port: 8080}]},
     {matches: [{path: {type: PathPrefix, value: /v2}}, {headers: [{name: version, value: two}]}], backendRefs: [{name: two, port: 8080}]}]}}",
-            conditions: &[("HTTPRoute a", HEALTHY)],
+            conditions: &[("HTTPRoute a", HEALTHY_CONDITIONS)],
             requests: &[
                 ("infra_same_80 a.test/example", "infra_one_8080"),
                 ("infra_same_80 a.test/ Version:one", "infra_one_8080"),
@@ -72,7 +72,7 @@ fn routes_match_as_the_conformance_suite_expects() {
     {matches: [{path: {type: PathPrefix, value: /}}, {headers: [{name: version, value: one}]}], backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: HTTPRoute, name: b, spec: {parentRefs: [{name: same}], hostnames: [example.com], rules: [
     {matches: [{path: {type: PathPrefix, value: /v2}}, {headers: [{name: version, value: two}]}], backendRefs: [{name: two, port: 8080}]}]}}",
-            conditions: &[("HTTPRoute a", HEALTHY), ("HTTPRoute b", HEALTHY)],
+            conditions: &[("HTTPRoute a", HEALTHY_CONDITIONS), ("HTTPRoute b", HEALTHY_CONDITIONS)],
             requests: &[
                 ("infra_same_80 example.com/", "infra_one_8080"),
                 ("infra_same_80 example.net/example", "infra_one_8080"),
@@ -91,7 +91,7 @@ fn routes_match_as_the_conformance_suite_expects() {
     {matches: [{path: {type: PathPrefix, value: /match/}}], backendRefs: [{name: three, port: 8080}]},
     {matches: [{path: {type: PathPrefix, value: /match/prefix/}}], backendRefs: [{name: one, port: 8080}]},
     {matches: [{path: {type: PathPrefix, value: /match/prefix/one}}], backendRefs: [{name: two, port: 8080}]}]}}",
-            conditions: &[("HTTPRoute a", HEALTHY)],
+            conditions: &[("HTTPRoute a", HEALTHY_CONDITIONS)],
             requests: &[
                 ("infra_same_80 a.test/match/exact/one", "infra_three_8080"),
                 ("infra_same_80 a.test/match/exact", "infra_two_8080"),
@@ -106,7 +106,7 @@ fn routes_match_as_the_conformance_suite_expects() {
             objects: "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [
     {name: one, port: 8080, weight: 70}, {name: two, port: 8080, weight: 30}, {name: three, port: 8080, weight: 0}]}]}}",
-            conditions: &[("HTTPRoute a", HEALTHY)],
+            conditions: &[("HTTPRoute a", HEALTHY_CONDITIONS)],
             requests: &[(
                 "infra_same_80 a.test/",
                 "70*infra_one_8080 30*infra_two_8080 0*infra_three_8080",
@@ -118,7 +118,7 @@ fn routes_match_as_the_conformance_suite_expects() {
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
     {matches: [{path: {value: /host}}], filters: [{type: RequestRedirect, requestRedirect: {hostname: example.org}}]},
     {matches: [{path: {value: /status}}], filters: [{type: RequestRedirect, requestRedirect: {statusCode: 301, hostname: example.org}}]}]}}",
-            conditions: &[("HTTPRoute a", HEALTHY)],
+            conditions: &[("HTTPRoute a", HEALTHY_CONDITIONS)],
             requests: &[
                 ("infra_same_80 a.test/host", r#"{"host":"example.org","port":80}"#),
                 (
@@ -134,7 +134,7 @@ fn routes_match_as_the_conformance_suite_expects() {
     {matches: [{path: {type: Exact, value: /omitted}}]},
     {matches: [{path: {type: Exact, value: /empty}}], backendRefs: []},
     {matches: [{path: {type: PathPrefix, value: /}}], backendRefs: [{name: one, port: 8080}]}]}}",
-            conditions: &[("HTTPRoute a", HEALTHY)],
+            conditions: &[("HTTPRoute a", HEALTHY_CONDITIONS)],
             requests: &[
                 ("infra_same_80 a.test/forward", "infra_one_8080"),
                 ("infra_same_80 a.test/omitted", "500"),
@@ -313,7 +313,7 @@ fn routes_refer_to_backends_as_the_conformance_suite_expects() {
             objects: r#"
 - {kind: ReferenceGrant, namespace: web, name: a, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Service, name: one}]}}
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{namespace: web, name: one, port: 8080}]}]}}"#,
-            conditions: &[("HTTPRoute a", HEALTHY)],
+            conditions: &[("HTTPRoute a", HEALTHY_CONDITIONS)],
             requests: &[("infra_same_80 a.test/", "web_one_8080")],
         },
         ConformanceCase {
@@ -340,7 +340,7 @@ fn a_request_header_modifier_is_translated_unchanged() {
     {type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: X-Set, value: a}, {name: x-set, value: second}],
      add: [{name: X-Add, value: b}, {name: X-SET, value: c}, {name: X-Gone, value: d}], remove: [X-Remove, x-gone]}}]}]}}",
     );
-    let headers = &cluster.document["routes"][0]["request_headers"];
+    let headers = &cluster.config_document["routes"][0]["request_headers"];
     let expected = serde_json::json!({"remove": ["X-Remove"], "set": {"X-Set": "a, c", "X-Gone": "d"}, "add": {"X-Add": "b"}});
     assert_eq!(headers, &expected);
 }
@@ -359,7 +359,7 @@ fn a_route_status_follows_changes_and_has_the_observed_generation() {
     assert_eq!(conditions(&cluster)[0]["observedGeneration"], 1);
     cluster.options.now = "2027-01-01T00:00:00Z".to_owned();
     cluster.put(&route("nonexistent"));
-    cluster.settle();
+    cluster.reconcile();
     let conditions = conditions(&cluster);
     for (index, r#type, since) in [(0, "Accepted", "2026"), (1, "ResolvedRefs", "2027")] {
         let condition = &conditions[index];

@@ -43,7 +43,7 @@ fn the_most_specific_listener_answers_alone() {
                 );
             }
         }
-        crate::tests::assert_resolves(&cluster, "isolation");
+        crate::tests::assert_valid_config(&cluster, "isolation");
     }
 }
 
@@ -90,7 +90,7 @@ fn the_older_route_wins_among_equal_matches() {
     assert_eq!(cluster.send("infra_same_80", "a.test/three"), "infra_three_8080");
     assert_eq!(cluster.send("infra_same_80", "a.test/three/x"), "infra_two_8080");
     // What would never be reached is not there: the proxy would refuse it.
-    let matches = elements(&cluster.document["routes"])
+    let matches = elements(&cluster.config_document["routes"])
         .iter()
         .map(|route| elements(&route["matches"]).len())
         .sum::<usize>();
@@ -193,7 +193,7 @@ fn filters_become_the_equivalent_route_settings() {
             "same: Accepted ResolvedRefs",
             "{filters}"
         );
-        cluster.document["routes"][0].clone()
+        cluster.config_document["routes"][0].clone()
     };
     let route = rule(
         "{type: URLRewrite, urlRewrite: {hostname: b.test, path: {type: ReplacePrefixMatch, replacePrefixMatch: ''}}}",
@@ -281,14 +281,14 @@ fn the_status_of_other_controllers_is_preserved() {
         name.clone(),
         route.clone().into(),
     );
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(cluster.object("HTTPRoute a"), route);
     // Once the parent is no longer Weir's, only Weir's entry goes.
     route["spec"]["parentRefs"] = json!([{"name": "theirs"}]);
     cluster
         .objects
         .insert(crate::resources::Kind::HttpRoute, name, route.into());
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(
         cluster.object("HTTPRoute a")["status"]["parents"],
         json!([theirs])
@@ -316,8 +316,8 @@ fn the_oldest_backend_tls_policy_applies() {
         "parentRefs: [{name: same}], rules: [{matches: [{path: {value: /one}}], backendRefs: [{name: one, port: 8080}]}, {matches: [{path: {value: /two}}], backendRefs: [{name: two, port: 8080}]}]",
     ));
     cluster.put(&objects.to_string());
-    cluster.settle();
-    let tls = &cluster.document["upstreams"][0]["tls"];
+    cluster.reconcile();
+    let tls = &cluster.config_document["upstreams"][0]["tls"];
     assert_eq!(
         (text(&tls["server_name"]), text(&tls["ca_file"])),
         ("older.test".to_owned(), authority)

@@ -32,7 +32,7 @@ fn each_gateway_has_a_service_of_its_own_that_leads_to_ports_of_its_own() {
         .map(|one| one["port"].clone())
         .collect();
     assert_eq!(ports, [80, 8080]);
-    let addresses: Vec<_> = elements(&cluster.document["listen"])
+    let addresses: Vec<_> = elements(&cluster.config_document["listen"])
         .iter()
         .map(|one| text(&one["address"]))
         .collect();
@@ -49,7 +49,7 @@ fn a_port_of_the_pods_stays_with_its_gateway_and_is_given_to_no_other_while_a_se
     // One comes that is sorted before all others, and one goes.
     cluster.put("- {kind: Gateway, name: aaa, spec: {gatewayClassName: weir, listeners: [{name: a, port: 80, protocol: HTTP}]}}");
     cluster.objects.remove(Kind::Gateway, &Name::new("infra", "all"));
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(service(&cluster, "same")["spec"]["ports"], former);
     // The Service of the one that went is still there.
     let ports = ["aaa", "all", "backend", "same"]

@@ -5,12 +5,12 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::json;
 
-use super::nginx::{HTTP, cluster, config_map, ingress};
-use super::tenants::{ALLOWLIST, handling, in_namespace, random_ingress};
+use super::nginx::{HTTP_LISTENER, cluster, config_map, ingress};
+use super::tenants::{ALLOWLIST, request_settings, in_namespace, random_ingress};
 use crate::tests::{Cluster, elements, text};
 
-const CHALLENGE: &str = "a.test/.well-known/acme-challenge/NzRQOsG_xaaa-bbbb";
-const SOLVER: &str = "web_one_8080";
+const CHALLENGE_URL: &str = "a.test/.well-known/acme-challenge/NzRQOsG_xaaa-bbbb";
+const SOLVER_UPSTREAM: &str = "web_one_8080";
 
 /// Returns the solver Ingress that cert-manager creates, with additional `annotations`.
 fn solver(annotations: &str, class: &str, path_type: &str) -> String {
@@ -18,7 +18,7 @@ fn solver(annotations: &str, class: &str, path_type: &str) -> String {
     in_namespace(
         "web",
         2031,
-        &ingress("solver", &annotations, &format!("{CHALLENGE} one"), ""),
+        &ingress("solver", &annotations, &format!("{CHALLENGE_URL} one"), ""),
     )
     .replace("ImplementationSpecific", path_type)
     .replace("Name: nginx", &format!("Name: {class}"))
@@ -57,22 +57,22 @@ fn a_solver_gets_its_challenge_and_no_other_request() {
             "a.test/admin",
             "a.test/admin/x",
             "a.test/api",
-            &format!("{CHALLENGE}/x"),
-            &format!("{CHALLENGE}0"),
+            &format!("{CHALLENGE_URL}/x"),
+            &format!("{CHALLENGE_URL}0"),
         ];
         let [before, after] = [&objects, &solver].map(|added| {
             cluster.put(added);
-            cluster.settle();
-            requests.map(|request| handling(&cluster, &format!("{request} scheme:http")))
+            cluster.reconcile();
+            requests.map(|request| request_settings(&cluster, &format!("{request} scheme:http")))
         });
         let context = format!("seed {seed}\n{objects}{solver}");
         for (before, after) in before.iter().zip(&after).filter(|(before, _)| before.is_some()) {
             assert_eq!(before, after, "{context}");
         }
-        let route = &handling(&cluster, &format!("{CHALLENGE} scheme:http")).unwrap()["route"];
+        let route = &request_settings(&cluster, &format!("{CHALLENGE_URL} scheme:http")).unwrap()["route"];
         assert_eq!(
             (&route["name"], &route["upstream"]),
-            (&json!("ingress_web_solver_0-0"), &json!(SOLVER)),
+            (&json!("ingress_web_solver_0-0"), &json!(SOLVER_UPSTREAM)),
             "{context}"
         );
         let owner = before[5]
@@ -102,8 +102,8 @@ fn a_solver_below_a_protected_path_cannot_use_the_credentials_of_the_host() {
             ingress("web", protection, "a.test/ one", ""),
             solver(own, "nginx", "Exact"),
         ]);
-        let route = cluster.route_for(HTTP, CHALLENGE).unwrap();
-        assert!(text(&route["upstream"]).starts_with(SOLVER), "{protection}");
+        let route = cluster.route_for(HTTP_LISTENER, CHALLENGE_URL).unwrap();
+        assert!(text(&route["upstream"]).starts_with(SOLVER_UPSTREAM), "{protection}");
         assert_eq!(
             elements(&route["request_headers"]["remove"]),
             ["Authorization", "Cookie"]
@@ -140,9 +140,9 @@ fn nothing_but_a_plain_challenge_is_exempt_from_protection() {
             "a.test/.well-known/acme-challenge/[^/]+",
             solver.clone(),
         ),
-        ("", CHALLENGE, solver.clone()),
+        ("", CHALLENGE_URL, solver.clone()),
         (
-            &format!("auth-url: 'https://{CHALLENGE}'").replace("a.test", "id.test"),
+            &format!("auth-url: 'https://{CHALLENGE_URL}'").replace("a.test", "id.test"),
             "b.test/",
             solver.replace("a.test", "id.test"),
         ),
@@ -153,23 +153,23 @@ fn nothing_but_a_plain_challenge_is_exempt_from_protection() {
             login,
             guest.clone(),
         ]);
-        for request in [CHALLENGE.to_owned(), CHALLENGE.replace("a.test", "id.test")] {
+        for request in [CHALLENGE_URL.to_owned(), CHALLENGE_URL.replace("a.test", "id.test")] {
             assert_ne!(
-                cluster.send(HTTP, &request),
-                SOLVER,
+                cluster.send(HTTP_LISTENER, &request),
+                SOLVER_UPSTREAM,
                 "{annotations} {url} {guest}"
             );
         }
     }
     let mut cluster = cluster(&[ingress("web", ALLOWLIST, "a.test/ one", ""), solver]);
     cluster.options.has_exclusive_hosts = true;
-    cluster.settle();
-    assert_eq!(cluster.send(HTTP, CHALLENGE), "infra_one_8080");
+    cluster.reconcile();
+    assert_eq!(cluster.send(HTTP_LISTENER, CHALLENGE_URL), "infra_one_8080");
 }
 
 #[test]
 fn the_http_route_of_a_solver_is_served_below_a_limited_and_authenticated_one() {
-    let path = CHALLENGE.trim_start_matches("a.test");
+    let path = CHALLENGE_URL.trim_start_matches("a.test");
     for matched in ["{value: /}", "{type: RegularExpression, value: '/.*'}"] {
         let cluster = Cluster::new(&format!(
             "- {{kind: KongPlugin, name: auth, plugin: key-auth}}
@@ -180,8 +180,8 @@ fn the_http_route_of_a_solver_is_served_below_a_limited_and_authenticated_one() 
     rules: [{{matches: [{{path: {{type: Exact, value: {path}}}}}], backendRefs: [{{group: '', kind: Service, namespace: web, name: one, port: 8080, weight: 1}}]}}]}}}}"
         ));
         let [challenge, other] =
-            [CHALLENGE, "a.test/x"].map(|request| cluster.route_for("infra_all_80", request).unwrap());
-        assert_eq!(challenge["upstream"], SOLVER);
+            [CHALLENGE_URL, "a.test/x"].map(|request| cluster.route_for("infra_all_80", request).unwrap());
+        assert_eq!(challenge["upstream"], SOLVER_UPSTREAM);
         assert!(challenge["auth"].is_null() && !other["auth"].is_null());
     }
 }

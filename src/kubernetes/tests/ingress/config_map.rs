@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::nginx::{HTTP, cluster, config_map, ingress};
+use super::nginx::{HTTP_LISTENER, cluster, config_map, ingress};
 use crate::NginxConfigMap;
 use crate::gateway_api::services;
 use crate::resources::Kind;
@@ -10,18 +10,18 @@ use crate::tests::Cluster;
 use crate::translate::pipeline::translate;
 
 /// Returns a cluster in which the ConfigMap of ingress-nginx had `data` and was then deleted.
-fn uninstalled(data: &str) -> Cluster {
+fn cluster_after_uninstall(data: &str) -> Cluster {
     let mut cluster = cluster(&[config_map(data), ingress("web", "", "a.test/ one", "")]);
     cluster
         .objects
         .remove(Kind::ConfigMap, &NginxConfigMap::Standard.name());
-    cluster.settle();
+    cluster.reconcile();
     cluster
 }
 
 #[test]
 fn the_last_settings_stay_in_force_until_there_is_a_new_config_map() {
-    let mut cluster = uninstalled("whitelist-source-range: 10.0.0.0/8, proxy-body-size: 2k");
+    let mut cluster = cluster_after_uninstall("whitelist-source-range: 10.0.0.0/8, proxy-body-size: 2k");
     let route = cluster.route("ingress_infra_web_0-0");
     assert_eq!(
         [&route["ip_restriction"]["allow"][0], &route["body_bytes_max"]],
@@ -33,12 +33,12 @@ fn the_last_settings_stay_in_force_until_there_is_a_new_config_map() {
     );
     for step in ["created", "deleted again"] {
         cluster.put(&config_map(""));
-        cluster.settle();
+        cluster.reconcile();
         if step != "created" {
             cluster
                 .objects
                 .remove(Kind::ConfigMap, &NginxConfigMap::Standard.name());
-            cluster.settle();
+            cluster.reconcile();
         }
         assert!(
             cluster.route("ingress_infra_web_0-0")["ip_restriction"].is_null(),
@@ -61,12 +61,12 @@ fn a_pod_that_cannot_write_the_copy_remembers_the_settings() {
     cluster
         .objects
         .remove(Kind::Service, &services::ingress_service(&cluster.options));
-    cluster.settle();
-    assert_eq!(cluster.send(HTTP, "a.test/"), "503");
+    cluster.reconcile();
+    assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "503");
 }
 
 #[test]
 fn settings_that_are_too_large_to_copy_close_the_ingresses() {
-    let cluster = uninstalled(&format!("location-snippet: '{}'", "gzip on;".repeat(20_000)));
-    assert_eq!(cluster.send(HTTP, "a.test/"), "503");
+    let cluster = cluster_after_uninstall(&format!("location-snippet: '{}'", "gzip on;".repeat(20_000)));
+    assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "503");
 }

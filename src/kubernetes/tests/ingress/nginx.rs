@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use crate::NginxConfigMap;
 use crate::resources::Name;
-use crate::tests::{Cluster, assert_resolves, elements, text};
+use crate::tests::{Cluster, assert_valid_config, elements, text};
 
-pub(crate) const HTTP: &str = "weir_ingress__80";
-pub(crate) const TLS: &str = "tls: [{hosts: [a.test], secretName: cert}],";
+pub(crate) const HTTP_LISTENER: &str = "weir_ingress__80";
+pub(crate) const TLS_SPEC: &str = "tls: [{hosts: [a.test], secretName: cert}],";
 
 /// Returns an Ingress with one path. `annotations` are a YAML mapping without prefixes, and `url` is `HOST/PATH SERVICE`.
 pub(crate) fn ingress(name: &str, annotations: &str, url: &str, more: &str) -> String {
@@ -37,8 +37,8 @@ pub(crate) fn cluster(objects: &[String]) -> Cluster {
     cluster.options.take_over.insert("nginx".to_owned());
     cluster.put("- {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}");
     cluster.put(&objects.concat());
-    cluster.settle();
-    assert_resolves(&cluster, &objects.concat());
+    cluster.reconcile();
+    assert_valid_config(&cluster, &objects.concat());
     cluster
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn events(cluster: &Cluster) -> String {
 }
 
 fn has_route(cluster: &Cluster, name: &str) -> bool {
-    elements(&cluster.document["routes"])
+    elements(&cluster.config_document["routes"])
         .iter()
         .any(|route| route["name"] == format!("ingress_infra_{name}"))
 }
@@ -82,7 +82,7 @@ fn an_unsupported_access_control_closes_what_it_protects_in_nginx() {
             ingress("path", "", "a.test/api two", ""),
             ingress("host", "", "b.test/ three", ""),
         ]);
-        let answers = ["a.test/", "a.test/api", "b.test/"].map(|url| cluster.send(HTTP, url));
+        let answers = ["a.test/", "a.test/api", "b.test/"].map(|url| cluster.send(HTTP_LISTENER, url));
         assert_eq!(answers, ["503", other_path, "infra_three_8080"], "{annotation}");
         assert_eq!(
             cluster.unenforced().len(),
@@ -100,7 +100,7 @@ fn a_protected_pattern_that_cannot_be_compiled_does_not_fall_through() {
         ingress("open", "", "a.test/ two", ""),
     ]);
     assert_eq!(
-        ["a.test/Admin/users", "a.test/shop"].map(|url| cluster.send(HTTP, url)),
+        ["a.test/Admin/users", "a.test/shop"].map(|url| cluster.send(HTTP_LISTENER, url)),
         ["503", "infra_two_8080"]
     );
     assert_eq!(cluster.unenforced(), ["Ingress infra/admin"]);
@@ -112,7 +112,7 @@ fn the_config_map_and_the_defaults_apply_only_to_ingresses_of_nginx() {
         config_map(
             "whitelist-source-range: 10.0.0.0/8, block-cidrs: 10.1.0.0/16, hsts-max-age: '5', worker-processes: '2'",
         ),
-        ingress("inherits", "", "a.test/ one", TLS),
+        ingress("inherits", "", "a.test/ one", TLS_SPEC),
         ingress(
             "own",
             "allowlist-source-range: 192.0.2.0/24, denylist-source-range: 192.0.2.1, proxy-body-size: '0'",
@@ -154,20 +154,20 @@ fn the_config_map_and_the_defaults_apply_only_to_ingresses_of_nginx() {
 fn a_missing_or_unenforceable_config_map_closes_all_ingresses_of_nginx() {
     let web = ingress("web", "", "a.test/ one", "");
     assert_eq!(
-        cluster(&[config_map("block-user-agents: bot"), web.clone()]).send(HTTP, "a.test/"),
+        cluster(&[config_map("block-user-agents: bot"), web.clone()]).send(HTTP_LISTENER, "a.test/"),
         "503"
     );
     let mut cluster = cluster(&[web]);
     cluster.options.nginx_config_map = NginxConfigMap::Named(Name::new("edge", "gone"));
-    cluster.settle();
-    assert_eq!(cluster.send(HTTP, "a.test/"), "503");
+    cluster.reconcile();
+    assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "503");
     assert!(events(&cluster).contains("`edge/gone` was not found"));
 }
 
 #[test]
 fn https_redirects_follow_the_certificate_of_the_host() {
     let cluster = cluster(&[
-        ingress("first", "", "a.test/ one", TLS),
+        ingress("first", "", "a.test/ one", TLS_SPEC),
         ingress("second", "", "a.test/login one", ""),
         ingress("off", "ssl-redirect: 'False'", "a.test/off one", ""),
         ingress("acme", "", "a.test/.well-known/acme-challenge/t one", ""),
@@ -175,7 +175,7 @@ fn https_redirects_follow_the_certificate_of_the_host() {
             "wildcard",
             "ssl-redirect: 'True'",
             "*.b.test/ one",
-            &TLS.replace("a.test", "'*.b.test'"),
+            &TLS_SPEC.replace("a.test", "'*.b.test'"),
         ),
         ingress("below", "", "x.b.test/ one", ""),
         ingress(
@@ -199,7 +199,7 @@ fn https_redirects_follow_the_certificate_of_the_host() {
 #[test]
 fn a_redirect_does_not_outrank_a_longer_pattern() {
     let cluster = cluster(&[
-        ingress("root", "use-regex: 'true'", "a.test/ one", TLS),
+        ingress("root", "use-regex: 'true'", "a.test/ one", TLS_SPEC),
         ingress("acme", "", "a.test/.well-known/acme-challenge/t two", ""),
     ]);
     let matches = elements(&cluster.route("ingress_infra_acme_0-0")["matches"]);
@@ -211,10 +211,10 @@ fn a_host_without_a_secret_gets_the_default_certificate_or_an_event() {
     let mut cluster = cluster(&[ingress("web", "", "a.test/ one", "tls: [{hosts: [a.test]}],")]);
     assert!(events(&cluster).contains("web: a `tls` entry has no certificate"));
     cluster.options.default_certificate = Some(Name::new("web", "cert"));
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(events(&cluster), "");
     assert!(
-        elements(&cluster.document["listen"])
+        elements(&cluster.config_document["listen"])
             .iter()
             .any(|one| one["name"] == "weir_ingress__443")
     );
@@ -265,7 +265,7 @@ fn a_canary_takes_only_its_share_and_keeps_the_access_rules_of_the_main_ingress(
         ),
         ("b.test/", "404"),
     ] {
-        assert_eq!(cluster.send(HTTP, request), expected, "{request}");
+        assert_eq!(cluster.send(HTTP_LISTENER, request), expected, "{request}");
     }
     assert!(cluster.route("ingress_infra_main_0-0-canary-0")["ip_restriction"].is_object());
     assert!(events(&cluster).starts_with("orphan: the canary gets no requests"));
@@ -277,7 +277,7 @@ fn timeouts_and_hashing_get_their_own_upstream() {
         "proxy-read-timeout: '3600', proxy-send-timeout: '3600', proxy-connect-timeout: '9', upstream-hash-by: $http_x_user",
     );
     assert_eq!(route["response_timeout"], "1h");
-    let upstreams = elements(&cluster.document["upstreams"]);
+    let upstreams = elements(&cluster.config_document["upstreams"]);
     let upstream = upstreams
         .iter()
         .find(|one| one["name"] == route["upstream"])
@@ -309,7 +309,7 @@ fn auth_url_becomes_external_authentication_or_closes_the_ingress() {
         "nonsense",
     ] {
         let (cluster, _) = single_ingress(&format!("auth-url: '{url}'"));
-        assert_eq!(cluster.send(HTTP, "a.test/"), "503", "{url}");
+        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "503", "{url}");
         assert_eq!(cluster.unenforced(), ["Ingress infra/web"], "{url}");
     }
 }
@@ -400,7 +400,7 @@ fn a_secret_of_another_namespace_needs_the_consent_of_the_config_map() {
                 "",
             ),
         ]);
-        assert_eq!(cluster.send(HTTP, "a.test/"), expected);
+        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), expected);
     }
 }
 
@@ -524,7 +524,7 @@ fn a_host_answers_all_of_its_requests_as_in_nginx() {
         ingress("any", "", "/ two", ""),
     ]);
     assert_eq!(
-        ["a.test/docs/x", "a.test/other", "b.test/other"].map(|url| cluster.send(HTTP, url)),
+        ["a.test/docs/x", "a.test/other", "b.test/other"].map(|url| cluster.send(HTTP_LISTENER, url)),
         ["infra_one_8080", "404", "infra_two_8080"]
     );
     for (label, matched, key, expected) in [
@@ -552,7 +552,7 @@ fn a_duplicate_path_is_dropped_with_its_redirect() {
         ingress("a", "force-ssl-redirect: 'true'", "a.test/ one", ""),
         ingress("b", "", "a.test/ two", ""),
     ]);
-    assert_eq!(cluster.send(HTTP, "a.test/"), "infra_two_8080");
+    assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "infra_two_8080");
     assert!(!has_route(&cluster, "a_0-0-https"));
 }
 
@@ -563,8 +563,8 @@ fn limits_become_buckets_and_concurrency_limits_in_every_sync_mode() {
     );
     for mode in ["gossip", "local", "bounded"] {
         cluster.options.mode = mode.to_owned();
-        cluster.settle();
-        let rules = elements(&cluster.document["rules"]);
+        cluster.reconcile();
+        let rules = elements(&cluster.config_document["rules"]);
         let limits = [&rules[0]["concurrent"], &rules[1]["rate"], &rules[1]["burst"]].map(text);
         assert_eq!(
             (rules.len(), limits),
@@ -581,7 +581,7 @@ fn an_alias_never_takes_the_host_of_another_ingress() {
         ingress("alias", "server-alias: 'b.test,c.test'", "a.test/api one", ""),
         ingress("owner", "", "b.test/ two", ""),
     ]);
-    let answers = ["b.test/api", "c.test/api"].map(|url| cluster.send(HTTP, url));
+    let answers = ["b.test/api", "c.test/api"].map(|url| cluster.send(HTTP_LISTENER, url));
     assert_eq!(answers, ["infra_two_8080", "infra_one_8080"]);
 }
 
@@ -593,12 +593,12 @@ fn access_controls_hold_while_a_host_has_ingresses_of_two_classes() {
         ingress("all", "use-regex: 'true'", "a.test/(.*) one", ""),
         native("allowlist-source-range: 10.0.0.0/8", "a.test/admin two"),
     ]);
-    assert_eq!(patterns.send(HTTP, "a.test/admin"), "infra_two_8080");
+    assert_eq!(patterns.send(HTTP_LISTENER, "a.test/admin"), "infra_two_8080");
     let closed = cluster(&[
         ingress("all", "auth-tls-secret: infra/ca", "a.test/ one", ""),
         native("", "a.test/api two"),
     ]);
-    assert_eq!(closed.send(HTTP, "a.test/api"), "503");
+    assert_eq!(closed.send(HTTP_LISTENER, "a.test/api"), "503");
 }
 
 #[test]
@@ -609,7 +609,7 @@ fn a_protected_path_is_not_open_under_another_spelling() {
         ingress("accent", guard, "a.test/café two", ""),
         ingress("sign", guard, "a.test/@me two", ""),
     ]);
-    let answers = ["a.test/caf%C3%A9", "a.test/@me", "a.test/%40me"].map(|url| cluster.send(HTTP, url));
+    let answers = ["a.test/caf%C3%A9", "a.test/@me", "a.test/%40me"].map(|url| cluster.send(HTTP_LISTENER, url));
     assert_eq!(answers, ["infra_two_8080"; 3]);
 }
 
@@ -628,7 +628,7 @@ fn an_empty_allowlist_closes_the_path() {
             "infra_one_8080",
         ),
     ] {
-        assert_eq!(cluster(&objects).send(HTTP, "a.test/"), expected, "{objects:?}");
+        assert_eq!(cluster(&objects).send(HTTP_LISTENER, "a.test/"), expected, "{objects:?}");
     }
 }
 
@@ -641,7 +641,7 @@ fn an_empty_access_annotation_closes_the_ingress_unless_another_setting_decides(
         "denylist-source-range",
     ] {
         let cluster = cluster(&[ingress("web", &format!("{name}: ''"), "a.test/ one", "")]);
-        assert_eq!(cluster.send(HTTP, "a.test/"), "503", "{name}");
+        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "503", "{name}");
         assert_eq!(cluster.unenforced(), ["Ingress infra/web"], "{name}");
     }
     let global = config_map("global-auth-url: 'http://two.infra.svc:8080/auth'");
@@ -655,7 +655,7 @@ fn an_empty_access_annotation_closes_the_ingress_unless_another_setting_decides(
         ),
     ] {
         let cluster = cluster(&[ingress("web", annotations, "a.test/ one", ""), other.to_owned()]);
-        assert_eq!(cluster.send(HTTP, "a.test/"), expected, "{annotations}");
+        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), expected, "{annotations}");
     }
 }
 
@@ -670,7 +670,7 @@ fn an_empty_limit_or_global_auth_url_is_served_and_reported() {
         ),
     ] {
         let cluster = cluster(&[ingress("web", annotations, "a.test/ one", ""), other]);
-        assert_eq!(cluster.send(HTTP, "a.test/"), "infra_one_8080");
+        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "infra_one_8080");
         assert_eq!(cluster.unenforced(), [reported]);
     }
 }

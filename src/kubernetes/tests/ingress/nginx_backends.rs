@@ -4,10 +4,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::nginx::{HTTP, TLS, cluster, events, ingress};
+use super::nginx::{HTTP_LISTENER, TLS_SPEC, cluster, events, ingress};
 use crate::tests::{Cluster, certificate, elements, text};
 
-const HTTPS: &str = "weir_ingress__443";
+const HTTPS_LISTENER: &str = "weir_ingress__443";
 
 fn upstream(cluster: &Cluster, listener: &str, host: &str) -> Value {
     cluster.upstream_of(
@@ -31,7 +31,7 @@ fn a_backend_may_name_the_target_port() {
             .replace("number: 8080", port)
             .replace("Name: nginx", &format!("Name: {class}"));
         assert_eq!(
-            cluster(&[service.to_owned(), web]).send(HTTP, "a.test/"),
+            cluster(&[service.to_owned(), web]).send(HTTP_LISTENER, "a.test/"),
             expected,
             "{port} {class}"
         );
@@ -62,7 +62,7 @@ fn each_ingress_chooses_its_own_protocol_whatever_the_service_says() {
         });
         let cluster = cluster(&all.chain([service]).collect::<Vec<_>>());
         for (index, (choice, expected)) in choices.iter().enumerate() {
-            let upstream = upstream(&cluster, HTTP, &format!("h{index}.test"));
+            let upstream = upstream(&cluster, HTTP_LISTENER, &format!("h{index}.test"));
             assert!(upstream.is_object(), "{choice} {annotation} {hint}");
             assert_eq!(
                 (upstream["tls"].is_object(), upstream["protocol"] == "h2"),
@@ -79,9 +79,9 @@ fn auto_http_follows_the_listener() {
         "web",
         "backend-protocol: AUTO_HTTP, ssl-redirect: 'false'",
         "a.test/ one",
-        TLS,
+        TLS_SPEC,
     )]);
-    let upstreams = [HTTP, HTTPS].map(|listener| upstream(&cluster, listener, "a.test"));
+    let upstreams = [HTTP_LISTENER, HTTPS_LISTENER].map(|listener| upstream(&cluster, listener, "a.test"));
     assert_eq!(
         upstreams.map(|one| (text(&one["name"]), one["tls"].is_object())),
         [
@@ -114,7 +114,7 @@ fn proxy_ssl_annotations_set_the_server_name_the_authorities_and_the_client_cert
         secure("foreign", "proxy-ssl-secret: web/cert"),
         secure("trustless", "proxy-ssl-verify: 'on'"),
     ]);
-    let tls = |host| upstream(&cluster, HTTP, host)["tls"].clone();
+    let tls = |host| upstream(&cluster, HTTP_LISTENER, host)["tls"].clone();
     assert_eq!(
         tls("named.test"),
         json!({"server_name": "named.test", "insecure_accept_any_certificate": true})
@@ -132,7 +132,7 @@ fn proxy_ssl_annotations_set_the_server_name_the_authorities_and_the_client_cert
             .all(|key| verified[key].is_string())
     );
     assert_eq!(
-        ["missing", "foreign", "trustless"].map(|name| cluster.send(HTTP, &format!("{name}.test/"))),
+        ["missing", "foreign", "trustless"].map(|name| cluster.send(HTTP_LISTENER, &format!("{name}.test/"))),
         ["503"; 3]
     );
     assert!(!events(&cluster).contains("verified:"));
@@ -145,11 +145,11 @@ fn the_hosts_of_one_secret_share_a_certificate() {
             &format!("i{number}"),
             "",
             &format!("h{number}.test/ one"),
-            &TLS.replace("a.test", &format!("h{number}.test")),
+            &TLS_SPEC.replace("a.test", &format!("h{number}.test")),
         )
     };
     let cluster = cluster(&(0..3).map(one).collect::<Vec<_>>());
-    let certificates: Vec<_> = elements(&cluster.document["listen"])
+    let certificates: Vec<_> = elements(&cluster.config_document["listen"])
         .iter()
         .flat_map(|one| elements(&one["tls"]["certificates"]))
         .collect();

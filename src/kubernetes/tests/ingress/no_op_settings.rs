@@ -5,13 +5,13 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use super::nginx::{HTTP, cluster, config_map, ingress};
+use super::nginx::{HTTP_LISTENER, cluster, config_map, ingress};
 use super::tenants::{in_namespace, random_ingress};
 use crate::ingress::NGINX_PREFIX;
 use crate::tests::{Cluster, outcome};
 
 /// Sets of ingress-nginx annotations that enforce nothing.
-const ANNOTATIONS: [&[(&str, &str)]; 12] = [
+const NO_OP_ANNOTATIONS: [&[(&str, &str)]; 12] = [
     &[("whitelist-source-range", "0.0.0.0/0,::/0")],
     &[("whitelist-source-range", "::/0, 128.0.0.0/1, 0.0.0.0/1, 10.0.0.1")],
     &[
@@ -33,7 +33,7 @@ const ANNOTATIONS: [&[(&str, &str)]; 12] = [
     &[("satisfy", "all")],
 ];
 
-const PLUGINS: [&str; 5] = [
+const NO_OP_PLUGINS: [&str; 5] = [
     "plugin: key-auth, disabled: true",
     "plugin: rate-limiting, disabled: true, config: {minute: 5}",
     "plugin: ip-restriction, config: {allow: [0.0.0.0/0, '::/0'], deny: []}",
@@ -42,7 +42,7 @@ const PLUGINS: [&str; 5] = [
 ];
 
 /// `LimitPolicy` rules that enforce nothing.
-const RULES: [&str; 4] = [
+const NO_OP_RULES: [&str; 4] = [
     "",
     "{windows: 5/minute, shadow: true}",
     "{windows: 5/minute, shadow: true, deny: [10.0.0.0/99]}",
@@ -50,11 +50,11 @@ const RULES: [&str; 4] = [
 ];
 
 /// Returns the Ingress `name` with a random setting that enforces nothing, and the objects that the setting needs.
-fn with_neutral_setting(random: &mut StdRng, name: &str, ingress: &str) -> String {
+fn with_no_op_setting(random: &mut StdRng, name: &str, ingress: &str) -> String {
     let annotated = |text: &str| ingress.replacen("annotations: {", &format!("annotations: {{{text}"), 1);
     let plugin = format!(
         "- {{kind: KongPlugin, name: {name}, {}}}\n",
-        PLUGINS.choose(random).unwrap()
+        NO_OP_PLUGINS.choose(random).unwrap()
     );
     let named = format!(r#""konghq.com/plugins": {name}, "#);
     match random.random_range(0..12) {
@@ -68,7 +68,7 @@ fn with_neutral_setting(random: &mut StdRng, name: &str, ingress: &str) -> Strin
                 format!("group: networking.k8s.io, kind: Ingress, name: {name}"),
                 "kind: Service, name: one".to_owned(),
             ];
-            let (target, rules) = (targets.choose(random).unwrap(), RULES.choose(random).unwrap());
+            let (target, rules) = (targets.choose(random).unwrap(), NO_OP_RULES.choose(random).unwrap());
             format!(
                 "{ingress}- {{kind: LimitPolicy, name: {name}, spec: {{targetRefs: [{{{target}}}], rules: [{rules}]}}}}\n"
             )
@@ -76,9 +76,9 @@ fn with_neutral_setting(random: &mut StdRng, name: &str, ingress: &str) -> Strin
         number => {
             // The allowlists come first, and have the most ways to affect routing.
             let choices = if number < 9 {
-                &ANNOTATIONS[..2]
+                &NO_OP_ANNOTATIONS[..2]
             } else {
-                &ANNOTATIONS[2..]
+                &NO_OP_ANNOTATIONS[2..]
             };
             let added = choices.choose(random).unwrap();
             // These would lift a real setting of the Ingress.
@@ -97,13 +97,13 @@ fn with_neutral_setting(random: &mut StdRng, name: &str, ingress: &str) -> Strin
 }
 
 /// Returns the route and the result of each test request.
-fn routing(objects: &str) -> Vec<Value> {
+fn routing_results(objects: &str) -> Vec<Value> {
     let mut cluster = Cluster::new(
         "- {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}",
     );
     cluster.options.take_over = ["kong", "nginx"].map(str::to_owned).into();
     cluster.put(objects);
-    cluster.settle();
+    cluster.reconcile();
     let paths = [
         "/", "/admin", "/admin/", "/admin/x", "/ADMIN", "/adminx", "/api/x", "/z",
     ];
@@ -111,7 +111,7 @@ fn routing(objects: &str) -> Vec<Value> {
         .iter()
         .flat_map(|path| ["http", "https"].map(|scheme| format!("a.test{path} scheme:{scheme}")));
     let result = |request: String| {
-        let route = cluster.route_for(HTTP, &request);
+        let route = cluster.route_for(HTTP_LISTENER, &request);
         json!([
             request,
             route.map(|route| json!([route["name"], outcome(&route), route["tls_passthrough"]]))
@@ -140,9 +140,9 @@ fn neutral_settings_change_the_route_of_no_request() {
                 false => random_ingress(random, &name, &["a.test"]),
             };
             plain += &in_namespace(namespace, year, &one);
-            changed += &in_namespace(namespace, year, &with_neutral_setting(random, &name, &one));
+            changed += &in_namespace(namespace, year, &with_no_op_setting(random, &name, &one));
         }
-        for (before, after) in routing(&plain).into_iter().zip(routing(&changed)) {
+        for (before, after) in routing_results(&plain).into_iter().zip(routing_results(&changed)) {
             assert_eq!(before, after, "seed {seed}\n{changed}");
         }
     }
@@ -187,7 +187,7 @@ fn a_setting_that_rejects_any_client_still_keeps_guests_out() {
             in_namespace("web", 2030, &ingress("guest", "", "a.test/api one", "")),
         ]);
         assert_eq!(
-            cluster.route_for(HTTP, "a.test/api").unwrap()["name"],
+            cluster.route_for(HTTP_LISTENER, "a.test/api").unwrap()["name"],
             "ingress_infra_web_0-0",
             "{owner}"
         );

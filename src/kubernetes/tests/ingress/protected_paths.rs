@@ -3,24 +3,24 @@
 use serde_json::{Value, json};
 use weir_config::request::path::{EscapedSlashes, normalize};
 
-use super::nginx::{HTTP, TLS, events, ingress};
+use super::nginx::{HTTP_LISTENER, TLS_SPEC, events, ingress};
 use crate::tests::{Cluster, elements};
 
 const ALLOWLIST: &str = "allowlist-source-range: 10.0.0.0/8";
-const REGEX: &str = "use-regex: 'true'";
+const USE_REGEX: &str = "use-regex: 'true'";
 
 /// Returns a cluster whose namespaces share all hosts.
 fn cluster(objects: &[String]) -> Cluster {
     let mut cluster = super::nginx::cluster(objects);
     cluster.options.shared_hosts = vec!["*".to_owned()];
-    cluster.settle();
+    cluster.reconcile();
     cluster
 }
 
 /// Whether a request for `path` reaches the Service `two`, which is behind the protected path.
 fn is_protected(cluster: &Cluster, path: &str) -> bool {
     let path = normalize(path, EscapedSlashes::Check).unwrap();
-    let answer = cluster.send(HTTP, &format!("a.test{path}"));
+    let answer = cluster.send(HTTP_LISTENER, &format!("a.test{path}"));
     assert!(answer.ends_with("_8080"), "{path}: {answer}");
     answer.ends_with("two_8080")
 }
@@ -35,30 +35,30 @@ fn with_class(ingress: &str, class: &str) -> String {
 fn a_path_matches_the_decoded_request_as_in_nginx() {
     for (flag, path, protected, open) in [
         (
-            REGEX,
+            USE_REGEX,
             "/@me/x",
             &["/%40me/x", "/%40ME/x", "//@me//x", "/y/%2e%2e/%40%6De/x"][..],
             &["/%2540me/x", "/%40you"][..],
         ),
         (
-            REGEX,
+            USE_REGEX,
             "/v1/[a-z]+:delete$",
             &["/v1/a:delete", "/v1/a%3adelete"],
             &["/v1/a%3Bdelete"],
         ),
         (
-            REGEX,
+            USE_REGEX,
             "/api/[@:]a.min",
             &["/api/%3Aa%2Bmin"],
             &["/api/%3Aa%2B%2Bmin"],
         ),
         (
-            REGEX,
+            USE_REGEX,
             r"/café\x20x/.$",
             &["/caf%c3%a9%20x/%20"],
             &["/caf%C3%A9%20x/ab"],
         ),
-        (REGEX, "/admin|/secret", &["/admin", "/a/secret"], &["/a/admin"]),
+        (USE_REGEX, "/admin|/secret", &["/admin", "/a/secret"], &["/a/admin"]),
         (
             "",
             "/a:b@c",
@@ -72,22 +72,22 @@ fn a_path_matches_the_decoded_request_as_in_nginx() {
             &["/a%20b", "/a%2520b", "/a%2520b/c"],
             &["/a%252520b"],
         ),
-        (REGEX, "/a%20b", &["/a%20b", "/a%2520b"], &["/a%252520b"]),
+        (USE_REGEX, "/a%20b", &["/a%20b", "/a%2520b"], &["/a%252520b"]),
         (
-            REGEX,
+            USE_REGEX,
             "/admin$",
             &["/admin", "/admin%0a"],
             &["/admin%0Ax", "/admin%0D"],
         ),
         (
-            REGEX,
+            USE_REGEX,
             r"/x/.*\badmin\b",
             &["/x/admin", "/x/%20admin", "/x/%40admin%20"],
             &["/x/admins"],
         ),
-        (REGEX, r"/\badmin\B", &["/admins"], &["/admin", "/admin%20"]),
-        (REGEX, "/[a-z&&~~]+/s", &["/a/s", "/%26~/s"], &["/1/s"]),
-        (REGEX, r"/a\<b", &["/a%3Cb"], &["/ab"]),
+        (USE_REGEX, r"/\badmin\B", &["/admins"], &["/admin", "/admin%20"]),
+        (USE_REGEX, "/[a-z&&~~]+/s", &["/a/s", "/%26~/s"], &["/1/s"]),
+        (USE_REGEX, r"/a\<b", &["/a%3Cb"], &["/ab"]),
     ] {
         let cluster = cluster(&[
             ingress("open", "", "a.test/ one", ""),
@@ -110,7 +110,7 @@ fn a_path_matches_the_decoded_request_as_in_nginx() {
 #[test]
 fn an_open_pattern_does_not_match_more_when_the_request_is_encoded() {
     let cluster = cluster(&[
-        ingress("open", REGEX, "a.test/users/[^@]+$ one", ""),
+        ingress("open", USE_REGEX, "a.test/users/[^@]+$ one", ""),
         ingress("guarded", ALLOWLIST, "a.test/users two", ""),
     ]);
     let answers = ["/users/a%20b", "/users/a@b", "/users/a%40b"].map(|path| is_protected(&cluster, path));
@@ -126,8 +126,8 @@ fn spellings_that_cannot_be_matched_are_rejected() {
         ("", "/@a|b".to_owned(), "/%40a%7Cb".to_owned(), "503"),
         ("", "/100%".to_owned(), "/100%25".to_owned(), "503"),
         ("", "/a".repeat(900), "/a".repeat(900), "503"),
-        (REGEX, "/@me(?!x)".to_owned(), "/%40me".to_owned(), "503"),
-        (REGEX, format!("/{long}{long}"), format!("/{long}{long}"), "503"),
+        (USE_REGEX, "/@me(?!x)".to_owned(), "/%40me".to_owned(), "503"),
+        (USE_REGEX, format!("/{long}{long}"), format!("/{long}{long}"), "503"),
     ] {
         let cluster = cluster(&[
             ingress("open", "", "a.test/ one", ""),
@@ -138,7 +138,7 @@ fn spellings_that_cannot_be_matched_are_rejected() {
                 "",
             ),
         ]);
-        assert_eq!(cluster.send(HTTP, &format!("a.test{request}")), status, "{path}");
+        assert_eq!(cluster.send(HTTP_LISTENER, &format!("a.test{request}")), status, "{path}");
     }
 }
 
@@ -149,7 +149,7 @@ fn a_shorter_open_path_does_not_take_the_rejected_spellings() {
         ingress("guarded", ALLOWLIST, "a.test/@x/a:b:c:d two", ""),
     ]);
     for path in ["/%40x/a:b:c:d", "/%40x/a%3Ab%3Ac:d", "/@x/a:b:c%3Ad"] {
-        assert_eq!(cluster.send(HTTP, &format!("a.test{path}")), "400", "{path}");
+        assert_eq!(cluster.send(HTTP_LISTENER, &format!("a.test{path}")), "400", "{path}");
     }
     assert!(is_protected(&cluster, "/@x/a:b:c:d"));
     assert!(!is_protected(&cluster, "/%40x/a:b:c/e"));
@@ -176,7 +176,7 @@ fn a_pattern_of_kong_that_is_too_large_for_all_spellings_is_served_as_written() 
         &ingress("large", ALLOWLIST, "a.test/~/u/[^/]{1,255}/x/[^/]{1,255} two", "")
             .replace("Name: nginx", "Name: kong"),
     );
-    cluster.settle();
+    cluster.reconcile();
     assert!(is_protected(&cluster, "/u/a%20b/x/c"));
     assert!(events(&cluster).contains("they match only as written"));
 }
@@ -187,7 +187,7 @@ fn overlapping_protected_paths_of_two_classes_are_reported() {
         with_class(
             &ingress(
                 "other",
-                &format!("{ALLOWLIST}, {REGEX}"),
+                &format!("{ALLOWLIST}, {USE_REGEX}"),
                 "a.test/admin.* one",
                 "",
             ),
@@ -205,7 +205,7 @@ fn overlapping_protected_paths_of_two_classes_are_reported() {
 #[test]
 fn every_spelling_is_redirected_to_the_trailing_slash() {
     let cluster = cluster(&[ingress("guarded", ALLOWLIST, "a.test/@me/ two", "")]);
-    assert!(cluster.send(HTTP, "a.test/%40me").contains("301"));
+    assert!(cluster.send(HTTP_LISTENER, "a.test/%40me").contains("301"));
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn a_path_that_nginx_never_matches_takes_no_requests() {
 #[test]
 fn a_prefix_ranks_with_its_trailing_slash_among_patterns_as_in_nginx() {
     let cluster = cluster(&[
-        ingress("open", REGEX, "a.test/(.*) one", ""),
+        ingress("open", USE_REGEX, "a.test/(.*) one", ""),
         ingress("guarded", ALLOWLIST, "a.test/api two", "").replace("ImplementationSpecific", "Prefix"),
     ]);
     let answers = ["/api/users", "/API/", "/api"].map(|path| is_protected(&cluster, path));
@@ -230,7 +230,7 @@ fn a_prefix_ranks_with_its_trailing_slash_among_patterns_as_in_nginx() {
 
 #[test]
 fn a_pattern_of_another_class_or_namespace_yields_to_a_protected_path() {
-    let open = |path: &str| ingress("open", REGEX, &format!("a.test{path} one"), "");
+    let open = |path: &str| ingress("open", USE_REGEX, &format!("a.test{path} one"), "");
     let guarded = |more: &str, path: &str| {
         ingress(
             "guarded",
@@ -245,7 +245,7 @@ fn a_pattern_of_another_class_or_namespace_yields_to_a_protected_path() {
         [open("/()()(.*)"), native(guarded("", "/admin"))],
         [
             open("/[a-z/]+(.*)"),
-            with_class(&guarded(REGEX, "/(admin)"), "weir"),
+            with_class(&guarded(USE_REGEX, "/(admin)"), "weir"),
         ],
         [with_class(&open("/(.*)"), "weir"), guarded("", "/admin")],
         [with_class(&open("/(.*)"), "weir"), native(guarded("", "/admin"))],
@@ -268,12 +268,12 @@ fn a_pattern_of_another_class_or_namespace_yields_to_a_protected_path() {
 #[test]
 fn a_protected_path_does_not_outrank_more_specific_paths_or_hosts() {
     let cluster = cluster(&[
-        ingress("all", REGEX, "*.test/(.*) one", ""),
-        ingress("public", REGEX, "*.test/admin/public/(.*) one", ""),
+        ingress("all", USE_REGEX, "*.test/(.*) one", ""),
+        ingress("public", USE_REGEX, "*.test/admin/public/(.*) one", ""),
         ingress("acme", "", "*.test/.well-known/acme-challenge/t one", ""),
         with_class(&ingress("guarded", ALLOWLIST, "*.test/admin two", ""), "weir"),
         with_class(
-            &ingress("hidden", &format!("{ALLOWLIST}, {REGEX}"), "*.test/\\. two", ""),
+            &ingress("hidden", &format!("{ALLOWLIST}, {USE_REGEX}"), "*.test/\\. two", ""),
             "weir",
         ),
         ingress("exact", "", "b.test/ three", ""),
@@ -288,7 +288,7 @@ fn a_protected_path_does_not_outrank_more_specific_paths_or_hosts() {
         paths.map(|path| is_protected(&cluster, path)),
         [true, true, false, false]
     );
-    assert_eq!(cluster.send(HTTP, "b.test/admin"), "infra_three_8080");
+    assert_eq!(cluster.send(HTTP_LISTENER, "b.test/admin"), "infra_three_8080");
 }
 
 #[test]
@@ -304,7 +304,7 @@ fn passthrough_does_not_bypass_an_access_control_of_another_class() {
         [with_class(&relay, "weir"), native(&guarded)],
     ] {
         let cluster = cluster(&pair);
-        let routes = elements(&cluster.document["routes"]);
+        let routes = elements(&cluster.config_document["routes"]);
         assert!(
             routes.iter().all(|route| route["tls_passthrough"].is_null()),
             "{pair:?}"
@@ -315,30 +315,30 @@ fn passthrough_does_not_bypass_an_access_control_of_another_class() {
 
 #[test]
 fn a_tls_entry_does_not_displace_the_certificate_of_another_namespace() {
-    let intruder = ingress("intruder", "", "b.test/ one", TLS).replace(
+    let intruder = ingress("intruder", "", "b.test/ one", TLS_SPEC).replace(
         "kind: Ingress,",
         "kind: Ingress, namespace: web, created: '2020-01-01T00:00:00Z',",
     );
     let certificates = |cluster: &Cluster| -> Vec<Value> {
-        let listeners = elements(&cluster.document["listen"]);
+        let listeners = elements(&cluster.config_document["listen"]);
         listeners
             .iter()
             .flat_map(|one| elements(&one["tls"]["certificates"]))
             .collect()
     };
-    let mut cluster = cluster(&[ingress("owner", "", "a.test/ one", TLS)]);
+    let mut cluster = cluster(&[ingress("owner", "", "a.test/ one", TLS_SPEC)]);
     let own = certificates(&cluster);
     assert_eq!(own[0]["hosts"], json!(["a.test"]));
     cluster.put(&intruder);
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(certificates(&cluster), own);
 }
 
 #[test]
 fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected_path() {
     let mut cluster = cluster(&[
-        ingress("old", REGEX, "a.test/ one", ""),
-        ingress("open", REGEX, "b.test/ one", ""),
+        ingress("old", USE_REGEX, "a.test/ one", ""),
+        ingress("open", USE_REGEX, "b.test/ one", ""),
     ]);
     cluster.put(
         &ingress("guarded", ALLOWLIST, "b.test/admin/a{400} two", "").replace(

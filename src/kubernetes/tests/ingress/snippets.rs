@@ -3,10 +3,10 @@
 use serde_json::json;
 use weir_config::{Pattern, Replacement};
 
-use super::nginx::{HTTP, TLS, cluster, events, ingress};
+use super::nginx::{HTTP_LISTENER, TLS_SPEC, cluster, events, ingress};
 use crate::tests::{Cluster, outcome, text};
 
-const NEXTCLOUD: &str = r"server-snippet: 'server_tokens off; proxy_hide_header X-Powered-By;
+const NEXTCLOUD_SNIPPET: &str = r"server-snippet: 'server_tokens off; proxy_hide_header X-Powered-By;
     rewrite ^/.well-known/webfinger /index.php/.well-known/webfinger last;
     rewrite ^/.well-known/host-meta /public.php?service=host-meta last;
     rewrite ^/.well-known/host-meta.json /public.php?service=host-meta-json;
@@ -15,13 +15,13 @@ const NEXTCLOUD: &str = r"server-snippet: 'server_tokens off; proxy_hide_header 
     location ~ ^/(?:build|config|data)/ { deny all; }
     location ~ ^/(?:occ|db_) { deny all; }'";
 
-const ARTIFACTORY: &str = r"configuration-snippet: 'rewrite ^/(v2)/token /artifactory/api/docker/null/v2/token;
+const ARTIFACTORY_SNIPPET: &str = r"configuration-snippet: 'rewrite ^/(v2)/token /artifactory/api/docker/null/v2/token;
     rewrite ^/(v2)/([^\/]*)/(.*) /artifactory/api/docker/$2/$1/$3;'";
 
 /// Returns the response status, or the upstream and the forwarded URL, for an HTTPS request to `a.test`.
-fn served(cluster: &Cluster, path: &str) -> String {
+fn request_result(cluster: &Cluster, path: &str) -> String {
     let route = cluster
-        .route_for(HTTP, &format!("a.test{path} scheme:https"))
+        .route_for(HTTP_LISTENER, &format!("a.test{path} scheme:https"))
         .unwrap();
     if let Some(redirect) = route.get("redirect") {
         return format!("{} {}", redirect["status"], text(&redirect["path"]));
@@ -47,7 +47,7 @@ fn served(cluster: &Cluster, path: &str) -> String {
 }
 
 /// Returns an Ingress with the path `/` for the Service `one`, and `/artifactory/` for `two`.
-fn two_paths(annotations: &str) -> String {
+fn two_path_ingress(annotations: &str) -> String {
     let second = "{path: /artifactory/, pathType: ImplementationSpecific, backend: {service: {name: two, port: {number: 8080}}}}, ";
     ingress("web", annotations, "a.test/ one", "").replace("paths: [", &format!("paths: [{second}"))
 }
@@ -55,7 +55,7 @@ fn two_paths(annotations: &str) -> String {
 #[test]
 fn the_server_snippet_of_nextcloud_is_applied() {
     for more in ["", "use-regex: 'true', ssl-redirect: 'false',"] {
-        let cluster = cluster(&[ingress("web", &format!("{more} {NEXTCLOUD}"), "a.test/ one", TLS)]);
+        let cluster = cluster(&[ingress("web", &format!("{more} {NEXTCLOUD_SNIPPET}"), "a.test/ one", TLS_SPEC)]);
         assert_eq!(events(&cluster), "");
         for (path, expected) in [
             ("/login", "infra_one_8080"),
@@ -73,9 +73,9 @@ fn the_server_snippet_of_nextcloud_is_applied() {
             ("/configure", "infra_one_8080"),
             ("/occ", "403"),
         ] {
-            assert_eq!(served(&cluster, path), expected, "{more} {path}");
+            assert_eq!(request_result(&cluster, path), expected, "{more} {path}");
         }
-        assert_eq!(cluster.send(HTTP, "a.test/data/a scheme:http"), "403");
+        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/data/a scheme:http"), "403");
         assert_eq!(
             cluster.route("ingress_infra_web_0-0")["response_headers"]["remove"],
             json!(["X-Powered-By"])
@@ -85,8 +85,8 @@ fn the_server_snippet_of_nextcloud_is_applied() {
 
 #[test]
 fn the_rewrites_of_artifactory_reach_the_backend_of_their_result_with_its_access_control() {
-    let cluster = cluster(&[two_paths(&format!(
-        "allowlist-source-range: 10.0.0.0/8, {ARTIFACTORY}"
+    let cluster = cluster(&[two_path_ingress(&format!(
+        "allowlist-source-range: 10.0.0.0/8, {ARTIFACTORY_SNIPPET}"
     ))]);
     assert_eq!(events(&cluster), "");
     for (path, expected) in [
@@ -100,7 +100,7 @@ fn the_rewrites_of_artifactory_reach_the_backend_of_their_result_with_its_access
             "infra_two_8080 /artifactory/api/docker/local/v2/app/tags/list",
         ),
     ] {
-        assert_eq!(served(&cluster, path), expected, "{path}");
+        assert_eq!(request_result(&cluster, path), expected, "{path}");
     }
     assert!(cluster.route("ingress_infra_web_0-rewrite-1")["ip_restriction"].is_object());
 }
@@ -171,7 +171,7 @@ fn a_rewrite_that_could_bypass_another_path_or_location_is_rejected() {
         ),
     ] {
         let cluster = cluster(&[ingress("web", snippet, "a.test/ one", ""), guarded.clone()]);
-        assert_eq!(served(&cluster, path), expected, "{snippet}");
+        assert_eq!(request_result(&cluster, path), expected, "{snippet}");
         assert_eq!(events(&cluster).is_empty(), expected != "503", "{snippet}");
     }
 }
@@ -194,7 +194,7 @@ fn an_auth_snippet_may_only_set_what_weir_sends_anyway() {
         );
         let cluster = cluster(&[ingress("web", &annotations, "a.test/ one", "")]);
         assert_eq!(
-            (&*served(&cluster, "/"), events(&cluster).is_empty()),
+            (&*request_result(&cluster, "/"), events(&cluster).is_empty()),
             (expected, expected != "503"),
             "{snippet}"
         );

@@ -6,7 +6,7 @@ use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 use weir_config::maxima;
 
-use super::nginx::{HTTP, TLS, cluster, config_map, events, ingress};
+use super::nginx::{HTTP_LISTENER, TLS_SPEC, cluster, config_map, events, ingress};
 use crate::tests::{Cluster, elements, text};
 
 pub(crate) const ALLOWLIST: &str = "allowlist-source-range: 10.0.0.0/8";
@@ -68,7 +68,7 @@ pub(crate) fn random_ingress(random: &mut StdRng, name: &str, hosts: &[&str]) ->
         &paths[..],
         &["Exact", "Prefix", "Prefix", "ImplementationSpecific"],
         &["nginx", "nginx", "weir", "kong"],
-        &["", "", TLS],
+        &["", "", TLS_SPEC],
     ]
     .map(|texts| *texts.choose(random).unwrap());
     let more = if random.random_bool(0.1) {
@@ -93,11 +93,11 @@ pub(crate) fn random_ingress(random: &mut StdRng, name: &str, hosts: &[&str]) ->
 }
 
 /// Returns all settings that determine how `request` is handled, and the Ingress path that handles it.
-pub(crate) fn handling(cluster: &Cluster, request: &str) -> Option<Value> {
-    let mut route = cluster.route_for(HTTP, request)?;
+pub(crate) fn request_settings(cluster: &Cluster, request: &str) -> Option<Value> {
+    let mut route = cluster.route_for(HTTP_LISTENER, request)?;
     let name = text(&route["name"]);
     let applies = |rule: &Value| elements(&rule["route"]).contains(&json!(name));
-    let rules: Vec<_> = elements(&cluster.document["rules"])
+    let rules: Vec<_> = elements(&cluster.config_document["rules"])
         .into_iter()
         .filter(applies)
         .map(|rule| rule["name"].clone())
@@ -161,10 +161,10 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
             .collect();
         let [before, after] = [&older.concat(), &newer].map(|objects| {
             cluster.put(objects);
-            cluster.settle();
+            cluster.reconcile();
             requests
                 .iter()
-                .map(|request| handling(&cluster, request))
+                .map(|request| request_settings(&cluster, request))
                 .collect::<Vec<_>>()
         });
         for ((request, before), after) in requests.iter().zip(before).zip(after) {
@@ -216,8 +216,8 @@ fn an_excluded_guest_does_not_replace_the_404_or_the_root_redirect_of_a_host() {
         if !objects.is_empty() {
             cluster.put(&objects);
         }
-        cluster.settle();
-        ["a.test/", "a.test/other"].map(|request| handling(&cluster, request).unwrap())
+        cluster.reconcile();
+        ["a.test/", "a.test/other"].map(|request| request_settings(&cluster, request).unwrap())
     });
     assert_eq!(before[0]["route"]["redirect"]["path"], "/admin");
     assert_eq!(before, after);
@@ -241,7 +241,7 @@ fn the_older_of_two_equal_paths_is_served_whatever_their_types() {
                         .each_ref()
                         .map(|one| one.replace("Name: nginx", &format!("Name: {class}"))),
                 );
-                let route = cluster.route_for(HTTP, &format!("a.test{path}")).unwrap();
+                let route = cluster.route_for(HTTP_LISTENER, &format!("a.test{path}")).unwrap();
                 assert_eq!(route["name"], "ingress_infra_old_0-0", "{class} {pair:?}");
             }
         }
@@ -278,7 +278,7 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
             "infra_one_8080"
         };
         assert_eq!(
-            cluster.send(HTTP, "a.test/api"),
+            cluster.send(HTTP_LISTENER, "a.test/api"),
             expected,
             "{own} {other} {theirs}"
         );
@@ -297,12 +297,12 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
             "{own} {theirs}"
         );
         cluster.options.has_exclusive_hosts = true;
-        cluster.settle();
-        assert_eq!(cluster.send(HTTP, "a.test/api"), "infra_one_8080");
+        cluster.reconcile();
+        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/api"), "infra_one_8080");
         assert_eq!(advisories(&cluster), 0);
         cluster.options.shared_hosts = vec!["*.test".to_owned()];
-        cluster.settle();
-        assert_eq!(cluster.send(HTTP, "a.test/api"), "web_one_8080");
+        cluster.reconcile();
+        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/api"), "web_one_8080");
         assert_eq!(advisories(&cluster), 0);
     }
 }
@@ -314,7 +314,7 @@ fn a_host_below_the_wildcard_of_an_older_namespace_is_reported() {
             in_namespace("infra", year, &ingress("all", "", "*.test/ one", "")),
             newer_ingress("", "a.test/"),
         ]);
-        assert_eq!(cluster.send(HTTP, "a.test/"), "web_one_8080");
+        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "web_one_8080");
         assert_eq!(
             events(&cluster)
                 .matches("gets the requests for host `a.test`")
@@ -328,7 +328,7 @@ fn a_host_below_the_wildcard_of_an_older_namespace_is_reported() {
 fn a_newer_namespace_cannot_take_the_host_of_a_redirect_or_alias() {
     for annotations in ["from-to-www-redirect: 'true'", "server-alias: www.a.test"] {
         let owner = ingress("web", annotations, "a.test/ one", "");
-        let expected = cluster(std::slice::from_ref(&owner)).send(HTTP, "www.a.test/api");
+        let expected = cluster(std::slice::from_ref(&owner)).send(HTTP_LISTENER, "www.a.test/api");
         for (theirs, path, is_exclusive) in [
             ("", "/", false),
             ("canary: 'true'", "/", false),
@@ -337,17 +337,17 @@ fn a_newer_namespace_cannot_take_the_host_of_a_redirect_or_alias() {
         ] {
             let mut cluster = cluster(&[owner.clone(), newer_ingress(theirs, &format!("www.a.test{path}"))]);
             cluster.options.has_exclusive_hosts = is_exclusive;
-            cluster.settle();
+            cluster.reconcile();
             assert_eq!(
-                cluster.send(HTTP, "www.a.test/api"),
+                cluster.send(HTTP_LISTENER, "www.a.test/api"),
                 expected,
                 "{annotations} {theirs} {path}"
             );
         }
         let mut cluster = cluster(&[owner, newer_ingress("", "www.a.test/")]);
         cluster.options.shared_hosts = vec!["www.a.test".to_owned()];
-        cluster.settle();
-        assert_eq!(cluster.send(HTTP, "www.a.test/api"), "web_one_8080");
+        cluster.reconcile();
+        assert_eq!(cluster.send(HTTP_LISTENER, "www.a.test/api"), "web_one_8080");
     }
 }
 
@@ -378,7 +378,7 @@ fn regular_expressions_of_several_namespaces_keep_their_own_requests() {
                 .replace("ImplementationSpecific", "Prefix"),
             newer_ingress,
         ]);
-        let answers = ["/api/x", "/api-v2/x"].map(|path| cluster.send(HTTP, &format!("a.test{path}")));
+        let answers = ["/api/x", "/api-v2/x"].map(|path| cluster.send(HTTP_LISTENER, &format!("a.test{path}")));
         assert_eq!(
             answers,
             expected.map(|namespace| format!("{namespace}_one_8080")),
@@ -403,7 +403,7 @@ fn only_the_namespace_of_the_login_service_may_add_paths_below_an_authenticated_
             in_namespace("app", 2031, &ingress("other", "", "a.test/other one", "")),
         ]);
         assert_eq!(
-            ["/login/start", "/other"].map(|path| cluster.send(HTTP, &format!("a.test{path}"))),
+            ["/login/start", "/other"].map(|path| cluster.send(HTTP_LISTENER, &format!("a.test{path}"))),
             [outpost, "infra_one_8080"],
             "{url}"
         );
@@ -417,7 +417,7 @@ fn a_guest_cannot_answer_the_authentication_requests_of_an_older_ingress() {
         ingress("login", "", "id.test/ two", ""),
         newer_ingress("", "id.test/check"),
     ]);
-    assert_eq!(cluster.send(HTTP, "id.test/check"), "infra_two_8080");
+    assert_eq!(cluster.send(HTTP_LISTENER, "id.test/check"), "infra_two_8080");
 }
 
 #[test]
@@ -433,11 +433,11 @@ fn a_guest_cannot_change_the_protocol_of_another_namespaces_upstream() {
 fn a_guest_cannot_replace_the_default_certificate_of_an_older_host() {
     let mut cluster = cluster(&[
         ingress("web", "", "a.test/ one", "tls: [{hosts: [a.test]}],"),
-        in_namespace("web", 2030, &ingress("guest", "", "a.test/api one", TLS)),
+        in_namespace("web", 2030, &ingress("guest", "", "a.test/api one", TLS_SPEC)),
     ]);
     cluster.options.default_certificate = Some(crate::resources::Name::new("infra", "cert"));
-    cluster.settle();
-    let listeners = elements(&cluster.document["listen"]);
+    cluster.reconcile();
+    let listeners = elements(&cluster.config_document["listen"]);
     assert_eq!(
         listeners
             .iter()
@@ -462,7 +462,7 @@ fn exclusive_hosts_also_hold_for_the_routes_of_a_gateway() {
     };
     assert_eq!(answers(&cluster), ["web_one_8080"; 3]);
     cluster.options.has_exclusive_hosts = true;
-    cluster.settle();
+    cluster.reconcile();
     assert_eq!(
         answers(&cluster),
         ["infra_one_8080", "infra_one_8080", "web_one_8080"]
@@ -488,7 +488,7 @@ fn a_gateway_overrides_the_operators_annotations_only_where_that_is_allowed() {
         (vec!["lb/*"], json!(["public", null, null])),
     ] {
         cluster.options.gateway_keys = keys.into_iter().map(str::to_owned).collect();
-        cluster.settle();
+        cluster.reconcile();
         let name = crate::gateway_api::services::service_name(
             &crate::resources::Name::new("infra", "a"),
             &cluster.options,
@@ -543,7 +543,7 @@ fn an_excess_of_rules_affects_only_the_newest() {
 
 #[test]
 fn an_excess_of_listeners_leaves_the_ingresses_their_ports() {
-    let mut cluster = cluster(&[ingress("web", "", "a.test/ one", TLS)]);
+    let mut cluster = cluster(&[ingress("web", "", "a.test/ one", TLS_SPEC)]);
     let listeners: Value = (1..=64)
         .map(|port| json!({"name": format!("p{port}"), "port": port, "protocol": "HTTP"}))
         .collect();
@@ -587,7 +587,7 @@ fn a_route_or_consumer_of_another_namespace_does_not_switch_off_a_consumers_limi
 - {kind: KongConsumerGroup, name: staff, annotations: {konghq.com/plugins: team}}"),
     );
     let rules = |cluster: &Cluster| -> Vec<_> {
-        let rules = elements(&cluster.document["rules"]).into_iter();
+        let rules = elements(&cluster.config_document["rules"]).into_iter();
         let own = rules.filter(|rule| elements(&rule["route"]).contains(&json!("http_infra_a_0")));
         own.map(|rule| text(&rule["name"]))
             .filter(|name| !name.ends_with("bob"))
@@ -605,7 +605,7 @@ fn a_route_or_consumer_of_another_namespace_does_not_switch_off_a_consumers_limi
         2030,
         "- {kind: KongConsumer, name: bob, username: bob, annotations: {konghq.com/plugins: team}}",
     ));
-    cluster.settle();
+    cluster.reconcile();
     let mut after = rules(&cluster);
     after.sort();
     assert_eq!(after, before);
@@ -621,7 +621,7 @@ fn a_guest_may_take_the_requests_that_no_older_path_matches() {
     );
     for (more, newer_ingress, expected) in [
         (
-            TLS,
+            TLS_SPEC,
             newer_ingress("", "a.test/")
                 .replace("Name: nginx", "Name: weir")
                 .replace("ImplementationSpecific", "Prefix"),
@@ -633,10 +633,10 @@ fn a_guest_may_take_the_requests_that_no_older_path_matches() {
     ] {
         let cluster = cluster(&[ingress("web", "", "a.test/api one", more), newer_ingress.clone()]);
         assert_eq!(
-            cluster.send(HTTP, "a.test/x scheme:http"),
+            cluster.send(HTTP_LISTENER, "a.test/x scheme:http"),
             expected,
             "{more} {newer_ingress}"
         );
-        assert_eq!(cluster.send(HTTP, "a.test/api scheme:https"), "infra_one_8080");
+        assert_eq!(cluster.send(HTTP_LISTENER, "a.test/api scheme:https"), "infra_one_8080");
     }
 }

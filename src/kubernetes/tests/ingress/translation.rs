@@ -4,13 +4,13 @@ use serde_json::Value;
 
 use crate::options::Options;
 use crate::resources::{Kind, Name};
-use crate::tests::{Cluster, assert_resolves, elements, text};
+use crate::tests::{Cluster, assert_valid_config, elements, text};
 
 /// The names of the HTTP and HTTPS listeners that all Ingresses share.
-const LISTENER: &str = "weir_ingress__80";
+const HTTP_LISTENER: &str = "weir_ingress__80";
 const HTTPS_LISTENER: &str = "weir_ingress__443";
 
-const CLASS: &str =
+const INGRESS_CLASS: &str =
     "- {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}";
 
 fn ingress(class: &str, annotations: &str, spec: &str) -> String {
@@ -36,15 +36,15 @@ fn cluster(others: &str, objects: &str) -> Cluster {
             .collect(),
         ..cluster.options
     };
-    cluster.put(CLASS);
+    cluster.put(INGRESS_CLASS);
     cluster.put(objects);
-    cluster.settle();
-    assert_resolves(&cluster, objects);
+    cluster.reconcile();
+    assert_valid_config(&cluster, objects);
     cluster
 }
 
 fn routes(cluster: &Cluster) -> Vec<Value> {
-    let routes = elements(&cluster.document["routes"]);
+    let routes = elements(&cluster.config_document["routes"]);
     routes
         .into_iter()
         .filter(|route| text(&route["name"]).starts_with("ingress_infra_web"))
@@ -72,15 +72,15 @@ fn paths_are_matched_as_their_types_say_and_the_ingress_has_an_address() {
         let cluster = cluster("", &ingress("weir", "", &path(written, r#type)));
         for path in taken {
             assert_eq!(
-                cluster.send(LISTENER, &format!("a.test{path}")),
+                cluster.send(HTTP_LISTENER, &format!("a.test{path}")),
                 "infra_one_8080",
                 "{written} {path}"
             );
-            assert_eq!(cluster.send(LISTENER, &format!("b.test{path}")), "404");
+            assert_eq!(cluster.send(HTTP_LISTENER, &format!("b.test{path}")), "404");
         }
         for path in others {
             assert_eq!(
-                cluster.send(LISTENER, &format!("a.test{path}")),
+                cluster.send(HTTP_LISTENER, &format!("a.test{path}")),
                 "404",
                 "{written} {path}"
             );
@@ -94,7 +94,7 @@ fn paths_are_matched_as_their_types_say_and_the_ingress_has_an_address() {
 fn an_ingress_is_weirs_by_its_class_or_if_weir_has_the_default_or_took_over_from_its_controller() {
     let is_served = |others: &str, class: &str, classes: &str| {
         let one = ingress(class, "", &path("/", "Prefix")).replace("ingressClassName: none, ", "");
-        cluster(others, &(one + classes)).send(LISTENER, "a.test/") != "404"
+        cluster(others, &(one + classes)).send(HTTP_LISTENER, "a.test/") != "404"
     };
     let class = |name: &str, controller: &str, default: &str| {
         format!(
@@ -194,7 +194,7 @@ fn ingress_nginx_annotations_keep_their_effect() {
         );
     }
     let (_, cluster) = of("limit-rps: '10', limit-whitelist: 10.0.0.0/8", "/", "Prefix");
-    let rules = elements(&cluster.document["rules"]);
+    let rules = elements(&cluster.config_document["rules"]);
     assert_eq!(rules.len(), 1);
     assert_eq!(
         ["rate", "burst"].map(|key| text(&rules[0][key])),
@@ -206,7 +206,7 @@ fn ingress_nginx_annotations_keep_their_effect() {
     let (route, cluster) = of("limit-rps: '10', limit-whitelist: nobody", "/", "Prefix");
     assert_eq!(route["upstream"], "infra_one_8080");
     assert_eq!(
-        (elements(&cluster.document["rules"]).len(), events(&cluster).len()),
+        (elements(&cluster.config_document["rules"]).len(), events(&cluster).len()),
         (1, 2)
     );
 }
@@ -241,7 +241,7 @@ fn clients_are_sent_to_https_where_there_is_a_certificate_unless_the_ingress_say
         if let Some(redirect) = redirect {
             assert_eq!(elements(&redirect["matches"])[0]["scheme"], "http");
         }
-        let listeners = elements(&cluster.document["listen"]);
+        let listeners = elements(&cluster.config_document["listen"]);
         let secure = listeners
             .iter()
             .find(|listener| text(&listener["name"]) == HTTPS_LISTENER)
@@ -299,8 +299,8 @@ fn a_limit_may_be_attached_to_an_ingress_and_one_without_a_service_answers_503()
     let mut cluster = cluster("", &(ingress("weir", "", &path("/", "Prefix")) + policy));
     assert_eq!(cluster.conditions("LimitPolicy p"), "web: Accepted Enforced");
     cluster.objects.remove(Kind::Service, &Name::new("infra", "one"));
-    cluster.settle();
-    assert_eq!(cluster.send(LISTENER, "a.test/"), "503");
+    cluster.reconcile();
+    assert_eq!(cluster.send(HTTP_LISTENER, "a.test/"), "503");
     assert_eq!(
         events(&cluster),
         ["Ingress infra/web: Service `infra/one` not found"]

@@ -80,7 +80,7 @@ fn an_unusable_match_annotation_closes_the_rule_instead_of_exposing_another_rout
 - {kind: HTTPRoute, name: open, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: Ingress, name: open, spec: {ingressClassName: weir, defaultBackend: {service: {name: one, port: {number: 8080}}}}}",
         );
-        cluster.settle();
+        cluster.reconcile();
         for listener in ["infra_same_80", "weir_ingress__80"] {
             assert_eq!(cluster.send(listener, "a.test/api"), "503", "{annotation}");
             assert_eq!(
@@ -157,7 +157,7 @@ fn an_https_only_route_rejects_or_redirects_plain_http() {
         }
     }
     let both = cluster("protocols: 'http,https'; https-redirect-status-code: '308'", "");
-    assert_eq!(elements(&both.document["routes"]).len(), 2);
+    assert_eq!(elements(&both.config_document["routes"]).len(), 2);
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn a_service_specifies_its_protocol_timeouts_and_retries() {
         ("protocol: https; client-cert: cert", "/tls/key", None),
     ] {
         let cluster = cluster("", service);
-        let found = cluster.document["upstreams"][0].pointer(pointer).expect(service);
+        let found = cluster.config_document["upstreams"][0].pointer(pointer).expect(service);
         assert!(
             expected.is_none_or(|expected| *found == expected),
             "{service}: {found}"
@@ -270,7 +270,7 @@ fn an_extension_ref_attaches_a_plugin_to_one_rule() {
         rule("closed", "gone"),
     ));
     assert_eq!(
-        cluster.document["rules"][0]["route"],
+        cluster.config_document["rules"][0]["route"],
         json!(["http_infra_a_limited"])
     );
     assert_eq!(cluster.send("infra_same_80", "a.test/closed"), "503");

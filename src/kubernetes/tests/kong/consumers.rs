@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::tests::{Cluster, assert_resolves, elements};
+use crate::tests::{Cluster, assert_valid_config, elements};
 
 /// Returns a route in `namespace` that references the plugin `p`.
 fn route(namespace: &str) -> String {
@@ -22,7 +22,7 @@ fn referenced_plugin(plugin: &str, kind: &str) -> String {
     )
 }
 
-const KINDS: [&str; 2] = ["KongConsumer", "KongConsumerGroup"];
+const CONSUMER_KINDS: [&str; 2] = ["KongConsumer", "KongConsumerGroup"];
 const ALLOWLIST: &str = "ip-restriction, config: {allow: [10.0.0.0/8]}";
 
 #[test]
@@ -36,7 +36,7 @@ fn an_access_plugin_stays_on_its_routes_for_all_clients() {
             json!(403),
         ),
     ] {
-        for kind in KINDS {
+        for kind in CONSUMER_KINDS {
             let cluster = Cluster::new(&(route("app") + &route("web") + &referenced_plugin(plugin, kind)));
             for name in ["http_app_a_0", "http_web_a_0"] {
                 assert_eq!(cluster.route(name).pointer(pointer), Some(&expected), "{plugin}");
@@ -52,17 +52,17 @@ fn an_access_plugin_stays_on_its_routes_for_all_clients() {
 #[test]
 fn a_consumer_with_an_access_plugin_of_its_own_is_left_out() {
     let cluster = Cluster::new(&referenced_plugin(ALLOWLIST, "KongConsumer"));
-    assert_eq!(cluster.document["consumers"], Value::Null);
+    assert_eq!(cluster.config_document["consumers"], Value::Null);
 }
 
 #[test]
 fn a_limit_is_scoped_only_on_routes_in_the_namespace_of_the_consumer() {
     let auth = "
 - {kind: KongClusterPlugin, namespace: '', name: key, labels: {global: 'true'}, plugin: key-auth}";
-    for kind in KINDS {
+    for kind in CONSUMER_KINDS {
         let limit = referenced_plugin("rate-limiting, config: {minute: 5}", kind);
         let cluster = Cluster::new(&(route("app") + &route("web") + &limit + auth));
-        let rules = elements(&cluster.document["rules"]);
+        let rules = elements(&cluster.config_document["rules"]);
         let scopes: Vec<_> = rules
             .iter()
             .map(|rule| (rule.get("for").is_some(), rule["route"].clone()))
@@ -72,7 +72,7 @@ fn a_limit_is_scoped_only_on_routes_in_the_namespace_of_the_consumer() {
             [(true, json!(["http_app_a_0"])), (false, json!(["http_web_a_0"]))],
             "{kind}"
         );
-        assert_resolves(&cluster, kind);
+        assert_valid_config(&cluster, kind);
     }
 }
 
@@ -118,14 +118,14 @@ fn a_consumer_that_may_have_lost_an_acl_group_cannot_authenticate() {
         ),
     ] {
         let cluster = with_credential(second, "");
-        let consumer = &cluster.document["consumers"][0];
+        let consumer = &cluster.config_document["consumers"][0];
         assert_eq!(consumer["name"], "u");
         assert_eq!(consumer.get("keys").is_some(), can_authenticate, "{second}");
         assert!(
             can_authenticate || cluster.unenforced() == ["KongConsumer infra/u"],
             "{second}"
         );
-        assert_resolves(&cluster, second);
+        assert_valid_config(&cluster, second);
     }
 }
 
@@ -135,7 +135,7 @@ fn an_anonymous_consumer_that_may_have_lost_an_acl_group_admits_nobody() {
     let route = cluster.route("http_infra_a_0");
     let requires_key = route["auth"].is_object() && route["auth"].get("anonymous").is_none();
     assert!(requires_key || route["respond"]["status"] == 503, "{route}");
-    assert_eq!(cluster.document["consumers"], Value::Null);
+    assert_eq!(cluster.config_document["consumers"], Value::Null);
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn a_consumer_cannot_authenticate_while_a_plugin_of_its_own_or_its_group_is_miss
             route("infra")
         );
         let with_keys = |cluster: &Cluster| -> Vec<Value> {
-            let consumers = elements(&cluster.document["consumers"]).into_iter();
+            let consumers = elements(&cluster.config_document["consumers"]).into_iter();
             consumers
                 .filter(|one| one.get("keys").is_some())
                 .map(|one| one["name"].clone())
@@ -173,7 +173,7 @@ fn a_vault_reference_is_no_api_key() {
     let second =
         "name: second, labels: {konghq.com/credential: key-auth}, data: {key: e3ZhdWx0Oi8vZW52L2tleX0=}";
     let cluster = with_credential(second, "");
-    assert_eq!(cluster.document["consumers"], Value::Null);
+    assert_eq!(cluster.config_document["consumers"], Value::Null);
     assert_eq!(cluster.unenforced(), ["KongConsumer infra/u"]);
 }
 
@@ -189,5 +189,5 @@ fn literal_header_values_of_plugins_stay_literal() {
     });
     assert_eq!(route["request_headers"], expected);
     assert_eq!(route["request_query"], Value::Null);
-    assert_resolves(&cluster, "literal values");
+    assert_valid_config(&cluster, "literal values");
 }

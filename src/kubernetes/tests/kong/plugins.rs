@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::tests::{Cluster, assert_resolves, elements, text};
+use crate::tests::{Cluster, assert_valid_config, elements, text};
 
 /// Returns a route with two rules, of which the second forwards to an annotated Service.
 fn shop_route(annotations: &str, of_service: &str) -> String {
@@ -22,7 +22,7 @@ fn plugins(names: &str) -> String {
 }
 
 fn route(cluster: &Cluster, name: &str) -> Value {
-    let routes = elements(&cluster.document["routes"]);
+    let routes = elements(&cluster.config_document["routes"]);
     routes
         .into_iter()
         .find(|route| text(&route["name"]) == name)
@@ -44,30 +44,30 @@ fn rules(cluster: &Cluster) -> Vec<String> {
             routes.join(" ")
         )
     };
-    elements(&cluster.document["rules"]).iter().map(rule).collect()
+    elements(&cluster.config_document["rules"]).iter().map(rule).collect()
 }
 
-const LIMIT: &str = "
+const LIMIT_PLUGINS: &str = "
 - {kind: KongPlugin, name: five, plugin: rate-limiting, config: {minute: 5, policy: local}}
 - {kind: KongPlugin, name: seven, plugin: rate-limiting, config: {minute: 7, policy: redis, redis_host: redis}}";
 
 #[test]
 fn a_limit_counts_per_route_or_service_and_the_route_takes_precedence() {
-    let cluster = Cluster::new(&(shop_route("", "five") + LIMIT));
+    let cluster = Cluster::new(&(shop_route("", "five") + LIMIT_PLUGINS));
     let of_service = "infra_five_service: 5/minute by upstream+ip on http_infra_shop_echo";
     assert_eq!(rules(&cluster), [of_service]);
-    let cluster = Cluster::new(&(shop_route(&plugins("seven"), "five") + LIMIT));
+    let cluster = Cluster::new(&(shop_route(&plugins("seven"), "five") + LIMIT_PLUGINS));
     let of_route = "infra_seven: 7/minute by route+ip on http_infra_shop_cart http_infra_shop_echo";
     assert_eq!(rules(&cluster), [of_route]);
     // Whatever their policies say.
-    assert_eq!(elements(&cluster.document["rules"])[0].get("mode"), None);
-    assert_resolves(&cluster, "limits");
+    assert_eq!(elements(&cluster.config_document["rules"])[0].get("mode"), None);
+    assert_valid_config(&cluster, "limits");
 }
 
 #[test]
 fn consumers_authenticate_and_have_their_own_limits() {
     let objects = shop_route(&plugins("key, five, paid"), "")
-        + LIMIT
+        + LIMIT_PLUGINS
         + "
 - {kind: KongPlugin, name: key, plugin: key-auth}
 - {kind: KongPlugin, name: paid, plugin: rate-limiting, config: {minute: 100}}
@@ -82,7 +82,7 @@ fn consumers_authenticate_and_have_their_own_limits() {
             "infra_five: 5/minute by route+consumer on http_infra_shop_cart http_infra_shop_echo",
         ]
     );
-    let consumers = elements(&cluster.document["consumers"]);
+    let consumers = elements(&cluster.config_document["consumers"]);
     assert_eq!(consumers.len(), 1);
     assert_eq!(consumers[0]["name"], "alice");
     assert!(text(&consumers[0]["keys"][0]).starts_with("sha256:"));
@@ -91,7 +91,7 @@ fn consumers_authenticate_and_have_their_own_limits() {
         json!(["header:apikey", "query:apikey"])
     );
     assert_eq!(route(&cluster, "http_infra_other_0").get("auth"), None);
-    assert_resolves(&cluster, "callers");
+    assert_valid_config(&cluster, "callers");
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn an_unusable_access_plugin_closes_only_its_own_routes() {
             "infra_one_8080",
             "{plugin}"
         );
-        assert_resolves(&cluster, plugin);
+        assert_valid_config(&cluster, plugin);
     }
     // A limit keeps nobody out.
     for plugin in [
@@ -144,7 +144,7 @@ fn a_plugin_of_another_namespace_needs_a_grant() {
 #[test]
 fn route_plugins_override_a_global_plugin() {
     let objects = shop_route(&plugins("five"), "")
-        + LIMIT
+        + LIMIT_PLUGINS
         + "
 - {kind: KongClusterPlugin, namespace: '', name: all, labels: {global: 'true'}, plugin: rate-limiting, config: {minute: 50}}
 - {kind: KongClusterPlugin, namespace: '', name: cors, labels: {global: 'true'}, plugin: cors}";
@@ -156,8 +156,8 @@ fn route_plugins_override_a_global_plugin() {
             "all: 50/minute by ip on http_infra_other_0",
         ]
     );
-    assert_eq!(cluster.document["all_routes"]["cors"]["origins"], "*");
-    assert_resolves(&cluster, "everything");
+    assert_eq!(cluster.config_document["all_routes"]["cors"]["origins"], "*");
+    assert_valid_config(&cluster, "everything");
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn a_plugin_may_answer_in_place_of_the_service_or_change_what_it_gets() {
         (&cart["respond"]["status"], cart.get("upstream")),
         (&json!(418), None)
     );
-    assert_resolves(&cluster, "end");
+    assert_valid_config(&cluster, "end");
     let cluster = Cluster::new(&objects.replace("'end'", "''"));
     let echo = route(&cluster, "http_infra_shop_echo");
     assert_eq!(echo["request_headers"], json!({"default": {"x-a": "b"}}));

@@ -7,7 +7,7 @@ use weir_rules::{CountBy, LlmTokens, RuleScope};
 use crate::tests::Cluster;
 use crate::tests::ingress::nginx::{cluster, ingress};
 
-const LIMITED: &str = "
+const LIMITED_OBJECTS: &str = "
 - {kind: Service, name: one, annotations: {konghq.com/plugins: service}, spec: {ports: [{port: 8080}, {port: 9090}]}}
 - {kind: KongPlugin, name: service, plugin: rate-limiting, config: {minute: 5}}
 - {kind: KongPlugin, name: route, plugin: rate-limiting, config: {minute: 5}}
@@ -65,7 +65,7 @@ fn counters(cluster: &Cluster, prefix: &str) -> BTreeSet<BTreeSet<String>> {
 #[test]
 fn other_objects_and_connection_settings_neither_reset_nor_split_a_counter() {
     let plain = ingress("plain", "", "c.test/ one", "");
-    let mut cluster = cluster(&[LIMITED.to_owned(), plain]);
+    let mut cluster = cluster(&[LIMITED_OBJECTS.to_owned(), plain]);
     let before = ["http_infra_a", "ingress_"].map(|prefix| counters(&cluster, prefix));
     assert_eq!(
         before
@@ -85,7 +85,7 @@ fn other_objects_and_connection_settings_neither_reset_nor_split_a_counter() {
     listeners: [{name: a, port: 80, protocol: HTTP}, {name: b, port: 81, protocol: HTTP}, {name: c, port: 81, protocol: HTTP, hostname: b.test}]}}".to_owned(),
     ] {
         cluster.put(&change);
-        cluster.settle();
+        cluster.reconcile();
         assert_eq!(["http_infra_a", "ingress_"].map(|prefix| counters(&cluster, prefix)), before, "{change}");
     }
 }
@@ -103,7 +103,7 @@ fn a_canary_header_does_not_give_a_client_a_second_counter() {
 #[test]
 fn a_service_keeps_its_limit_if_one_of_its_upstreams_is_rejected() {
     let mut cluster = cluster(&[
-        LIMITED.to_owned(),
+        LIMITED_OBJECTS.to_owned(),
         ingress("slow", "proxy-read-timeout: '300'", "d.test/ one", ""),
     ]);
     let before = counters(&cluster, "ingress_");
@@ -127,6 +127,6 @@ fn a_policy_keeps_the_prices_of_its_models() {
         cache_write: 0,
         output: 1,
     };
-    let cost = config.limits.rules[0].usage.as_ref().unwrap();
+    let cost = config.limits.rules[0].token_cost.as_ref().unwrap();
     assert_eq!(cost.hits(&[("gpt-4.1_myModel-1".to_owned(), tokens)]).0, 213);
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::tests::{Cluster, assert_resolves, elements, text};
+use crate::tests::{Cluster, assert_valid_config, elements, text};
 
 /// A Gateway with two listeners for different hosts, and routes to two Services.
-const SHOP: &str = "
+const SHOP_OBJECTS: &str = "
 - {kind: Gateway, name: shop, spec: {gatewayClassName: weir, listeners: [
     {name: any, port: 80, protocol: HTTP}, {name: vip, port: 80, protocol: HTTP, hostname: vip.test}]}}
 - {kind: HTTPRoute, name: cart, spec: {parentRefs: [{name: shop}], rules: [
@@ -50,7 +50,7 @@ fn rules(cluster: &Cluster) -> Vec<String> {
             .collect();
         format!("{}: {}", text(&rule["name"]), parts.join(" "))
     };
-    elements(&cluster.document["rules"]).iter().map(rule).collect()
+    elements(&cluster.config_document["rules"]).iter().map(rule).collect()
 }
 
 #[test]
@@ -64,13 +64,13 @@ fn a_policy_limits_its_targets_and_reports_whether_it_is_enforced() {
         ("HTTPRoute", "cart", "pay", "2*pay"),
         ("Service", "one", "", "1*infra_one_8080"),
     ] {
-        let cluster = Cluster::new(&(SHOP.to_owned() + &policy("p", &target(kind, name, section), limit)));
+        let cluster = Cluster::new(&(SHOP_OBJECTS.to_owned() + &policy("p", &target(kind, name, section), limit)));
         assert_eq!(rules(&cluster), [format!("infra_p_a: {expected}")]);
         assert_eq!(
             cluster.conditions("LimitPolicy p"),
             format!("{name}: Accepted Enforced")
         );
-        assert_resolves(&cluster, name);
+        assert_valid_config(&cluster, name);
     }
 }
 
@@ -78,7 +78,7 @@ fn a_policy_limits_its_targets_and_reports_whether_it_is_enforced() {
 fn a_more_specific_policy_replaces_only_default_rules() {
     let platform = "{name: default, default: true, windows: 5/minute}, {name: most, windows: 100/minute}";
     let team = "{name: own, windows: 50/minute}";
-    let objects = SHOP.to_owned()
+    let objects = SHOP_OBJECTS.to_owned()
         + &policy("platform", &target("Gateway", "shop", ""), platform)
         + &policy("team", &target("HTTPRoute", "cart", "pay"), team);
     let cluster = Cluster::new(&objects);
@@ -122,11 +122,11 @@ fn an_invalid_policy_is_reported_and_affects_no_other() {
             "cart: Accepted=Invalid Enforced=Invalid",
         ),
     ] {
-        let cluster = Cluster::new(&(SHOP.to_owned() + &policy("p", &targets, rules_of) + &fine));
+        let cluster = Cluster::new(&(SHOP_OBJECTS.to_owned() + &policy("p", &targets, rules_of) + &fine));
         assert_eq!(cluster.conditions("LimitPolicy p"), told, "{rules_of}");
         assert_eq!(cluster.conditions("LimitPolicy fine"), "cart: Accepted Enforced");
         assert_eq!(rules(&cluster), ["infra_fine_0: 2*pay 2*rest"]);
-        assert_resolves(&cluster, rules_of);
+        assert_valid_config(&cluster, rules_of);
     }
 }
 
@@ -134,14 +134,14 @@ fn an_invalid_policy_is_reported_and_affects_no_other() {
 fn one_of_is_scoped_to_its_policy_and_dropped_from_a_lone_rule() {
     let rules_of = "{name: a, oneOf: s, by: 'header:x-a', missing: skip, windows: 5/minute}, {name: b, oneOf: s, default: true, windows: 6/minute}";
     let policies = policy("p", &target("Gateway", "shop", ""), rules_of);
-    let cluster = Cluster::new(&(SHOP.to_owned() + &policies));
+    let cluster = Cluster::new(&(SHOP_OBJECTS.to_owned() + &policies));
     let sets = |cluster: &Cluster| -> Vec<_> {
-        let rules = elements(&cluster.document["rules"]);
+        let rules = elements(&cluster.config_document["rules"]);
         rules.iter().map(|rule| rule["one_of"].clone()).collect()
     };
     assert_eq!(sets(&cluster), ["infra_p_s", "infra_p_s"]);
     let other = policy("q", &target("HTTPRoute", "cart", ""), "{windows: 7/minute}");
-    let cluster = Cluster::new(&(SHOP.to_owned() + &policies + &other));
+    let cluster = Cluster::new(&(SHOP_OBJECTS.to_owned() + &policies + &other));
     assert_eq!(sets(&cluster), [Value::Null, Value::Null]);
-    assert_resolves(&cluster, "one is left");
+    assert_valid_config(&cluster, "one is left");
 }

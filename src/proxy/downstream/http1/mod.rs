@@ -26,7 +26,7 @@ use crate::protocol::body::{Http1Body, InboundBody};
 use crate::protocol::headers::title_case::TitleCase;
 use crate::protocol::http1::buffer::spare::return_lines;
 use crate::protocol::http1::{Encoder, Limits};
-use crate::runtime::deferred::{Boxed, boxed};
+use crate::runtime::deferred::{BoxedFuture, boxed};
 use crate::upstream::requests_connection_auth;
 use head::ResponseOptions;
 use shared_io::SharedIo;
@@ -38,14 +38,14 @@ const INITIAL_WINDOW_BYTES: u64 = 16 * 1024;
 /// An HTTP/1 connection. Dropping it closes the connection, even if a request body is still being read.
 pub(crate) struct Http1Connection {
     connection: Rc<Connection>,
-    shared: Rc<RefCell<SharedIo>>,
+    shared_io: Rc<RefCell<SharedIo>>,
 }
 
 impl Http1Connection {
     pub(crate) fn new(connection: &Rc<Connection>, io: PrefixedStream, limits: Limits) -> Self {
         Self {
             connection: Rc::clone(connection),
-            shared: Rc::new(RefCell::new(SharedIo::new(connection, io, limits))),
+            shared_io: Rc::new(RefCell::new(SharedIo::new(connection, io, limits))),
         }
     }
 
@@ -72,8 +72,8 @@ impl Http1Connection {
     fn poll_request(
         &self,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<(Boxed<'static, ServeResult>, ResponseOptions)>> {
-        let mut shared = self.shared.borrow_mut();
+    ) -> Poll<Option<(BoxedFuture<'static, ServeResult>, ResponseOptions)>> {
+        let mut shared = self.shared_io.borrow_mut();
         if shared.input.bytes.is_empty() && !ready!(self.poll_read_head(&mut shared, cx)) {
             return Poll::Ready(None);
         }
@@ -84,7 +84,7 @@ impl Http1Connection {
             }
         }
         if shared.has_body_left() {
-            *request.body_mut() = InboundBody::Http1(Http1Body::new(Rc::clone(&self.shared) as _));
+            *request.body_mut() = InboundBody::Http1(Http1Body::new(Rc::clone(&self.shared_io) as _));
         }
         let options = ResponseOptions::new(&request);
         // Boxed, so that an idle connection does not hold the state of a request. Allocating first avoids a copy of that state.
@@ -101,9 +101,9 @@ impl Http1Connection {
         serving: Pin<&mut dyn Future<Output = ServeResult>>,
         options: &mut ResponseOptions,
         cx: &mut Context<'_>,
-    ) -> Poll<io::Result<Option<Boxed<'_, io::Result<()>>>>> {
+    ) -> Poll<io::Result<Option<BoxedFuture<'_, io::Result<()>>>>> {
         let Poll::Ready(served) = serving.poll(cx) else {
-            return self.shared.borrow_mut().poll_disconnect(cx).map(Err);
+            return self.shared_io.borrow_mut().poll_disconnect(cx).map(Err);
         };
         let mut response = served.map_err(io::Error::other)?;
         let mut encoder = self.write_head(&mut response, options);
@@ -122,32 +122,32 @@ impl Http1Connection {
     /// Sends the end of the response, and waits for the end of the request. Returns whether another request may follow.
     async fn finish(&self, keep_alive: bool) -> io::Result<bool> {
         // An upstream may keep reading a request that it has answered.
-        let is_unfinished = self.shared.borrow().has_body_left();
+        let is_unfinished = self.shared_io.borrow().has_body_left();
         let _in_flight = is_unfinished.then(|| RequestGuard::new(&self.connection));
         if !keep_alive && !is_unfinished && !self.connection.has_tunnel() {
-            self.shared.borrow().cork_until_shutdown();
+            self.shared_io.borrow().cork_until_shutdown();
         }
         self.flush().await?;
-        let is_complete = poll_fn(|cx| self.shared.borrow_mut().poll_request_end(keep_alive, cx)).await;
-        self.shared.borrow_mut().input.end_message();
+        let is_complete = poll_fn(|cx| self.shared_io.borrow_mut().poll_request_end(keep_alive, cx)).await;
+        self.shared_io.borrow_mut().input.end_message();
         Ok(keep_alive && is_complete)
     }
 
     /// Closes the connection after its last response, or relays its tunnel.
     async fn close(self) -> io::Result<()> {
-        let stream = self.shared.borrow_mut().take_stream();
+        let stream = self.shared_io.borrow_mut().take_stream();
         let mut stream = stream.ok_or(io::ErrorKind::NotConnected)?;
         if let Some(tunnel) = self.connection.take_tunnel() {
-            let early = self.shared.borrow().input.bytes.to_vec();
+            let early = self.shared_io.borrow().input.bytes.to_vec();
             drop(self);
             return boxed(relay_tunnel(stream, &early, tunnel)).await;
         }
-        if self.shared.borrow().has_unread_input() {
+        if self.shared_io.borrow().has_unread_input() {
             return boxed(linger(&self.connection, stream)).await;
         }
         // The first condition saves a system call.
-        let is_undelivered = self.connection.io_state().written() > INITIAL_WINDOW_BYTES
-            && stream.unacked() > INITIAL_WINDOW_BYTES;
+        let is_undelivered = self.connection.io_state().written_bytes() > INITIAL_WINDOW_BYTES
+            && stream.unacked_bytes() > INITIAL_WINDOW_BYTES;
         stream.shutdown().await?;
         if is_undelivered {
             boxed(await_delivery(&self.connection, stream)).await;
@@ -166,13 +166,13 @@ impl Http1Connection {
 
     /// Buffers the head of `response`, and returns the encoder of its body.
     fn write_head(&self, response: &mut Response<ResponseBody>, options: &mut ResponseOptions) -> Encoder {
-        let mut shared = self.shared.borrow_mut();
+        let mut shared = self.shared_io.borrow_mut();
         // NTLM needs the connection for its next step, whatever the size of the body.
         let is_rejection = response.status().as_u16() >= 300 && !requests_connection_auth(response.headers());
         options.keep_alive &= !shared.begin_response(is_rejection) && !self.connection.is_draining();
         let text = shared.output.buffer_mut();
         let start = text.len();
-        let lines = std::mem::take(&mut response.body_mut().lines);
+        let lines = std::mem::take(&mut response.body_mut().header_lines);
         let encoder = head::write(response, &lines, options, text);
         return_lines(lines);
         apply_header_case(response, text, start);
@@ -208,10 +208,10 @@ impl Http1Connection {
         encoder: &mut Encoder,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
-        while !encoder.is_done() && self.shared.borrow().output.has_capacity() {
+        while !encoder.is_done() && self.shared_io.borrow().output.has_capacity() {
             // Nothing may be borrowed, because this can drop the request body.
             let polled = Pin::new(response.body_mut()).poll_frame(cx);
-            let mut shared = self.shared.borrow_mut();
+            let mut shared = self.shared_io.borrow_mut();
             let frame = match polled {
                 Poll::Ready(frame) => frame.transpose().map_err(io::Error::other)?,
                 Poll::Pending if shared.output.is_empty() => {
@@ -234,7 +234,7 @@ impl Http1Connection {
 
     fn flush(&self) -> impl Future<Output = io::Result<()>> {
         poll_fn(|cx| {
-            let mut shared = self.shared.borrow_mut();
+            let mut shared = self.shared_io.borrow_mut();
             let flushed = shared.poll_flush(cx);
             if flushed.is_pending() {
                 // The client may read only after it has sent its body.
@@ -247,7 +247,7 @@ impl Http1Connection {
 
 impl Drop for Http1Connection {
     fn drop(&mut self) {
-        self.shared.borrow_mut().take_stream();
+        self.shared_io.borrow_mut().take_stream();
         // A tunnel that never started would form a reference cycle with the connection.
         self.connection.take_tunnel();
     }

@@ -35,7 +35,7 @@ pub(super) struct SharedIo {
     /// The decoder for the rest of the request body.
     body: BodyReader,
     /// Whether the request body still has a reader.
-    has_reader: bool,
+    has_body_reader: bool,
     /// The waker of the task that waits for more of the body.
     reader_waker: Option<Waker>,
     /// The error that ended reading, if any.
@@ -62,7 +62,7 @@ impl SharedIo {
             output: WriteBuffer::default(),
             parser: RequestReader::new(limits),
             body: BodyReader::Done,
-            has_reader: false,
+            has_body_reader: false,
             reader_waker: None,
             read_error: None,
             continue_state: ContinueState::Done,
@@ -96,7 +96,7 @@ impl SharedIo {
     }
 
     fn begin_body(&mut self, body: BodyReader, expects_100: bool) {
-        (self.body, self.has_reader) = (body, true);
+        (self.body, self.has_body_reader) = (body, true);
         self.update_body_state();
         self.connection.io_state().count_body(self.input.bytes.len());
         self.continue_state = if expects_100 {
@@ -111,7 +111,7 @@ impl SharedIo {
     pub(super) fn begin_response(&mut self, is_rejection: bool) -> bool {
         let is_withheld =
             std::mem::replace(&mut self.continue_state, ContinueState::Done) == ContinueState::Expected;
-        self.connection.set_waiting_bytes(0);
+        self.connection.set_queued_bytes(0);
         self.discard_buffered();
         let left = self.body.size_hint().exact();
         let is_short = left.is_some_and(|bytes| bytes <= DISCARDED_BYTES_MAX);
@@ -130,7 +130,7 @@ impl SharedIo {
     /// Waits, after the response, until the request has ended. Returns whether all of its body was read. A body without a
     /// reader is discarded if the response promised `keep_alive`.
     pub(super) fn poll_request_end(&mut self, keep_alive: bool, cx: &mut Context<'_>) -> Poll<bool> {
-        if self.has_reader && self.read_error.is_none() {
+        if self.has_body_reader && self.read_error.is_none() {
             self.wake_failed_reader();
             return Poll::Pending;
         }
@@ -147,7 +147,7 @@ impl SharedIo {
     pub(super) fn poll_discard(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         loop {
             self.discard_buffered();
-            if self.has_reader || self.read_error.is_some() || !self.has_body_left() {
+            if self.has_body_reader || self.read_error.is_some() || !self.has_body_left() {
                 return Poll::Ready(());
             }
             self.read_error = ready!(self.poll_fill(cx)).err().map(|error| error.kind());
@@ -155,7 +155,7 @@ impl SharedIo {
     }
 
     fn discard_buffered(&mut self) {
-        while !self.has_reader && self.has_body_left() {
+        while !self.has_body_reader && self.has_body_left() {
             match self.next_frame() {
                 Ok(Some(_)) => {}
                 Ok(None) => return,
@@ -183,10 +183,10 @@ impl SharedIo {
                 Poll::Pending => {}
             }
         }
-        let is_queued = self.connection.is_queued.get();
+        let is_queued = self.connection.is_request_queued.get();
         let polled = self.poll_read_ahead(is_queued, cx);
         self.connection
-            .set_waiting_bytes(if is_queued { self.input.bytes.capacity() } else { 0 });
+            .set_queued_bytes(if is_queued { self.input.bytes.capacity() } else { 0 });
         polled
     }
 
@@ -200,7 +200,7 @@ impl SharedIo {
         let enough = if !self.has_body_left() {
             self.input.end_message();
             1
-        } else if is_queued && self.connection.worker().memory().has_waiting_allowance() {
+        } else if is_queued && self.connection.worker().memory().may_buffer_waiting_body() {
             QUEUED_READ_AHEAD_MAX
         } else {
             READ_AHEAD_MAX
@@ -287,7 +287,7 @@ impl SharedIo {
     /// Takes the stream, to reuse or close it. Further reads of the request body fail.
     pub(super) fn take_stream(&mut self) -> Option<PrefixedStream> {
         self.reader_waker.take().into_iter().for_each(Waker::wake);
-        self.connection.set_waiting_bytes(0);
+        self.connection.set_queued_bytes(0);
         self.stream.take()
     }
 
@@ -324,7 +324,7 @@ impl BodySource for RefCell<SharedIo> {
         if let Poll::Ready(Err(error)) = &polled {
             shared.read_error = Some(error.kind());
         }
-        shared.has_reader = shared.has_body_left();
+        shared.has_body_reader = shared.has_body_left();
         if polled.is_ready() {
             shared.connection.wake_unless_current(cx);
         }
@@ -337,7 +337,7 @@ impl BodySource for RefCell<SharedIo> {
 
     fn abandon(&self) {
         let mut shared = self.borrow_mut();
-        (shared.has_reader, shared.reader_waker) = (false, None);
+        (shared.has_body_reader, shared.reader_waker) = (false, None);
         shared.connection.wake();
     }
 }

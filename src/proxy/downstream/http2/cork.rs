@@ -23,7 +23,7 @@ struct CorkState<T> {
     /// The buffered output. It is deallocated while empty, so an idle connection holds no memory.
     buffer: Vec<u8>,
     /// The number of buffered bytes already written, while a send is in progress. No more data is accepted until it ends.
-    sent: Option<usize>,
+    sent_bytes: Option<usize>,
 }
 
 impl<T> Clone for Cork<T> {
@@ -37,7 +37,7 @@ impl<T: AsyncWrite + Unpin> Cork<T> {
         Self(Rc::new(RefCell::new(CorkState {
             io,
             buffer: Vec::new(),
-            sent: None,
+            sent_bytes: None,
         })))
     }
 
@@ -49,7 +49,7 @@ impl<T: AsyncWrite + Unpin> Cork<T> {
     /// Sends all buffered output.
     pub(crate) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut state = self.0.borrow_mut();
-        let was_blocked = state.sent.is_some();
+        let was_blocked = state.sent_bytes.is_some();
         let polled = state.poll_send(cx);
         if was_blocked && polled.is_ready() {
             // The writer may be waiting for buffer space, and the socket will not wake it again.
@@ -64,7 +64,7 @@ impl<T: AsyncWrite + Unpin> CorkState<T> {
         if self.buffer.is_empty() {
             return Poll::Ready(Ok(()));
         }
-        let sent = self.sent.get_or_insert(0);
+        let sent = self.sent_bytes.get_or_insert(0);
         while let Some(rest @ [_, ..]) = self.buffer.get(*sent..) {
             match ready!(Pin::new(&mut self.io).poll_write(cx, rest))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
@@ -72,7 +72,7 @@ impl<T: AsyncWrite + Unpin> CorkState<T> {
             }
         }
         ready!(Pin::new(&mut self.io).poll_flush(cx))?;
-        (self.buffer, self.sent) = (Vec::new(), None);
+        (self.buffer, self.sent_bytes) = (Vec::new(), None);
         Poll::Ready(Ok(()))
     }
 }
@@ -98,7 +98,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Cork<T> {
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let mut state = self.0.borrow_mut();
-        if state.sent.is_some() || state.buffer.len() == BUFFER_BYTES_MAX {
+        if state.sent_bytes.is_some() || state.buffer.len() == BUFFER_BYTES_MAX {
             ready!(state.poll_send(cx))?;
         }
         let (before, buffer) = (state.buffer.len(), &mut state.buffer);

@@ -33,9 +33,9 @@ impl<T> FrameGuard<T> {
 
     fn record_write(&mut self, polled: &Poll<io::Result<usize>>) {
         if let Poll::Ready(Ok(bytes)) = polled {
-            let mut debt = self.io_state.control_debt();
+            let mut debt = self.io_state.control_frame_debt();
             self.io_state
-                .exclude_written(self.meter.record_write(*bytes, &mut debt));
+                .subtract_written(self.meter.record_write(*bytes, &mut debt));
             self.io_state.set_control_debt(debt);
         }
     }
@@ -60,7 +60,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for FrameGuard<T> {
         if let Some(error) = this.error {
             return Poll::Ready(Err(this.fail(cx, error)));
         }
-        let mut debt = this.io_state.control_debt();
+        let mut debt = this.io_state.control_frame_debt();
         this.meter.record_data_frames(this.io_state.take_data_frames());
         let before = buf.filled().len();
         ready!(Pin::new(&mut this.io).poll_read(cx, buf))?;
@@ -69,7 +69,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for FrameGuard<T> {
         buf.set_filled(before + passed);
         this.error = result.err();
         this.io_state.set_control_debt(debt);
-        this.io_state.count_streams(this.meter.take_opened());
+        this.io_state.count_streams(this.meter.take_opened_streams());
         match this.error {
             // The frames before the invalid one are processed first.
             Some(error) if passed == 0 => Poll::Ready(Err(this.fail(cx, error))),

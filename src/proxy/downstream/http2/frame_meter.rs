@@ -8,15 +8,15 @@
 use super::open_streams::{ClientStreams, ClosedStream};
 
 /// The maximum number of control frames that useful traffic has not offset. The worker forgives some at each tick.
-const CONTROL_DEBT_MAX: u32 = 1000;
+const CONTROL_FRAME_DEBT_MAX: u32 = 1000;
 /// The number of control frames that each request allows, as Envoy allows window updates per DATA frame.
-const CONTROL_PER_REQUEST: u32 = 10;
+const CONTROL_FRAMES_PER_REQUEST: u32 = 10;
 /// Control frames that each DATA frame sent to the client allows. grpc-go answers one with up to two WINDOW_UPDATEs, a PING
 /// and SETTINGS. The credit accumulates, because the answers to megabytes of buffered data may arrive together.
-const CONTROL_PER_DATA_FRAME: u32 = 4;
+const CONTROL_FRAMES_PER_DATA: u32 = 4;
 /// Received DATA bytes that allow one control frame. A refund per frame would let one-byte frames pay for a flood. gRPC
 /// clients do not need one: they send bandwidth probes only in response to the DATA frames that they receive.
-const DATA_BYTES_PER_CONTROL: usize = 1024;
+const BYTES_PER_CONTROL_FRAME: usize = 1024;
 
 /// The length of the HTTP/2 client preface (RFC 9113 §3.4).
 const PREFACE_BYTES: usize = 24;
@@ -69,13 +69,13 @@ pub(crate) struct FrameMeter {
     /// Whether a header block is incomplete. h2 ensures that only CONTINUATION frames follow.
     is_in_headers: bool,
     /// Streams opened since the guard last took the count.
-    opened: u32,
+    opened_streams: u32,
     /// Control frames allowed by sent DATA frames.
-    credit: u32,
+    control_frame_credit: u32,
     /// Received DATA bytes that have not allowed a control frame yet.
-    data_bytes: usize,
+    uncredited_data_bytes: usize,
     /// The bytes of replies to control frames that have not been written yet.
-    reply_bytes: usize,
+    pending_reply_bytes: usize,
 }
 
 impl FrameMeter {
@@ -120,8 +120,8 @@ impl FrameMeter {
     /// Records a write of `bytes` bytes. Output reduces `debt`, except for replies to control frames. Returns the number of
     /// bytes that are such replies.
     pub(crate) fn record_write(&mut self, bytes: usize, debt: &mut u32) -> usize {
-        let replies = bytes.min(self.reply_bytes);
-        self.reply_bytes -= replies;
+        let replies = bytes.min(self.pending_reply_bytes);
+        self.pending_reply_bytes -= replies;
         let useful = bytes - replies;
         if useful > 0 {
             let refund = u32::try_from(useful / 1024).unwrap_or(u32::MAX).saturating_add(2);
@@ -132,18 +132,18 @@ impl FrameMeter {
 
     /// Grants credit for the control frames that the client may send in response to `frames` DATA frames.
     pub(crate) fn record_data_frames(&mut self, frames: u32) {
-        let earned = frames.saturating_mul(CONTROL_PER_DATA_FRAME);
-        self.credit = self.credit.saturating_add(earned);
+        let earned = frames.saturating_mul(CONTROL_FRAMES_PER_DATA);
+        self.control_frame_credit = self.control_frame_credit.saturating_add(earned);
     }
 
     /// Returns the number of streams opened since the last call.
-    pub(crate) fn take_opened(&mut self) -> u32 {
-        std::mem::take(&mut self.opened)
+    pub(crate) fn take_opened_streams(&mut self) -> u32 {
+        std::mem::take(&mut self.opened_streams)
     }
 
-    fn charge(&mut self, debt: &mut u32) {
-        match self.credit.checked_sub(1) {
-            Some(credit) => self.credit = credit,
+    fn count_control_frame(&mut self, debt: &mut u32) {
+        match self.control_frame_credit.checked_sub(1) {
+            Some(credit) => self.control_frame_credit = credit,
             None => *debt += 1,
         }
     }
@@ -205,27 +205,27 @@ impl FrameMeter {
         match kind {
             // An empty DATA frame without END_STREAM counts as a control frame.
             DATA if self.skip_bytes > 0 || flags & END_STREAM != 0 => {
-                let bytes = self.data_bytes + self.skip_bytes;
-                self.data_bytes = bytes % DATA_BYTES_PER_CONTROL;
-                let refund = u32::try_from(bytes / DATA_BYTES_PER_CONTROL).unwrap_or(0);
+                let bytes = self.uncredited_data_bytes + self.skip_bytes;
+                self.uncredited_data_bytes = bytes % BYTES_PER_CONTROL_FRAME;
+                let refund = u32::try_from(bytes / BYTES_PER_CONTROL_FRAME).unwrap_or(0);
                 *debt = debt.saturating_sub(refund);
             }
             HEADERS if is_new => {
-                *debt = debt.saturating_sub(CONTROL_PER_REQUEST);
-                self.opened += 1;
+                *debt = debt.saturating_sub(CONTROL_FRAMES_PER_REQUEST);
+                self.opened_streams += 1;
                 // For its RST_STREAM and trailers, which may follow long after and together with those of other streams.
-                self.credit = self.credit.saturating_add(2);
+                self.control_frame_credit = self.control_frame_credit.saturating_add(2);
             }
             // These frames and their acknowledgments count as control frames. The replies do not count as useful output.
             SETTINGS | PING => {
-                self.charge(debt);
+                self.count_control_frame(debt);
                 if flags & ACK == 0 {
-                    self.reply_bytes += HEADER_BYTES + if kind == PING { 8 } else { 0 };
+                    self.pending_reply_bytes += HEADER_BYTES + if kind == PING { 8 } else { 0 };
                 }
             }
-            _ => self.charge(debt),
+            _ => self.count_control_frame(debt),
         }
-        if *debt > CONTROL_DEBT_MAX {
+        if *debt > CONTROL_FRAME_DEBT_MAX {
             return Err(FrameViolation::Flood);
         }
         Ok(())

@@ -45,9 +45,9 @@ const STREAMS_MAX: u32 = 100;
 const UPLOAD_WINDOW: u32 = 256 << 10;
 /// Streams without a response at which a connection is closed gracefully. A client that cancels this fast keeps its other
 /// streams and reconnects. The count covers Rapid Reset (CVE-2023-44487) and MadeYouReset (CVE-2025-8671) alike.
-const UNANSWERED_SOFT_MAX: u32 = 300;
+const UNANSWERED_STREAMS_SOFT_MAX: u32 = 300;
 /// Streams without a response at which a client that ignores the GOAWAY is disconnected.
-const UNANSWERED_MAX: u32 = 600;
+const UNANSWERED_STREAMS_MAX: u32 = 600;
 /// Stream errors in the life of a connection. Bounds the resets that h2 queues for a client that does not read. Streams
 /// refused before the client has seen the SETTINGS count too.
 const STREAM_ERRORS_MAX: usize = 1000;
@@ -73,8 +73,8 @@ pub(crate) struct Http2Connection {
     connection: Rc<Connection>,
     state: State,
     cork: Cork<PrefixedStream>,
-    inflows: Rc<RecvBodies>,
-    window: UploadWindow,
+    request_bodies: Rc<RecvBodies>,
+    upload_window: UploadWindow,
     /// While draining, the deadline after which a connection without open streams is closed.
     drain_timer: Option<Pin<Box<Sleep>>>,
 }
@@ -97,7 +97,7 @@ impl Http2Connection {
             .max_concurrent_streams(STREAMS_MAX)
             .max_header_list_size(header_list_max(config))
             .max_local_error_reset_streams(Some(STREAM_ERRORS_MAX))
-            .max_pending_accept_reset_streams(UNANSWERED_MAX as usize)
+            .max_pending_accept_reset_streams(UNANSWERED_STREAMS_MAX as usize)
             .max_concurrent_reset_streams(RESET_STREAMS_MAX)
             .data_frame_budget(DATA_FRAME_BUDGET)
             .max_send_buffer_size(SEND_BUFFER_BYTES)
@@ -106,8 +106,8 @@ impl Http2Connection {
             connection: Rc::clone(connection),
             state: State::Handshaking(Box::new(handshake)),
             cork,
-            inflows,
-            window,
+            request_bodies: inflows,
+            upload_window: window,
             drain_timer: None,
         }
     }
@@ -141,7 +141,7 @@ impl Future for Http2Connection {
         // Before h2 returns the credit of forwarded data, and after more was buffered.
         self.resize_window();
         let ended = self.poll_streams(cx);
-        self.inflows.end_poll();
+        self.request_bodies.end_poll();
         self.resize_window();
         // Even if h2 has ended the connection, write as much as the socket accepts.
         match self.cork.poll_send(cx) {
@@ -154,7 +154,7 @@ impl Future for Http2Connection {
 impl Http2Connection {
     fn resize_window(&mut self) {
         if let State::Open(http, _) = &mut self.state
-            && let Some(bytes) = self.window.resize(&self.inflows)
+            && let Some(bytes) = self.upload_window.resize(&self.request_bodies)
         {
             http.set_target_window_size(bytes);
         }
@@ -176,21 +176,21 @@ impl Http2Connection {
                 }
                 State::Open(http, keep_alive) => match http.poll_accept(cx) {
                     Poll::Ready(Some(Ok((request, respond)))) => {
-                        stream::spawn(&self.connection, &self.inflows, request, respond);
+                        stream::spawn(&self.connection, &self.request_bodies, request, respond);
                     }
                     // h2 has sent the reason, if it could.
                     Poll::Ready(Some(Err(_))) => return Poll::Ready(Shutdown::Abrupt),
                     Poll::Ready(None) => return Poll::Ready(Shutdown::Graceful),
                     // Everything received has been read by now.
                     Poll::Pending => {
-                        let unanswered = self.connection.io_state().unanswered();
-                        if unanswered > UNANSWERED_MAX {
+                        let unanswered = self.connection.io_state().unanswered_streams();
+                        if unanswered > UNANSWERED_STREAMS_MAX {
                             http.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
                             // Writes the GOAWAY if there is room.
                             let _ = http.poll_closed(cx);
                             return Poll::Ready(Shutdown::Abrupt);
                         }
-                        if unanswered > UNANSWERED_SOFT_MAX {
+                        if unanswered > UNANSWERED_STREAMS_SOFT_MAX {
                             self.connection.signal(Signal::WindDown);
                         }
                         if let Some(drain_timer) = &mut self.drain_timer
@@ -218,7 +218,7 @@ struct KeepAlive {
     timer: Pin<Box<Sleep>>,
     awaits_pong: bool,
     /// The connection's read count when the timer was set.
-    reads: u32,
+    reads_at_timer_start: u32,
 }
 
 impl KeepAlive {
@@ -227,7 +227,7 @@ impl KeepAlive {
             pings,
             timer: Box::pin(sleep(PING_INTERVAL)),
             awaits_pong: false,
-            reads: 0,
+            reads_at_timer_start: 0,
         }
     }
 
@@ -239,9 +239,9 @@ impl KeepAlive {
                 self.timer.set(sleep(PING_INTERVAL));
             }
             ready!(self.timer.as_mut().poll(cx));
-            let has_read = std::mem::replace(&mut self.reads, io_state.reads()) != io_state.reads();
+            let has_read = std::mem::replace(&mut self.reads_at_timer_start, io_state.reads()) != io_state.reads();
             // A ping would queue behind unread output, which has its own timeout.
-            if has_read || io_state.is_blocked() {
+            if has_read || io_state.is_write_blocked() {
                 self.timer.set(sleep(PING_INTERVAL));
             } else if self.awaits_pong {
                 return Poll::Ready(());
@@ -262,7 +262,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_silent_client_that_answers_no_ping_is_given_up_and_no_other() {
+    async fn only_an_idle_client_that_ignores_pings_times_out() {
         let (near, far) = tokio::io::duplex(1 << 16);
         let (server, client) = tokio::join!(h2::server::handshake(near), h2::client::handshake(far));
         let (mut server, (_requests, client)) = (server.unwrap(), client.unwrap());
@@ -281,7 +281,7 @@ mod tests {
             _ = &mut client => panic!("the connection ended"),
         }
         // It answers no more. What it has to take first is given time.
-        io_state.set_blocked(1);
+        io_state.set_write_blocked(1);
         assert!(!within(10 * PING_INTERVAL).await);
         io_state.count_write(1);
         assert!(within(2 * PING_INTERVAL + PING_TIMEOUT).await);

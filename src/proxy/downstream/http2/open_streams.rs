@@ -2,17 +2,17 @@
 
 /// The maximum number of tracked streams. It exceeds the concurrency limit, because streams that Weir has reset stay until the
 /// client ends them.
-const TRACKED_MAX: usize = 512;
+const TRACKED_STREAMS_MAX: usize = 512;
 
 /// The state of the client's sending side of each stream (RFC 9113 §5.1). Pure.
 #[derive(Debug, Default)]
 pub(crate) struct ClientStreams {
     /// The IDs of the streams that the client has opened and neither ended nor reset, in ascending order.
-    open: Vec<u32>,
+    open_ids: Vec<u32>,
     /// The ID of the last stream that the client opened.
     last_id: u32,
     /// The state of streams up to this ID is unknown.
-    untracked_max: u32,
+    last_untracked_id: u32,
 }
 
 /// The error for a frame on a stream that its sender has ended (RFC 9113 §5.1, STREAM_CLOSED).
@@ -32,24 +32,24 @@ impl ClientStreams {
         }
         if stream > self.last_id.saturating_add(2) {
             // Skipped stream IDs are closed too, but require a different error (RFC 9113 §5.1.1).
-            self.untracked_max = stream - 2;
+            self.last_untracked_id = stream - 2;
         }
         self.last_id = stream;
         if !ends {
-            if self.open.len() >= TRACKED_MAX {
-                self.untracked_max = self.open.remove(0);
+            if self.open_ids.len() >= TRACKED_STREAMS_MAX {
+                self.last_untracked_id = self.open_ids.remove(0);
             }
-            self.open.push(stream);
+            self.open_ids.push(stream);
         }
         Ok(())
     }
 
     /// Records a DATA frame. Frames on streams that were never opened are left for h2 to reject.
     pub(crate) fn on_data(&mut self, stream: u32, ends: bool) -> Result<(), ClosedStream> {
-        match self.open.binary_search(&stream) {
-            Ok(index) if ends => drop(self.open.remove(index)),
+        match self.open_ids.binary_search(&stream) {
+            Ok(index) if ends => drop(self.open_ids.remove(index)),
             Ok(_) => {}
-            Err(_) if stream > self.last_id || stream <= self.untracked_max => {}
+            Err(_) if stream > self.last_id || stream <= self.last_untracked_id => {}
             Err(_) => return Err(ClosedStream),
         }
         Ok(())
@@ -57,8 +57,8 @@ impl ClientStreams {
 
     /// Records a RST_STREAM frame.
     pub(crate) fn on_reset(&mut self, stream: u32) {
-        if let Ok(index) = self.open.binary_search(&stream) {
-            self.open.remove(index);
+        if let Ok(index) = self.open_ids.binary_search(&stream) {
+            self.open_ids.remove(index);
         }
     }
 }
@@ -98,7 +98,7 @@ mod tests {
         for index in 0..10_000 {
             assert_eq!(streams.on_headers(2 * index + 1, false), Ok(()));
         }
-        assert_eq!(streams.open.len(), TRACKED_MAX);
+        assert_eq!(streams.open_ids.len(), TRACKED_STREAMS_MAX);
         assert_eq!(streams.on_data(1, true), Ok(()));
         assert_eq!(streams.on_data(19_999, true), Ok(()));
         assert_eq!(streams.on_data(19_999, true), Err(ClosedStream));

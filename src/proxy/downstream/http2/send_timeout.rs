@@ -22,17 +22,17 @@ const FRAME_BYTES: usize = 16 << 10;
 pub(crate) struct SendTimeout<'c> {
     connection: &'c Connection,
     /// The current measurement interval, created when the stream first blocks.
-    interval: Option<Interval>,
+    interval: Option<RateInterval>,
     pub(crate) has_expired: bool,
 }
 
-struct Interval {
+struct RateInterval {
     timer: Pin<Box<Sleep>>,
     /// The time that was left when the stream became unblocked; `None` while it is blocked.
     remaining: Option<Duration>,
-    /// The minimum number of bytes that the client must acknowledge in this interval, beyond `acked_before`.
+    /// The minimum number of bytes that the client must acknowledge in this interval, beyond `acked_at_start`.
     bytes_min: u64,
-    acked_before: u64,
+    acked_at_start: u64,
 }
 
 impl<'c> SendTimeout<'c> {
@@ -45,15 +45,15 @@ impl<'c> SendTimeout<'c> {
     }
 }
 
-impl Interval {
+impl RateInterval {
     fn start(connection: &Connection) -> Self {
-        let plan = connection.plan();
+        let plan = connection.config();
         let config = &plan.shared.config().proxy;
         Self {
             timer: Box::pin(sleep(config.send_timeout)),
             remaining: None,
             bytes_min: bytes_at_rate(config.send_rate_min, config.send_timeout),
-            acked_before: connection.io_state().acked(),
+            acked_at_start: connection.io_state().acked_bytes(),
         }
     }
 }
@@ -62,14 +62,14 @@ impl SendTimer for &mut SendTimeout<'_> {
     fn poll_expired(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let (connection, io_state) = (self.connection, self.connection.io_state());
         loop {
-            let interval = self.interval.get_or_insert_with(|| Interval::start(connection));
+            let interval = self.interval.get_or_insert_with(|| RateInterval::start(connection));
             if let Some(left) = interval.remaining.take() {
                 interval.timer.as_mut().reset(Instant::now() + left);
             }
             ready!(interval.timer.as_mut().poll(cx));
-            let acked = io_state.acked().wrapping_sub(interval.acked_before);
+            let acked = io_state.acked_bytes().wrapping_sub(interval.acked_at_start);
             // A full socket blocks all streams, and the connection's timeout covers that.
-            if acked < interval.bytes_min && !io_state.is_blocked() {
+            if acked < interval.bytes_min && !io_state.is_write_blocked() {
                 self.has_expired = true;
                 return Poll::Ready(());
             }
@@ -80,7 +80,7 @@ impl SendTimer for &mut SendTimeout<'_> {
     fn record_sent(&mut self, bytes: usize) {
         let frames = u32::try_from(bytes.div_ceil(FRAME_BYTES)).unwrap_or(u32::MAX);
         self.connection.io_state().count_data_frames(frames);
-        if let Some(Interval { timer, remaining, .. }) = &mut self.interval {
+        if let Some(RateInterval { timer, remaining, .. }) = &mut self.interval {
             remaining.get_or_insert_with(|| timer.deadline().saturating_duration_since(Instant::now()));
         }
     }

@@ -22,7 +22,7 @@ use crate::protocol::headers::expect::has_expect_continue;
 use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
 use crate::protocol::http1::target;
 use crate::protocol::http2::{BodySender, RecvBodies, Responder, SendTimer, reset_reason};
-use crate::runtime::deferred::Boxed;
+use crate::runtime::deferred::BoxedFuture;
 
 /// The maximum size of an error response that is buffered before it is sent, because its status may make the client abort its
 /// upload.
@@ -69,7 +69,7 @@ pub(crate) fn spawn(
 /// Sends the result of `serving`, which is dropped if the client resets the stream first.
 async fn serve_stream(
     connection: &Connection,
-    mut serving: Boxed<'static, ServeResult>,
+    mut serving: BoxedFuture<'static, ServeResult>,
     reply: &Responder,
     has_upload: bool,
 ) -> Result<(), h2::Error> {
@@ -115,7 +115,7 @@ async fn respond(
         ready = frames;
     }
     let stream = reply.respond(Response::from_parts(head, ()), is_empty)?;
-    connection.io_state().count_answered();
+    connection.io_state().count_answered_stream();
     if is_empty {
         return Ok(());
     }

@@ -18,49 +18,49 @@ const WINDOW_BYTES_MIN: u32 = 65_535;
 pub(crate) struct UploadWindow {
     connection: Rc<Connection>,
     /// The part of the window for bodies that are being forwarded.
-    active_bytes: u32,
+    forwarded_body_bytes: u32,
     /// The part of the window that compensates for the bodies of queued requests, which would otherwise block the admitted
     /// ones.
-    waiting_bytes: u32,
+    queued_body_bytes: u32,
 }
 
 impl UploadWindow {
     pub(crate) fn new(connection: &Rc<Connection>) -> Self {
         let mut window = Self {
             connection: Rc::clone(connection),
-            active_bytes: WINDOW_BYTES_MIN,
-            waiting_bytes: 0,
+            forwarded_body_bytes: WINDOW_BYTES_MIN,
+            queued_body_bytes: 0,
         };
         window.resize_active(0);
         window
     }
 
     pub(crate) fn bytes(&self) -> u32 {
-        self.active_bytes + self.waiting_bytes
+        self.forwarded_body_bytes + self.queued_body_bytes
     }
 
     /// Adapts the window to the buffered bodies of `inflows`. Returns the new size if it changed.
     pub(crate) fn resize(&mut self, inflows: &RecvBodies) -> Option<u32> {
         let (before, buffered, waiting) = (self.bytes(), inflows.queued_bytes(), inflows.waiting_bytes());
         self.connection.set_upload_bytes(buffered);
-        self.connection.set_waiting_bytes(waiting);
+        self.connection.set_queued_bytes(waiting);
         self.resize_active(buffered - waiting);
         // Stream windows bound this to a few dozen MiB.
         let waiting = u32::try_from(waiting).unwrap_or(WINDOW_BYTES_MAX);
-        if waiting <= self.waiting_bytes || self.connection.worker().memory().has_waiting_allowance() {
-            self.waiting_bytes = waiting;
+        if waiting <= self.queued_body_bytes || self.connection.worker().memory().may_buffer_waiting_body() {
+            self.queued_body_bytes = waiting;
         }
-        inflows.set_window((waiting > self.waiting_bytes).then(|| self.bytes() as usize));
+        inflows.set_window((waiting > self.queued_body_bytes).then(|| self.bytes() as usize));
         (self.bytes() != before).then(|| self.bytes())
     }
 
     fn resize_active(&mut self, buffered: usize) {
         let buffered = u32::try_from(buffered).unwrap_or(u32::MAX).min(WINDOW_BYTES_MAX);
         let memory = self.connection.worker().memory();
-        let shrunk = self.active_bytes.min(buffered + WINDOW_BYTES_MIN);
-        self.active_bytes = if memory.pressure() > Pressure::Normal {
+        let shrunk = self.forwarded_body_bytes.min(buffered + WINDOW_BYTES_MIN);
+        self.forwarded_body_bytes = if memory.pressure() > Pressure::Normal {
             shrunk
-        } else if memory.has_upload_allowance() {
+        } else if memory.may_grow_upload_window() {
             WINDOW_BYTES_MAX.min(buffered + HEADROOM_BYTES)
         } else {
             // Stalled uploads of other connections must not slow this one down while memory is available.
@@ -72,6 +72,6 @@ impl UploadWindow {
 impl Drop for UploadWindow {
     fn drop(&mut self) {
         self.connection.set_upload_bytes(0);
-        self.connection.set_waiting_bytes(0);
+        self.connection.set_queued_bytes(0);
     }
 }

@@ -9,7 +9,7 @@ use weir_telemetry::clock::wall_clock;
 use super::quota;
 use super::state::{RateLimitState, wait};
 use super::target::ForwardTarget;
-use crate::exchange::auth::consumer::Authenticated;
+use crate::exchange::auth::consumer::AuthenticatedRequest;
 use crate::exchange::debug_events;
 use crate::exchange::report::RequestReport;
 use crate::exchange::response::reply::LocalReply;
@@ -17,7 +17,7 @@ use crate::local_reply::Rejection;
 use crate::rate_limit::charge::{Charges, RequestAttrs};
 use crate::route::policy::authentication;
 use crate::route::{Destination, DirectResponse, RouteOutcome, normalize_host};
-use crate::runtime::deferred::{Deferred, done, later};
+use crate::runtime::deferred::{Deferred, ready_now, ready_later};
 
 /// A future for the target of a request, or for the local reply that Weir sends instead.
 pub(crate) type AdmissionFuture<'r, 'c> = Deferred<'r, Result<ForwardTarget<'c>, LocalReply>>;
@@ -25,21 +25,21 @@ pub(crate) type AdmissionFuture<'r, 'c> = Deferred<'r, Result<ForwardTarget<'c>,
 /// A request whose rate limit decision may have to wait.
 struct PendingAdmission<'c> {
     charges: Charges,
-    step: RouteOutcome<'c>,
+    route_action: RouteOutcome<'c>,
     /// The state after the first decision attempt; `None` if there was none, because rule options determine the charges.
-    pending: Option<PendingDecision>,
+    pending_decision: Option<PendingDecision>,
 }
 
 /// Charges a request for `destination` to its limits. It fails if a limit denies the request, or its route has a fixed response.
 pub(crate) fn admit<'r, 'c>(
-    authed: Authenticated<'r, 'c>,
+    authed: AuthenticatedRequest<'r, 'c>,
     destination: &'c Destination,
     limits: &'r mut RateLimitState<'c>,
 ) -> AdmissionFuture<'r, 'c> {
     let context = authed.routed.context;
     let admitted = match try_admit(&authed, destination, limits) {
         Ok(ControlFlow::Continue(undecided)) => {
-            return later(async move {
+            return ready_later(async move {
                 let admitted = finish(&authed, destination, undecided, limits).await;
                 debug_events::limit_decision(context, limits);
                 admitted
@@ -49,12 +49,12 @@ pub(crate) fn admit<'r, 'c>(
         Err(reply) => Err(reply),
     };
     debug_events::limit_decision(context, limits);
-    done(admitted)
+    ready_now(admitted)
 }
 
 /// Admits the request if that needs no wait.
 fn try_admit<'c>(
-    authed: &Authenticated<'_, 'c>,
+    authed: &AuthenticatedRequest<'_, 'c>,
     destination: &'c Destination,
     limits: &mut RateLimitState<'c>,
 ) -> Result<ControlFlow<RouteOutcome<'c>, PendingAdmission<'c>>, LocalReply> {
@@ -78,7 +78,7 @@ fn try_admit<'c>(
     // Computed while the counters load. A request that cannot be forwarded is not counted.
     let step = routed.action(destination)?;
     let mut pending = None;
-    if plan.is_simple() {
+    if plan.is_enforced_at_fixed_cost() {
         match shared.decider().attempt(&charges, now) {
             AttemptResult::Decided(decision) => {
                 limits.record_decision(context, decision, &charges, plan, &subject)?;
@@ -89,45 +89,45 @@ fn try_admit<'c>(
     }
     Ok(ControlFlow::Continue(PendingAdmission {
         charges,
-        step,
-        pending,
+        route_action: step,
+        pending_decision: pending,
     }))
 }
 
 async fn finish<'c>(
-    authed: &Authenticated<'_, 'c>,
+    authed: &AuthenticatedRequest<'_, 'c>,
     destination: &'c Destination,
     undecided: PendingAdmission<'c>,
     limits: &mut RateLimitState<'c>,
 ) -> Result<ForwardTarget<'c>, LocalReply> {
     let (routed, plan, charges) = (&authed.routed, &destination.charge_plan, &undecided.charges);
     let (context, request) = (routed.context, routed.request);
-    let decision = match undecided.pending {
+    let decision = match undecided.pending_decision {
         Some(pending) => wait(context, charges, pending, &mut limits.slots).await,
         None => limits.decide_with_options(context, charges, plan, request).await,
     };
     let host = normalize_host(routed.host);
     let subject = subject(authed, destination, &host);
     limits.record_decision(context, decision, charges, plan, &subject)?;
-    target(authed, undecided.step)
+    target(authed, undecided.route_action)
 }
 
 /// Returns the request attributes that rules use.
 fn subject<'a>(
-    authed: &'a Authenticated<'_, '_>,
+    authed: &'a AuthenticatedRequest<'_, '_>,
     destination: &'a Destination,
     host: &'a str,
 ) -> RequestAttrs<'a> {
     RequestAttrs {
         caller: authed.caller.clone(),
         model: authed.model,
-        ..authed.routed.subject(destination, host)
+        ..authed.routed.request_attrs(destination, host)
     }
 }
 
 /// Returns the target of an admitted request, or the response of its route.
 fn target<'c>(
-    authed: &Authenticated<'_, 'c>,
+    authed: &AuthenticatedRequest<'_, 'c>,
     step: RouteOutcome<'c>,
 ) -> Result<ForwardTarget<'c>, LocalReply> {
     if authed.routed.context.is_forward_auth && matches!(step, RouteOutcome::Forward(..)) {
@@ -141,7 +141,7 @@ fn target<'c>(
             route: authed.routed.route,
             forwarding,
             path,
-            prefix: forwarding.forwarded_prefix(authed.routed.path_match, authed.routed.path.normal()),
+            forwarded_prefix: forwarding.forwarded_prefix(authed.routed.path_match, authed.routed.path.normal()),
             caller: authed.caller.clone(),
             body: None,
         }),
@@ -153,7 +153,7 @@ fn target<'c>(
 /// Admits an authenticated request for `destination`.
 #[inline]
 pub(crate) fn dispatch<'r, 'c>(
-    authed: Authenticated<'r, 'c>,
+    authed: AuthenticatedRequest<'r, 'c>,
     destination: &'c Destination,
     report: &'r mut RequestReport<'c>,
 ) -> AdmissionFuture<'r, 'c> {
@@ -161,7 +161,7 @@ pub(crate) fn dispatch<'r, 'c>(
     if destination.charge_plan.identity_headers().is_empty() {
         return admit(authed, destination, &mut report.limits);
     }
-    later(async move {
+    ready_later(async move {
         let request = authed.with_identity_headers(destination);
         let mut authed = authed;
         authed.routed.request = &request;

@@ -19,13 +19,13 @@ impl DeferredCharges {
     /// decision, which also handles denials, queues and bans.
     #[inline]
     pub(crate) fn take_from(shared: &ProxyShared, charges: [&mut Charges; 2]) -> Option<Box<Self>> {
-        if shared.deferred_rules.is_empty() {
+        if shared.deferred_cost_rules.is_empty() {
             return None;
         }
         let mut deferred = Box::<Self>::default();
         for charges in charges {
             charges.retain(|charge| {
-                !(shared.deferred_rules.contains(&charge.rule) && deferred.try_defer(shared, *charge))
+                !(shared.deferred_cost_rules.contains(&charge.rule) && deferred.try_defer(shared, *charge))
             });
         }
         (!deferred.charges.is_empty()).then_some(deferred)
@@ -49,7 +49,7 @@ impl DeferredCharges {
     }
 
     /// Adds the windows of these charges to the `decision` on the other charges, for the response headers.
-    pub(crate) fn add_to(&self, decision: &mut Decision) {
+    pub(crate) fn add_windows_to(&self, decision: &mut Decision) {
         // The counter has appeared after an earlier response, when the client's name was no longer available.
         decision.created |= self.windows.iter().any(|state| state.remaining < state.limit);
         decision.windows.extend(self.windows.iter().copied());

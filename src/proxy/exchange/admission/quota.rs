@@ -5,18 +5,18 @@ use std::borrow::Cow;
 
 use weir_auth::Caller;
 use weir_config::QuotaRule;
-use weir_core::clients::family_name;
+use weir_core::clients::parent_rule_name;
 use weir_core::decide::Charge;
 use weir_telemetry::clock::wall_clock;
 
-use crate::exchange::auth::consumer::Authenticated;
+use crate::exchange::auth::consumer::AuthenticatedRequest;
 use crate::rate_limit::charge::{RequestAttrs, quota};
 use crate::route::{RouteState, meets_conditions};
 
 /// Returns the usage of `rules` as JSON. `subject` is the request as the quota route sees it.
 #[cold]
 pub(crate) fn usage_json(
-    authed: &Authenticated<'_, '_>,
+    authed: &AuthenticatedRequest<'_, '_>,
     subject: &RequestAttrs<'_>,
     rules: &[QuotaRule],
 ) -> Vec<u8> {
@@ -26,13 +26,13 @@ pub(crate) fn usage_json(
 
 /// Returns the counter of `rule` on the first of its routes that the caller can use.
 fn find_charge(
-    authed: &Authenticated<'_, '_>,
+    authed: &AuthenticatedRequest<'_, '_>,
     subject: &RequestAttrs<'_>,
     rule: &QuotaRule,
 ) -> Option<Charge> {
     let shared = authed.routed.context.shared();
     let admit = |route: usize| authorize_route(authed, subject, route);
-    if rule.needs_all_routes && !rule.routes.iter().all(|(route, _)| admit(*route).is_some()) {
+    if rule.must_pass_all_routes && !rule.routes.iter().all(|(route, _)| admit(*route).is_some()) {
         return None;
     }
     for &(index, upstream) in &rule.routes {
@@ -71,7 +71,7 @@ fn find_charge(
         let mut charged = charges
             .iter()
             .filter_map(|charge| Some((*charge, shared.rules.get(charge.rule)?)));
-        if let Some((charge, _)) = charged.clone().find(|(_, one)| family_name(one) == rule.name) {
+        if let Some((charge, _)) = charged.clone().find(|(_, one)| parent_rule_name(one) == rule.name) {
             return Some(charge);
         }
         // The rule does not select the caller, unless another one of its `one_of` replaces it on this route.
@@ -82,7 +82,7 @@ fn find_charge(
 
 /// Returns the route at `index` and the caller as that route identifies it, unless the route would reject the client.
 fn authorize_route<'c>(
-    authed: &Authenticated<'_, 'c>,
+    authed: &AuthenticatedRequest<'_, 'c>,
     subject: &RequestAttrs<'_>,
     index: usize,
 ) -> Option<(&'c RouteState, Option<Caller<'c>>)> {
@@ -92,9 +92,9 @@ fn authorize_route<'c>(
         &shared.config().routes.get(index)?.listeners,
     );
     // Another listener may be private, or trust other client certificates.
-    let listener = shared.config().listen.get(context.listener)?.name.as_ref();
+    let listener = shared.config().listen.get(context.listener_index)?.name.as_ref();
     let is_reachable = listeners.is_empty() || listener.is_some_and(|name| listeners.contains(name));
-    if !(is_reachable && route.admits_address(subject.client) && route.admits_agent(subject.headers)) {
+    if !(is_reachable && route.admits_address(subject.client_ip) && route.admits_user_agent(subject.headers)) {
         return None;
     }
     let Some(authentication) = &route.authentication else {
@@ -104,7 +104,7 @@ fn authorize_route<'c>(
         authed.routed.route.authentication.as_ref()?,
         authed.caller.as_ref()?,
     );
-    let caller = authentication.accept(
+    let caller = authentication.reverify_caller(
         &shared.consumers,
         proof,
         (subject.headers, subject.query),

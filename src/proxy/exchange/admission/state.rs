@@ -40,17 +40,17 @@ pub(crate) struct RateLimitState<'c> {
     rejection: Option<(&'c str, DenialReason)>,
     /// The reservations for rules whose cost depends on the response's status or headers.
     holds: Vec<Hold>,
-    deferred: Option<Box<DeferredCharges>>,
+    deferred_charges: Option<Box<DeferredCharges>>,
     /// The reservations of rules with `hits.usage`, until the response body takes them over.
-    pub(crate) meter: Option<Box<Meter>>,
+    pub(crate) usage_meter: Option<Box<Meter>>,
     /// The cost under each rule without `hits.usage`. Fixed costs are recorded only if they are logged.
     costs: SmallVec<[RuleCost; 2]>,
     /// The indices of the shadow rules that would have denied the request.
-    shadowed: SmallVec<[usize; 2]>,
+    shadow_denials: SmallVec<[usize; 2]>,
     /// The count update that must be sent to peers before the response.
     announcement: Option<Announcement>,
     /// Whether a log or a trace needs the client identity that the request was counted by.
-    records_client: bool,
+    should_record_client: bool,
     counted_client: Option<Box<CountedClient>>,
     /// The request's concurrency slots, until the response takes them over.
     pub(crate) slots: Slots,
@@ -101,19 +101,19 @@ pub(crate) async fn wait(
     slots: &mut Slots,
 ) -> Decision {
     let decider = context.shared().decider();
-    context.connection.is_queued.set(true);
+    context.connection.is_request_queued.set(true);
     // Boxed, because most callers do not get here.
     let (decision, held) = Box::pin(decider.finish(charges, pending, WaitBudget::UNLIMITED)).await;
-    context.connection.is_queued.set(false);
+    context.connection.is_request_queued.set(false);
     *slots = held;
     decision
 }
 
 impl<'c> RateLimitState<'c> {
-    /// Creates the state of a request. With `records_client`, it records the counted client.
+    /// Creates the state of a request. With `should_record_client`, it records the counted client.
     pub(crate) fn new(records_client: bool) -> Self {
         Self {
-            records_client,
+            should_record_client: records_client,
             ..Self::default()
         }
     }
@@ -171,7 +171,7 @@ impl<'c> RateLimitState<'c> {
                 plan.route_cost(charge.rule),
                 (request.method(), request.headers()),
             );
-            let hits = shared.limiter().hits_of((rule, charge), route, head, now);
+            let hits = shared.limiter().request_cost((rule, charge), route, head, now);
             let charge = Charge { hits, ..*charge };
             if plan.tracks_clients() && shared.limiter().clients().is_metered(charge.rule) {
                 let cost = rule
@@ -192,17 +192,17 @@ impl<'c> RateLimitState<'c> {
         if decision.outcome == Outcome::Admitted {
             // The decision may have waited.
             let now = wall_clock();
-            self.hold(context, (&enforced, &metered), &decision, true, now);
+            self.reserve_costs(context, (&enforced, &metered), &decision, true, now);
             for charge in &shadows {
-                decision.created |= self.count_shadow(context, charge, &metered, now);
+                decision.created |= self.count_shadow_charge(context, charge, &metered, now);
             }
             if let Some(deferred) = deferred {
-                deferred.add_to(&mut decision);
+                deferred.add_windows_to(&mut decision);
                 self.costs.extend(deferred.charges.iter().map(|charge| RuleCost {
                     charged: 0,
                     ..RuleCost::new(find_by_rule(&metered, charge).unwrap_or(charge))
                 }));
-                self.deferred = Some(deferred);
+                self.deferred_charges = Some(deferred);
             }
         }
         decision
@@ -210,7 +210,7 @@ impl<'c> RateLimitState<'c> {
 
     /// Records the `charges` that `decision` has admitted, and reserves those whose cost depends on the response. Those that
     /// are also in `metered` are counted for usage reports.
-    fn hold(
+    fn reserve_costs(
         &mut self,
         context: &RequestContext<'c>,
         (charges, metered): (&[Charge], &[Charge]),
@@ -239,7 +239,7 @@ impl<'c> RateLimitState<'c> {
         for charge in charges {
             if shared.metering.reads_usage(charge.rule) {
                 let new = || Box::new(Meter::new(&shared.metering, context.connection.worker().index()));
-                self.meter
+                self.usage_meter
                     .get_or_insert_with(new)
                     .add_hold(charge, reserve(&[*charge]));
                 continue;
@@ -261,12 +261,12 @@ impl<'c> RateLimitState<'c> {
     }
 
     /// Returns whether a cost depends on the status or the headers of the response.
-    pub(crate) fn needs_headers(&self) -> bool {
-        !self.holds.is_empty() || self.deferred.is_some()
+    pub(crate) fn needs_response_headers(&self) -> bool {
+        !self.holds.is_empty() || self.deferred_charges.is_some()
     }
 
     /// Counts the charge of a shadow rule. Returns whether it created a row.
-    fn count_shadow(
+    fn count_shadow_charge(
         &mut self,
         context: &RequestContext<'c>,
         charge: &Charge,
@@ -275,13 +275,13 @@ impl<'c> RateLimitState<'c> {
     ) -> bool {
         let shared = context.shared();
         let (decision, permit) = shared.limiter().acquire(&[*charge], now);
-        self.slots.add(permit, shared.on_due());
+        self.slots.add(permit, shared.gossip_waker());
         let is_admitted = decision.outcome == Outcome::Admitted;
         if !is_admitted {
             self.record_shadowed(shared, charge.rule);
         }
         if is_admitted || find_by_rule(metered, charge).is_some() {
-            self.hold(context, (&[*charge], metered), &decision, false, now);
+            self.reserve_costs(context, (&[*charge], metered), &decision, false, now);
         }
         // A shadow rule never delays the response.
         drop(shared.decider().announce(decision.due));
@@ -290,7 +290,7 @@ impl<'c> RateLimitState<'c> {
 
     /// Records that the shadow rule at index `rule` would have denied the request.
     pub(crate) fn record_shadowed(&mut self, shared: &ProxyShared, rule: usize) {
-        self.shadowed.push(rule);
+        self.shadow_denials.push(rule);
         shared.counters.record_shadowed(rule);
     }
 
@@ -332,17 +332,17 @@ impl<'c> RateLimitState<'c> {
         if plan.tracks_clients() {
             let (clients, now) = (shared.limiter().clients(), wall_clock());
             plan.for_each_identity(charges, subject, |charge, identity| {
-                clients.track(charge.rule, charge.key, identity, now);
-                if plan.is_simple() && decision.outcome == Outcome::Admitted {
+                clients.track_client(charge.rule, charge.key, identity, now);
+                if plan.is_enforced_at_fixed_cost() && decision.outcome == Outcome::Admitted {
                     clients.record_usage(charge, &decision, None, now);
                 }
             });
         }
         let worker = context.connection.worker().index();
         let decision = &*self.decision.insert(decision);
-        if self.records_client {
+        if self.should_record_client {
             self.counted_client = counted_client(context, decision, charges, plan, subject);
-            if plan.is_simple() && decision.outcome == Outcome::Admitted {
+            if plan.is_enforced_at_fixed_cost() && decision.outcome == Outcome::Admitted {
                 self.costs.extend(charges.iter().map(RuleCost::new));
             }
         }
@@ -357,7 +357,7 @@ impl<'c> RateLimitState<'c> {
             shared
                 .limiter()
                 .clients()
-                .share_denied_name(decision, charges, wall_clock());
+                .replicate_denied_name(decision, charges, wall_clock());
         }
         let rule = decision
             .windows
@@ -371,21 +371,21 @@ impl<'c> RateLimitState<'c> {
     /// Counts the costs that depend on the status and headers of the response.
     #[inline]
     pub(crate) fn settle(&mut self, context: &RequestContext<'c>, response: &ClientResponse) {
-        if self.needs_headers() {
+        if self.needs_response_headers() {
             self.settle_holds(context, Some((response.status(), response.headers())));
         }
-        if let Some(meter) = &mut self.meter {
+        if let Some(meter) = &mut self.usage_meter {
             begin_response(meter, response);
         }
     }
 
     /// Counts the costs of a request whose client disconnected before the response.
     #[cold]
-    pub(crate) fn abandon(&mut self, context: &RequestContext<'c>) {
+    pub(crate) fn settle_on_disconnect(&mut self, context: &RequestContext<'c>) {
         if !self.holds.is_empty() {
             self.settle_holds(context, None);
         }
-        if let Some(meter) = &mut self.meter {
+        if let Some(meter) = &mut self.usage_meter {
             meter.settle(ExchangeEnd::Interrupted(Estimate::Disconnect));
         }
     }
@@ -421,7 +421,7 @@ impl<'c> RateLimitState<'c> {
             });
             action = action.max(settled);
         }
-        if let (Some(deferred), Some(decision)) = (self.deferred.take(), &mut self.decision) {
+        if let (Some(deferred), Some(decision)) = (self.deferred_charges.take(), &mut self.decision) {
             let cost = |charge: &Charge| {
                 self.costs
                     .iter()
@@ -525,8 +525,8 @@ impl<'c> RateLimitState<'c> {
     }
 
     /// Returns the shadow rules that would have denied the request.
-    pub(crate) fn shadowed(&self, shared: &ProxyShared) -> Vec<String> {
-        let names = self.shadowed.iter().map(|index| rule_name(shared, *index));
+    pub(crate) fn shadow_denials(&self, shared: &ProxyShared) -> Vec<String> {
+        let names = self.shadow_denials.iter().map(|index| rule_name(shared, *index));
         names.collect()
     }
 }
@@ -539,7 +539,7 @@ fn begin_response(meter: &mut Meter, response: &ClientResponse) {
             return meter.record_response(
                 response.status(),
                 response.headers(),
-                &response.response.body().lines,
+                &response.response.body().header_lines,
             );
         }
         ResponseOrigin::Rejection(Rejection::Upstream(

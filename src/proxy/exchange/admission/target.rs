@@ -16,7 +16,7 @@ pub(crate) struct ForwardTarget<'c> {
     /// The path and query for the upstream.
     pub(crate) path: PathAndQuery,
     /// The value for `X-Forwarded-Prefix`.
-    pub(crate) prefix: Option<Box<HeaderValue>>,
+    pub(crate) forwarded_prefix: Option<Box<HeaderValue>>,
     /// The caller, if the route authenticates.
     pub(crate) caller: Option<Caller<'c>>,
     /// The body, if the route has already read it.

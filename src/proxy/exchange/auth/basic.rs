@@ -22,31 +22,31 @@ use weir_config::BasicAuth;
 use crate::local_reply::Rejection;
 
 /// The longest wait for the hashing thread.
-const WAIT_MAX: Duration = Duration::from_secs(10);
+const HASH_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The maximum number of cached passwords, of 32 bytes each. Only correct ones are cached, so guessing cannot evict any.
-const VERIFIED_MAX: usize = 16_384;
+const CACHED_PASSWORDS_MAX: usize = 16_384;
 
 /// Clients are spread over this many queues, and only the head of each waits for the thread.
-const QUEUE_COUNT: usize = 64;
+const CLIENT_QUEUE_COUNT: usize = 64;
 
 /// The process-wide password verifier, which outlives reloads. Cache entries include the password hash, so a changed password
 /// takes effect immediately.
 static VERIFIER: LazyLock<Verifier> = LazyLock::new(|| Verifier {
-    key: hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).expect("the system has randomness"),
-    verified: Mutex::default(),
+    cache_key: hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).expect("the system has randomness"),
+    password_cache: Mutex::default(),
     queue_hasher: RandomState::new(),
     client_queues: std::array::from_fn(|_| Queue::new(())),
-    thread_lock: Queue::new(()),
+    hashing_lock: Queue::new(()),
 });
 
 struct Verifier {
-    key: hmac::Key,
+    cache_key: hmac::Key,
     /// The cache of verified passwords, as HMACs of the htpasswd hash and the password.
-    verified: Mutex<HashSet<Vec<u8>>>,
+    password_cache: Mutex<HashSet<Vec<u8>>>,
     queue_hasher: RandomState,
-    client_queues: [Queue<()>; QUEUE_COUNT],
-    thread_lock: Queue<()>,
+    client_queues: [Queue<()>; CLIENT_QUEUE_COUNT],
+    hashing_lock: Queue<()>,
 }
 
 /// Authenticates a request from `client`.
@@ -100,8 +100,8 @@ impl Verifier {
         client: IpAddr,
     ) -> Result<bool, Rejection> {
         // A hash contains no colon.
-        let entry = hmac::sign(&self.key, &[user.hash().as_bytes(), b":", &password].concat());
-        let is_verified = || self.verified().contains(entry.as_ref());
+        let entry = hmac::sign(&self.cache_key, &[user.hash().as_bytes(), b":", &password].concat());
+        let is_verified = || self.password_cache().contains(entry.as_ref());
         if is_verified() {
             return Ok(true);
         }
@@ -110,11 +110,11 @@ impl Verifier {
             // Parallel first requests of one client need only one verification.
             match is_verified() {
                 true => None,
-                false => Some((client, self.thread_lock.lock().await)),
+                false => Some((client, self.hashing_lock.lock().await)),
             }
         };
-        let busy = || Rejection::AuthService("too many passwords are being verified");
-        let Some(permit) = tokio::time::timeout(WAIT_MAX, permit).await.map_err(|_| busy())? else {
+        let busy = || Rejection::AuthUnavailable("too many passwords are being verified");
+        let Some(permit) = tokio::time::timeout(HASH_WAIT_MAX, permit).await.map_err(|_| busy())? else {
             return Ok(true);
         };
         let user = user.clone();
@@ -136,19 +136,19 @@ impl Verifier {
             IpAddr::V4(address) => u128::from(address.to_bits()),
             IpAddr::V6(address) => address.to_bits() >> 64,
         };
-        &self.client_queues[self.queue_hasher.hash_one(network) as usize % QUEUE_COUNT]
+        &self.client_queues[self.queue_hasher.hash_one(network) as usize % CLIENT_QUEUE_COUNT]
     }
 
     fn cache(&self, entry: &[u8]) {
-        let mut verified = self.verified();
-        if verified.len() >= VERIFIED_MAX {
+        let mut verified = self.password_cache();
+        if verified.len() >= CACHED_PASSWORDS_MAX {
             verified.clear();
         }
         verified.insert(entry.to_vec());
     }
 
-    fn verified(&self) -> MutexGuard<'_, HashSet<Vec<u8>>> {
-        self.verified.lock().unwrap_or_else(PoisonError::into_inner)
+    fn password_cache(&self) -> MutexGuard<'_, HashSet<Vec<u8>>> {
+        self.password_cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -13,7 +13,7 @@ use crate::route::Destination;
 use crate::route::policy::authentication::RouteAuth;
 
 /// A request that has passed the authentication of its route.
-pub(crate) struct Authenticated<'r, 'c> {
+pub(crate) struct AuthenticatedRequest<'r, 'c> {
     pub(crate) routed: RoutedRequest<'r, 'c>,
     /// `None` if the route does not authenticate this request.
     pub(crate) caller: Option<Caller<'c>>,
@@ -32,7 +32,7 @@ pub(crate) fn try_identify<'c>(
         return Some(Ok(None));
     };
     let verified = verify(routed, authentication);
-    (!needs_keys(&verified)).then(|| authorize(routed, authentication, verified, report))
+    (!needs_jwks(&verified)).then(|| authorize(routed, authentication, verified, report))
 }
 
 /// Authenticates a request. Returns its caller, or `None` if the route does not authenticate it.
@@ -47,16 +47,16 @@ pub(crate) async fn identify<'c>(
         return Ok(None);
     };
     let mut verified = verify(routed, authentication);
-    if needs_keys(&verified) {
-        let signals = routed.context.shared().key_signals();
-        verified = signals.retry(|| verify(routed, authentication), needs_keys).await;
+    if needs_jwks(&verified) {
+        let signals = routed.context.shared().jwks_signals();
+        verified = signals.retry(|| verify(routed, authentication), needs_jwks).await;
     }
     authorize(routed, authentication, verified, report)
 }
 
 fn required_auth<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<&'c RouteAuth> {
     let authentication = routed.route.authentication.as_ref();
-    authentication.filter(|auth| !auth.skips(routed.request.method()))
+    authentication.filter(|auth| !auth.exempts_method(routed.request.method()))
 }
 
 fn authorize<'c>(
@@ -71,7 +71,7 @@ fn authorize<'c>(
     }) = verified
     {
         if matches!(reason, TokenRejection::UnknownKey | TokenRejection::Signature) {
-            shared.key_signals().report_miss();
+            shared.jwks_signals().report_unknown_key();
         }
         report.record_token_rejection(reason);
     }
@@ -81,7 +81,7 @@ fn authorize<'c>(
     Ok(caller)
 }
 
-impl<'r, 'c> Authenticated<'r, 'c> {
+impl<'r, 'c> AuthenticatedRequest<'r, 'c> {
     pub(crate) fn new(routed: RoutedRequest<'r, 'c>, caller: Option<Caller<'c>>) -> Self {
         let model = None;
         Self {
@@ -111,6 +111,6 @@ fn verify<'c>(
     authentication.verify(&routed.context.shared().consumers, credentials, wall_clock)
 }
 
-fn needs_keys(verified: &Result<Caller<'_>, AuthRejection>) -> bool {
+fn needs_jwks(verified: &Result<Caller<'_>, AuthRejection>) -> bool {
     matches!(verified, Err(rejection) if rejection.token == Some(TokenRejection::KeysUnavailable))
 }

@@ -12,7 +12,7 @@ use weir_config::ExternalAuth;
 use weir_config::request::path::{RawPath, with_leading_slash};
 use weir_telemetry::log::{REQUEST_TARGET, debug};
 
-use super::consumer::Authenticated;
+use super::consumer::AuthenticatedRequest;
 use super::headers::AuthHeaders;
 use crate::exchange::report::RequestReport;
 use crate::exchange::response::body::discard;
@@ -20,7 +20,7 @@ use crate::exchange::response::reply::LocalReply;
 use crate::exchange::routing::RoutedRequest;
 use crate::local_reply::Rejection;
 use crate::protocol::body::{InboundBody, RequestBody};
-use crate::protocol::headers::hop_by_hop::{prepare_request, remove_all};
+use crate::protocol::headers::hop_by_hop::{prepare_request, remove_matching};
 use crate::protocol::headers::sanitize::drop_with_aliases;
 use crate::route::DirectResponse;
 use crate::route::policy::authentication;
@@ -36,15 +36,15 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
 /// # Errors
 /// The service denies the request, fails or times out.
 pub(crate) async fn check(
-    authed: &Authenticated<'_, '_>,
+    authed: &AuthenticatedRequest<'_, '_>,
     (index, config): &(usize, ExternalAuth),
     report: &mut RequestReport<'_>,
 ) -> Result<Request<InboundBody>, LocalReply> {
     let routed = &authed.routed;
-    let count = |outcome| routed.context.connection.worker().shard().external_auth(outcome);
+    let count = |outcome| routed.context.connection.worker().metrics_shard().external_auth(outcome);
     let (status, response) = send(authed, *index, config).await.map_err(|_| {
         count(AccessOutcome::Failed);
-        Rejection::AuthService("the authentication service is unavailable")
+        Rejection::AuthUnavailable("the authentication service is unavailable")
     })?;
     let request_id = routed.context.request_id.to_str().unwrap_or_default();
     debug!(target: REQUEST_TARGET, request_id, status = status.as_u16(), "authentication service responded");
@@ -55,7 +55,7 @@ pub(crate) async fn check(
     if !status.is_success() {
         let Some(denial) = denial(status, &response, config, routed) else {
             count(AccessOutcome::Failed);
-            return Err(Rejection::AuthService("unexpected response from the authentication service").into());
+            return Err(Rejection::AuthUnavailable("unexpected response from the authentication service").into());
         };
         count(AccessOutcome::Denied);
         report.auth_headers = Some(Box::new(added));
@@ -66,7 +66,7 @@ pub(crate) async fn check(
         .iter()
         .filter(|(name, _)| config.copy_headers.contains(name))
     {
-        added.copied.append(name, value.clone());
+        added.copied_headers.append(name, value.clone());
     }
     let mut head = routed.without_body();
     added.apply_to_request(config, head.headers_mut());
@@ -118,7 +118,7 @@ fn original_uri(routed: &RoutedRequest<'_, '_>) -> String {
 }
 
 async fn send(
-    authed: &Authenticated<'_, '_>,
+    authed: &AuthenticatedRequest<'_, '_>,
     index: usize,
     config: &ExternalAuth,
 ) -> Result<(StatusCode, HeaderMap), UpstreamError> {
@@ -126,7 +126,7 @@ async fn send(
     let mut request = Request::new(RequestBody::Empty);
     request.method_mut().clone_from(&config.method);
     *request.headers_mut() = subrequest_headers(authed, config).ok_or(UpstreamError::InvalidResponse)?;
-    let upstream = &context.plan.upstreams[index];
+    let upstream = &context.config.upstreams[index];
     let params = ForwardParams {
         request_id: &context.request_id,
         is_mirror: false,
@@ -137,7 +137,7 @@ async fn send(
             client: context.client_ip(original.headers()),
             consumer: authed.caller.as_ref().map(|caller| &*caller.consumer.name),
         }),
-        shard: context.connection.worker().shard(),
+        shard: context.connection.worker().metrics_shard(),
         pinned: &Rc::<PinnedConnection>::default(),
         started: Instant::now(),
         timeouts: upstream.timeouts().with_overrides(None, Some(config.timeout)),
@@ -154,7 +154,7 @@ async fn send(
 }
 
 /// Returns the client's headers, plus those with which ingress-nginx and Traefik describe the original request.
-fn subrequest_headers(authed: &Authenticated<'_, '_>, config: &ExternalAuth) -> Option<HeaderMap> {
+fn subrequest_headers(authed: &AuthenticatedRequest<'_, '_>, config: &ExternalAuth) -> Option<HeaderMap> {
     let routed = &authed.routed;
     let (context, request) = (routed.context, routed.request);
     let mut headers = request.headers().clone();
@@ -174,7 +174,7 @@ fn subrequest_headers(authed: &Authenticated<'_, '_>, config: &ExternalAuth) -> 
         &context.request_id,
     );
     // These describe the client's body or resource, and would make the service wait for a body or return 304.
-    remove_all(&mut headers, |name| {
+    remove_matching(&mut headers, |name| {
         name.starts_with("if-") || matches!(name, "connection" | "content-length" | "host" | "range" | "te")
     });
     authentication::set_consumer_headers(authed.caller.as_ref(), &mut headers);

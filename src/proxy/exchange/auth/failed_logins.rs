@@ -17,7 +17,7 @@ use crate::exchange::response::reply::LocalReply;
 use crate::exchange::routing::RoutedRequest;
 use crate::local_reply::Rejection;
 use crate::protocol::headers::sanitize::drop_with_aliases;
-use crate::rate_limit::charge::login::FAILURE_STATUSES as LOGIN_FAILURES;
+use crate::rate_limit::charge::login::AUTH_FAILURE_STATUSES as LOGIN_FAILURES;
 use crate::rate_limit::charge::{Charges, RequestAttrs};
 use crate::route::{Destination, normalize_host};
 use crate::state::shared::ProxyShared;
@@ -31,17 +31,17 @@ pub(crate) struct LoginAttempt<'c> {
     decision: Decision,
     reservation: Reservation,
     /// The reservation of each shadow rule, or the rule's index if it would have denied the request.
-    shadows: Vec<Result<Reservation, usize>>,
-    deferred: Option<Box<DeferredCharges>>,
+    shadow_reservations: Vec<Result<Reservation, usize>>,
+    deferred_charges: Option<Box<DeferredCharges>>,
 }
 
 /// Whether the request is authenticated on a route with a rule that counts failures.
 #[inline]
-pub(crate) fn is_limited(routed: &RoutedRequest<'_, '_>) -> bool {
+pub(crate) fn has_failure_limit(routed: &RoutedRequest<'_, '_>) -> bool {
     let route = routed.route;
     let authenticates = route.external_auth.is_some()
         || route.basic_auth.is_some()
-        || (route.authentication.as_ref()).is_some_and(|auth| !auth.skips(routed.request.method()));
+        || (route.authentication.as_ref()).is_some_and(|auth| !auth.exempts_method(routed.request.method()));
     authenticates
         && route
             .destinations()
@@ -98,14 +98,14 @@ impl<'c> LoginAttempt<'c> {
             charges,
             decision,
             reservation,
-            deferred,
-            shadows: shadows.iter().map(hold_shadow).collect(),
+            deferred_charges: deferred,
+            shadow_reservations: shadows.iter().map(hold_shadow).collect(),
         })))
     }
 
     /// Releases the reservations without counting anything.
     pub(crate) fn release(self, shared: &ProxyShared) {
-        for reservation in self.shadows.into_iter().flatten().chain([self.reservation]) {
+        for reservation in self.shadow_reservations.into_iter().flatten().chain([self.reservation]) {
             let action = shared.limiter().settle(reservation, &mut [], |_, _| 0);
             drop(shared.decider().announce(action));
         }
@@ -132,8 +132,8 @@ impl<'c> LoginAttempt<'c> {
             shared.limiter().settle(reservation, windows, cost)
         };
         self.decision.due = settle(self.reservation, &mut self.decision.windows);
-        if let Some(deferred) = self.deferred {
-            deferred.add_to(&mut self.decision);
+        if let Some(deferred) = self.deferred_charges {
+            deferred.add_windows_to(&mut self.decision);
             let action = deferred.settle(shared, &mut self.decision.windows, |charge| {
                 cost(charge.rule, charge.hits)
             });
@@ -143,7 +143,7 @@ impl<'c> LoginAttempt<'c> {
         for charge in &self.charges {
             limits.record_auth_failure(shared, charge, status);
         }
-        for shadow in self.shadows {
+        for shadow in self.shadow_reservations {
             match shadow {
                 Ok(reservation) => self.decision.due = self.decision.due.max(settle(reservation, &mut [])),
                 Err(rule) => limits.record_shadowed(shared, rule),
@@ -163,7 +163,7 @@ fn charges<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<(&'c Destination, Charg
     for destination in routed.route.destinations() {
         let of_subject =
             |subject: &RequestAttrs<'_>| destination.charge_plan.login_charges(subject, shared.hasher());
-        for charge in with_subject(routed, destination, of_subject) {
+        for charge in with_request_attrs(routed, destination, of_subject) {
             let is_new = !all
                 .iter()
                 .any(|known| (known.rule, known.key) == (charge.rule, charge.key));
@@ -172,7 +172,7 @@ fn charges<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<(&'c Destination, Charg
                 let head = (request.method(), request.headers());
                 let hits = shared
                     .limiter()
-                    .hits_of((rule, &charge), None, head, wall_clock());
+                    .request_cost((rule, &charge), None, head, wall_clock());
                 all.push(Charge { hits, ..charge });
             }
         }
@@ -188,7 +188,7 @@ fn record<'c>(
     charges: &[Charge],
     limits: &mut RateLimitState<'c>,
 ) -> Result<(), Rejection> {
-    with_subject(routed, destination, |subject| {
+    with_request_attrs(routed, destination, |subject| {
         limits.record_decision(
             routed.context,
             decision,
@@ -201,7 +201,7 @@ fn record<'c>(
 
 /// Calls `read` with the request as rules see it before authentication: without a caller, and without the headers that only
 /// authentication may set.
-fn with_subject<R>(
+fn with_request_attrs<R>(
     routed: &RoutedRequest<'_, '_>,
     destination: &Destination,
     read: impl FnOnce(&RequestAttrs<'_>) -> R,
@@ -220,6 +220,6 @@ fn with_subject<R>(
     }
     read(&RequestAttrs {
         headers: &headers,
-        ..routed.subject(destination, &normalize_host(routed.host))
+        ..routed.request_attrs(destination, &normalize_host(routed.host))
     })
 }

@@ -9,7 +9,7 @@ use crate::protocol::headers::sanitize::drop_with_aliases;
 #[derive(Default)]
 pub(crate) struct AuthHeaders {
     /// The `copy_headers` that the service returned.
-    pub(super) copied: HeaderMap,
+    pub(super) copied_headers: HeaderMap,
     /// The service's `Set-Cookie` values, which refresh or clear the client's session.
     pub(super) cookies: Vec<HeaderValue>,
 }
@@ -20,7 +20,7 @@ impl AuthHeaders {
         for name in &config.copy_headers {
             drop_with_aliases(headers, name.as_str());
         }
-        headers.extend(self.copied.clone());
+        headers.extend(self.copied_headers.clone());
     }
 
     pub(crate) fn apply_to_response(&self, headers: &mut HeaderMap) {

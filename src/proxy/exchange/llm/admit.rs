@@ -12,7 +12,7 @@ use hyper::body::Body as _;
 use super::buffered_body::BufferedBody;
 use crate::exchange::admission::admit::dispatch;
 use crate::exchange::admission::target::ForwardTarget;
-use crate::exchange::auth::consumer::Authenticated;
+use crate::exchange::auth::consumer::AuthenticatedRequest;
 use crate::exchange::report::RequestReport;
 use crate::exchange::response::reply::LocalReply;
 use crate::exchange::routing::RoutedRequest;
@@ -33,7 +33,7 @@ const BODY_BYTES_MAX: u64 = 64 << 20;
 /// # Errors
 /// The request cannot be metered, its model is not allowed, or a limit denies it.
 pub(crate) async fn admit<'c>(
-    authed: Authenticated<'_, 'c>,
+    authed: AuthenticatedRequest<'_, 'c>,
     inbound: InboundBody,
     llm: &LlmRoute,
     report: &mut RequestReport<'c>,
@@ -57,11 +57,11 @@ pub(crate) async fn admit<'c>(
     let mut target = dispatch(authed, destination, report).await?;
 
     let mut edit = None;
-    match (&mut report.limits.meter, &call) {
+    match (&mut report.limits.usage_meter, &call) {
         // Without a body, a request can only list models, or read a response that was already charged.
         (Some(meter), None) => meter.settle(ExchangeEnd::NotServed),
         (Some(meter), Some(call)) => {
-            let may_request_usage = llm.includes_usage && (is_chat || is_chat_path(target.path.path()));
+            let may_request_usage = llm.requests_usage && (is_chat || is_chat_path(target.path.path()));
             edit = call.usage_edit.as_ref().filter(|_| may_request_usage);
             meter.record_request(model.unwrap_or_default(), target.path.path(), edit.is_some());
         }
@@ -135,7 +135,7 @@ fn select_destination<'c>(
     call: Option<&LlmRequest>,
 ) -> Result<&'c Destination, Rejection> {
     let depends_on_model =
-        || llm.lists_models() || routed.route.destinations().any(|to| to.charge_plan.reads_model());
+        || llm.restricts_models() || routed.route.destinations().any(|to| to.charge_plan.reads_model());
     if routed.context.is_forward_auth && depends_on_model() {
         return Err(Rejection::Forbidden(
             "this route depends on the model, which forward auth cannot read",
@@ -143,12 +143,12 @@ fn select_destination<'c>(
     }
     let Some(call) = call.filter(|_| depends_on_model()) else {
         let next = routed.next_destination();
-        return match llm.lists_models() && next.upstream().is_none() {
+        return match llm.restricts_models() && next.upstream().is_none() {
             true => Err(invalid(LlmRequestError::NoModel)),
             false => Ok(next),
         };
     };
-    if let Some(key) = call.fallbacks {
+    if let Some(key) = call.fallback_field {
         return Err(invalid(format_args!(
             "`{key}` is not supported, because access or limits depend on `model`"
         )));
@@ -157,7 +157,7 @@ fn select_destination<'c>(
         .model
         .as_deref()
         .ok_or_else(|| invalid(LlmRequestError::NoModel))?;
-    if !llm.lists_models() {
+    if !llm.restricts_models() {
         return Ok(routed.next_destination());
     }
     let unlisted = || {

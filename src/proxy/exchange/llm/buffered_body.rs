@@ -15,7 +15,7 @@ use crate::connection::worker::Worker;
 use crate::protocol::body::{BodyError, BodySource, ClientBody, InboundBody};
 
 /// The body size that is buffered without checking the memory budget, because a streamed body can buffer this much too.
-const ALWAYS_ALLOWED_BYTES: usize = 128 << 10;
+const BUDGET_EXEMPT_BYTES: usize = 128 << 10;
 /// The maximum size of a frame that is passed to the upstream, whose timeouts measure progress in frames.
 const FRAME_BYTES_MAX: usize = 256 << 10;
 
@@ -23,7 +23,7 @@ const FRAME_BYTES_MAX: usize = 256 << 10;
 pub(crate) struct BufferedBody {
     parts: RefCell<VecDeque<Bytes>>,
     worker: Rc<Worker>,
-    counted_bytes: Cell<usize>,
+    accounted_bytes: Cell<usize>,
 }
 
 impl BufferedBody {
@@ -44,7 +44,7 @@ impl BufferedBody {
         let buffered = Self {
             parts: RefCell::default(),
             worker: Rc::clone(worker),
-            counted_bytes: Cell::new(0),
+            accounted_bytes: Cell::new(0),
         };
         let (mut body, mut bytes) = (
             ClientBody::new(inbound, connection.uploads(), bytes_max),
@@ -57,14 +57,14 @@ impl BufferedBody {
         while let Some(frame) = body.frame().await {
             let data = frame?.into_data().unwrap_or_default();
             // Without a declared length, each growth would copy the body.
-            let outgrows = bytes.len() + data.len() > bytes.capacity().max(ALWAYS_ALLOWED_BYTES);
+            let outgrows = bytes.len() + data.len() > bytes.capacity().max(BUDGET_EXEMPT_BYTES);
             if outgrows && bytes.try_reserve_exact(bytes_max as usize - bytes.len()).is_err() {
                 return Ok(None);
             }
             bytes.extend_from_slice(&data);
             buffered.account_bytes(bytes.len());
-            worker.count_step();
-            if bytes.len() > ALWAYS_ALLOWED_BYTES && !worker.memory().has_waiting_allowance() {
+            worker.count_io_step();
+            if bytes.len() > BUDGET_EXEMPT_BYTES && !worker.memory().may_buffer_waiting_body() {
                 return Ok(None);
             }
         }
@@ -78,7 +78,7 @@ impl BufferedBody {
     }
 
     fn account_bytes(&self, bytes: usize) {
-        let before = self.counted_bytes.replace(bytes);
+        let before = self.accounted_bytes.replace(bytes);
         self.worker.memory().change_waiting_bytes(before, bytes);
     }
 }

@@ -26,16 +26,16 @@ use crate::state::shared::ProxyShared;
 pub(crate) struct RequestContext<'c> {
     pub(crate) connection: &'c Rc<Connection>,
     /// The worker's configuration, which stays the same for the whole request.
-    pub(crate) plan: &'c WorkerConfig,
+    pub(crate) config: &'c WorkerConfig,
     /// The index of the request's listener in the plan.
-    pub(crate) listener: usize,
+    pub(crate) listener_index: usize,
     pub(crate) request_id: HeaderValue,
-    pub(crate) started: Instant,
+    pub(crate) started_at: Instant,
     pub(crate) version: Version,
     pub(crate) is_head: bool,
     /// Whether the request has a body that must be consumed before the connection can read the next request.
     pub(crate) has_body: bool,
-    pub(crate) audience: ReplyFormat,
+    pub(crate) reply_format: ReplyFormat,
     /// Whether this is a forward auth subrequest from another proxy, which forwards the original request itself.
     pub(crate) is_forward_auth: bool,
     /// The reason why a forward auth subrequest is invalid, until [`Self::check`] returns it.
@@ -63,7 +63,7 @@ impl<'c> RequestContext<'c> {
         let (config, peer) = (plan.shared.config(), connection.peer());
         if let Some(name) = config
             .downstream
-            .address_header
+            .client_ip_header
             .as_ref()
             .filter(|_| !peer.is_trusted)
         {
@@ -71,7 +71,7 @@ impl<'c> RequestContext<'c> {
         }
         let is_head = request.method() == Method::HEAD;
         let listener = connection.listener().index();
-        let is_forward_auth = config.downstream.forward_auth.contains(&listener);
+        let is_forward_auth = config.downstream.forward_auth_listeners.contains(&listener);
         let (mut audience, mut invalid) = (ReplyFormat::new(request.headers(), is_head), None);
         if is_forward_auth {
             // A gRPC error has the status 200, which the proxy would take for an admission.
@@ -81,24 +81,24 @@ impl<'c> RequestContext<'c> {
                 .map(Box::new);
         }
         Self {
-            listener,
+            listener_index: listener,
             is_forward_auth,
             forward_auth_error: Cell::new(invalid),
             connection,
-            plan,
+            config: plan,
             request_id,
-            started,
+            started_at: started,
             version: request.version(),
             is_head,
             has_body: request.version() < Version::HTTP_2 && !request.body().is_end_stream(),
-            audience,
+            reply_format: audience,
             client: OnceCell::new(),
             host: OnceCell::new(),
         }
     }
 
     pub(crate) fn shared(&self) -> &'c ProxyShared {
-        &self.plan.shared
+        &self.config.shared
     }
 
     /// Validates the request, and records its host.
@@ -137,7 +137,7 @@ impl<'c> RequestContext<'c> {
     }
 
     pub(crate) fn reject_for_memory(&self) -> Rejection {
-        self.connection.worker().shard().memory_rejected.add(1);
+        self.connection.worker().metrics_shard().requests_shed.add(1);
         Rejection::Overloaded
     }
 
@@ -150,7 +150,7 @@ impl<'c> RequestContext<'c> {
         let config = self.shared().config();
         *self
             .client
-            .get_or_init(|| match &config.downstream.address_header {
+            .get_or_init(|| match &config.downstream.client_ip_header {
                 Some(name) => single_address(headers, name).unwrap_or(peer.address),
                 None => client_ip(
                     peer.address,
@@ -165,16 +165,16 @@ impl<'c> RequestContext<'c> {
 /// Collects evidence of an untrusted proxy. A proxy adds its header to every request, so other connections are checked once.
 #[cold]
 fn detect_untrusted_proxy(connection: &Connection, shared: &ProxyShared, headers: &HeaderMap) {
-    let (peer, shard) = (connection.peer(), connection.worker().shard());
+    let (peer, shard) = (connection.peer(), connection.worker().metrics_shard());
     let has = |name: &_| hop_by_hop::has_header(headers, name);
-    let single = shared.config().downstream.address_header.as_ref();
+    let single = shared.config().downstream.client_ip_header.as_ref();
     if peer.is_trusted || !(has(&X_FORWARDED_FOR) || has(&FORWARDED) || single.is_some_and(has)) {
         connection.may_be_untrusted_proxy.set(false);
         return shard.direct_connections.add(1);
     }
-    shard.forwarded_untrusted.add(1);
+    shard.untrusted_forwards.add(1);
     // Sampled, because workers share the record.
-    let count = shard.forwarded_untrusted.get();
+    let count = shard.untrusted_forwards.get();
     if count <= 8 || count.is_multiple_of(8) {
         let address = Some(peer.address).filter(|_| shared.uses_client_address);
         shared

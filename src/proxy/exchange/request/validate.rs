@@ -53,7 +53,7 @@ pub(crate) fn check<B: Body>(
     let host = requested_host(request)?;
     let is_last_hop = || request.method() == Method::OPTIONS && hop_by_hop::is_at_last_hop(request.headers());
     if request.uri().path() == "*" || is_last_hop() {
-        return Err(Rejection::ServerOptions);
+        return Err(Rejection::OptionsAsterisk);
     }
     Ok(host)
 }
@@ -112,7 +112,7 @@ fn check_target<B>(request: &Request<B>) -> Result<(), Rejection> {
 
 /// Rejects any `Expect` value other than `100-continue`. The header is ignored in HTTP/1.0 (RFC 9110 §10.1.1).
 fn check_expectation<B>(request: &Request<B>) -> Result<(), Rejection> {
-    if request.version() > Version::HTTP_10 && expect::has_unsupported(request.headers()) {
+    if request.version() > Version::HTTP_10 && expect::has_unsupported_expect(request.headers()) {
         return Err(Rejection::ExpectationFailed);
     }
     Ok(())

@@ -22,14 +22,14 @@ use crate::upstream::{BodyTimeoutError, BodyTimer, Lease, TransportError, Upstre
 /// The body of a response to a client. The request counts as in flight until this is dropped.
 pub(crate) struct ResponseBody {
     /// Preformatted header lines that are not in the response's header map; empty for HTTP/2.
-    pub(crate) lines: HeaderLines,
+    pub(crate) header_lines: HeaderLines,
     source: ResponseSource,
     in_flight: RequestGuard,
     log_entry: Option<Box<AccessEntry>>,
     /// Reads the token usage, under a rule with `hits.usage`.
     pub(crate) meter: Option<Box<Meter>>,
     /// Whether the last frame is waiting for the client, which is assumed until the next frame is polled.
-    is_waiting: bool,
+    awaits_client: bool,
     /// An error that is delayed by one poll, so that earlier frames are written first. h2 drops unwritten frames, including the
     /// headers, and a client that receives nothing may assume that the connection was closed before its request.
     pending_error: Option<ResponseError>,
@@ -71,12 +71,12 @@ impl ResponseBody {
 
     fn new(source: ResponseSource, in_flight: RequestGuard) -> Self {
         Self {
-            lines: HeaderLines::new(),
+            header_lines: HeaderLines::new(),
             source,
             in_flight,
             log_entry: None,
             meter: None,
-            is_waiting: false,
+            awaits_client: false,
             pending_error: None,
         }
     }
@@ -127,16 +127,16 @@ impl ResponseBody {
         let (Some(meter), Poll::Ready(frame)) = (&mut self.meter, &*polled) else {
             return;
         };
-        let ending = ending(&self.source, frame.as_ref());
+        let exchange_end = exchange_end(&self.source, frame.as_ref());
         let data = frame.iter().flatten().find_map(Frame::data_ref);
         let filtered = meter.scan(
             data.map_or(&[], |data| data),
-            ending == Some(ExchangeEnd::Complete),
+            exchange_end == Some(ExchangeEnd::Complete),
         );
-        ending.into_iter().for_each(|ending| meter.settle(ending));
+        exchange_end.into_iter().for_each(|exchange_end| meter.settle(exchange_end));
         match filtered {
             Some(bytes) if !bytes.is_empty() => *polled = Poll::Ready(Some(Ok(Frame::data(bytes)))),
-            Some(_) if data.is_some() && ending.is_some() => *polled = Poll::Ready(None),
+            Some(_) if data.is_some() && exchange_end.is_some() => *polled = Poll::Ready(None),
             Some(_) if data.is_some() => {
                 cx.waker().wake_by_ref();
                 *polled = Poll::Pending;
@@ -161,9 +161,9 @@ impl ResponseBody {
     }
 
     /// Reports to the connection whether a frame of this body is waiting for the client.
-    fn set_waiting(&mut self, is_waiting: bool) {
-        if self.is_waiting != is_waiting {
-            self.is_waiting = is_waiting;
+    fn set_awaits_client(&mut self, is_waiting: bool) {
+        if self.awaits_client != is_waiting {
+            self.awaits_client = is_waiting;
             self.in_flight.connection().set_body_waiting(is_waiting);
         }
     }
@@ -174,11 +174,11 @@ impl Body for ResponseBody {
     type Error = ResponseError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> FramePoll {
-        self.set_waiting(false);
+        self.set_awaits_client(false);
         if let Some(error) = self.pending_error.take() {
             return Poll::Ready(Some(Err(error)));
         }
-        self.in_flight.connection().worker().count_step();
+        self.in_flight.connection().worker().count_io_step();
         let mut polled = self.source.poll_frame(cx);
         if self.meter.is_some() {
             self.meter_frame(&mut polled, cx);
@@ -189,7 +189,7 @@ impl Body for ResponseBody {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        self.set_waiting(matches!(polled, Poll::Ready(Some(Ok(_)))));
+        self.set_awaits_client(matches!(polled, Poll::Ready(Some(Ok(_)))));
         polled
     }
 
@@ -203,7 +203,7 @@ impl Body for ResponseBody {
                 SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64))
             }
             ResponseSource::Upstream(..)
-                if self.meter.as_ref().is_some_and(|meter| meter.removes_usage()) =>
+                if self.meter.as_ref().is_some_and(|meter| meter.strips_usage_event()) =>
             {
                 SizeHint::new()
             }
@@ -214,7 +214,7 @@ impl Body for ResponseBody {
 
 impl Drop for ResponseBody {
     fn drop(&mut self) {
-        self.set_waiting(false);
+        self.set_awaits_client(false);
         if self.meter.is_some() {
             self.close_meter();
         }
@@ -222,7 +222,7 @@ impl Drop for ResponseBody {
 }
 
 /// Returns how the response has ended, if `frame` is the last of `source`.
-pub(crate) fn ending(
+pub(crate) fn exchange_end(
     source: &ResponseSource,
     frame: Option<&Result<Frame<Bytes>, ResponseError>>,
 ) -> Option<ExchangeEnd> {

@@ -45,13 +45,13 @@ impl ClientResponse {
             },
             Err(LocalReply::Rejection(rejection)) => {
                 if let Some(reason) = rejection.reason() {
-                    context.connection.worker().shard().rejected(reason);
+                    context.connection.worker().metrics_shard().rejected(reason);
                 }
                 let body = |text| ResponseBody::local(text, in_flight);
                 let is_llm = report.route().is_some_and(|route| route.llm.is_some());
                 let llm = is_llm.then(|| report.limits.llm_error(context.shared(), &rejection));
                 Self {
-                    response: render_rejection(&rejection, &context.audience, llm, &context.request_id, body),
+                    response: render_rejection(&rejection, &context.reply_format, llm, &context.request_id, body),
                     origin: ResponseOrigin::Rejection(rejection),
                     ready_at: Instant::now(),
                 }
@@ -62,7 +62,7 @@ impl ClientResponse {
     /// Adds the response headers of the route, the rate limits and the connection. With `is_last`, an HTTP/1 connection closes
     /// after the response.
     pub(crate) fn finish(&mut self, context: &RequestContext<'_>, report: &RequestReport<'_>, is_last: bool) {
-        let mut lines = std::mem::take(&mut self.response.body_mut().lines);
+        let mut lines = std::mem::take(&mut self.response.body_mut().header_lines);
         let headers = self.response.headers_mut();
         if let Some(destination) = report.destination() {
             destination.charge_plan.remove_cost_headers(headers);
@@ -72,7 +72,7 @@ impl ClientResponse {
         }
         if let Some(route) = report.route() {
             let is_rejection = matches!(self.origin, ResponseOrigin::Rejection(_));
-            route.apply_to_response(report.marks(), headers, is_rejection);
+            route.apply_to_response(report.policy_state(), headers, is_rejection);
         }
         let is_dated = has_date(&lines) || headers.contains_key(header::DATE);
         let is_http1 = context.version < Version::HTTP_2;
@@ -80,7 +80,7 @@ impl ClientResponse {
             lines = take_lines(ADDED_HEADER_BYTES);
         }
         let mut fields = HeaderWriter::new(headers, is_http1.then_some(&mut lines));
-        if !context.connection.indexes_all_values() {
+        if !context.connection.hpack_indexes_all() {
             fields.never_index_unique();
         }
         context.connection.count_response();
@@ -101,9 +101,9 @@ impl ClientResponse {
             }
         }
         if matches!(self.origin, ResponseOrigin::Rejection(Rejection::RateLimited(_))) {
-            context.audience.add_retry_hint(&mut fields);
+            context.reply_format.add_retry_hint(&mut fields);
         }
-        self.response.body_mut().lines = lines;
+        self.response.body_mut().header_lines = lines;
         if is_http1 {
             self.finish_http1(context, report, is_last);
         }
@@ -171,7 +171,7 @@ fn from_upstream(
     };
     *response.version_mut() = Version::HTTP_11;
     let mut fields = HeaderWriter::new(response.headers_mut(), lines.as_mut());
-    if !context.connection.indexes_all_values() {
+    if !context.connection.hpack_indexes_all() {
         fields.never_index_unique();
     }
     fields.append(&header::VIA, &hop_by_hop::via(version));
@@ -182,12 +182,12 @@ fn from_upstream(
     {
         fields.set_unique(&X_WEIR_UPSTREAM_REQUEST_ID, &id);
     }
-    fields.set_number(&X_WEIR_PROXY_LATENCY, millis(times.sent_at - context.started));
+    fields.set_number(&X_WEIR_PROXY_LATENCY, millis(times.sent_at - context.started_at));
     fields.set_count(
         &X_WEIR_UPSTREAM_LATENCY,
         millis(times.received_at - times.sent_at),
     );
-    response.body_mut().lines = lines.unwrap_or_default();
+    response.body_mut().header_lines = lines.unwrap_or_default();
     response
 }
 

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use weir_node::admission::Slots;
 
-use super::body::{ResponseSource, ending};
+use super::body::{ResponseSource, exchange_end};
 use crate::rate_limit::metering::{Estimate, ExchangeEnd, Meter};
 use crate::telemetry::access_log::AccessEntry;
 
 /// The wait for the usage once the model has finished. Providers send it within milliseconds, but a proxy may first count tokens.
-const FINISHED_WAIT: Duration = Duration::from_secs(5);
+const USAGE_WAIT_FINISHED: Duration = Duration::from_secs(5);
 /// The wait for the usage if the model may not have finished. It is short, because it delays the cancellation of a model that
 /// sends nothing.
-const UNFINISHED_WAIT: Duration = Duration::from_secs(1);
+const USAGE_WAIT_UNFINISHED: Duration = Duration::from_secs(1);
 
 /// An unfinished response. Dropping it cancels the upstream request, and settles and logs the cost.
 pub(crate) struct UsageDrain {
@@ -38,9 +38,9 @@ impl UsageDrain {
         // Without a runtime, the node is shutting down.
         if may_have_answer && !self.meter.is_settled() && tokio::runtime::Handle::try_current().is_ok() {
             let wait = if scanner.is_generation_done() {
-                FINISHED_WAIT
+                USAGE_WAIT_FINISHED
             } else {
-                UNFINISHED_WAIT
+                USAGE_WAIT_UNFINISHED
             };
             tokio::task::spawn_local(tokio::time::timeout(wait, self.read()));
         }
@@ -54,7 +54,7 @@ impl UsageDrain {
             if let Some(data) = frame.iter().flatten().find_map(|frame| frame.data_ref()) {
                 self.meter.scan(data, false);
             }
-            if let Some(ending) = ending(&self.source, frame.as_ref()) {
+            if let Some(ending) = exchange_end(&self.source, frame.as_ref()) {
                 self.meter.settle(ending);
             }
             let scanner = self.meter.scanner();

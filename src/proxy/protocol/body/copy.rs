@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 /// The maximum number of buffered frames per body. Each frame has a memory overhead, so a body with more counts as too large.
 const FRAMES_MAX: usize = 1024;
 /// Smaller frames are copied, because each one would keep a whole read buffer allocated.
-const SHARED_BYTES_MIN: usize = 4 << 10;
+const ZERO_COPY_BYTES_MIN: usize = 4 << 10;
 
 /// Appends `data` to the buffered `frames` of a body. Returns false if there are too many.
 pub(crate) fn push_frame(frames: &mut Vec<Bytes>, data: &Bytes) -> bool {
@@ -16,7 +16,7 @@ pub(crate) fn push_frame(frames: &mut Vec<Bytes>, data: &Bytes) -> bool {
         return false;
     }
     // Most bodies have one frame, which is not worth a copy.
-    let is_shared = frames.is_empty() || data.len() >= SHARED_BYTES_MIN;
+    let is_shared = frames.is_empty() || data.len() >= ZERO_COPY_BYTES_MIN;
     frames.push(if is_shared {
         data.clone()
     } else {
@@ -36,7 +36,7 @@ pub(crate) struct BufferedBody {
 pub(crate) struct BodyCopier {
     buffered: BufferedBody,
     /// The number of bytes that may still be buffered.
-    remaining: usize,
+    remaining_bytes: usize,
     /// `None` once the copy has been delivered or has exceeded its limit.
     sender: Option<oneshot::Sender<BufferedBody>>,
 }
@@ -47,7 +47,7 @@ impl BodyCopier {
         let (sender, copy) = oneshot::channel();
         let copier = Self {
             buffered: BufferedBody::default(),
-            remaining: bytes_max,
+            remaining_bytes: bytes_max,
             sender: Some(sender),
         };
         (copier, copy)
@@ -61,8 +61,8 @@ impl BodyCopier {
         let Some(data) = frame.data_ref().filter(|_| self.sender.is_some()) else {
             return;
         };
-        match self.remaining.checked_sub(data.len()) {
-            Some(remaining) if push_frame(&mut self.buffered.data, data) => self.remaining = remaining,
+        match self.remaining_bytes.checked_sub(data.len()) {
+            Some(remaining) if push_frame(&mut self.buffered.data, data) => self.remaining_bytes = remaining,
             _ => {
                 self.sender = None;
                 self.buffered = BufferedBody::default();

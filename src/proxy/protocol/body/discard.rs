@@ -12,7 +12,7 @@ use hyper::body::Body;
 use super::InboundBody;
 use super::upload::Uploads;
 use crate::protocol::headers::expect::has_expect_continue;
-use crate::runtime::deferred::{Deferred, done, later};
+use crate::runtime::deferred::{Deferred, ready_now, ready_later};
 
 /// The most bytes discarded to keep an HTTP/1 connection for the next request. Reading them costs less than a new
 /// connection.
@@ -21,7 +21,7 @@ pub(crate) const DISCARDED_BYTES_MAX: u64 = 64 * 1024;
 pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time limit for discarding input on a connection that is closing, because a shutdown must not wait for rejected
 /// clients. Most clients notice the response at once.
-pub(crate) const CLOSING_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const CLOSING_DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Discards the body of a request that Weir answers itself, so that the client can read the response. `uploads` belongs to
 /// the request's connection. An HTTP/1 body is read if it is short and the client is not waiting for `100 Continue`.
@@ -33,12 +33,12 @@ pub(crate) fn discard(request: Request<InboundBody>, uploads: &Uploads) -> Defer
     let mut body = request.into_body();
     if is_http2 {
         uploads.discard(body);
-        return done(true);
+        return ready_now(true);
     }
     if !is_discardable || body.is_end_stream() {
-        return done(is_discardable);
+        return ready_now(is_discardable);
     }
-    later(async move {
+    ready_later(async move {
         loop {
             match poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
                 Some(Ok(_)) => {}
@@ -67,7 +67,7 @@ pub(crate) fn discard_stream(mut body: InboundBody, timeout: Duration, is_closin
     tokio::task::spawn_local(async move {
         let began = Instant::now();
         let reading = async {
-            while !is_closing.get() || began.elapsed() < CLOSING_TIMEOUT {
+            while !is_closing.get() || began.elapsed() < CLOSING_DISCARD_TIMEOUT {
                 let next = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx));
                 let Ok(Some(Ok(_))) = tokio::time::timeout(LINGER_TIMEOUT, next).await else {
                     return;

@@ -6,7 +6,7 @@ use std::cell::Cell;
 #[derive(Default)]
 pub(crate) struct RateCheck {
     /// The ticks elapsed in the current measurement.
-    ticks: Cell<u32>,
+    elapsed_ticks: Cell<u32>,
     /// The total bytes transferred when the current measurement began.
     start_bytes: Cell<u64>,
 }
@@ -15,9 +15,9 @@ impl RateCheck {
     /// Returns false if fewer than `bytes_min` bytes were transferred in `ticks` ticks. Call it on every tick that requires
     /// progress, with the total `bytes` so far.
     pub(crate) fn is_met(&self, bytes: u64, ticks: u32, bytes_min: u64) -> bool {
-        let elapsed = self.ticks.get();
+        let elapsed = self.elapsed_ticks.get();
         if elapsed < ticks {
-            self.ticks.set(elapsed.saturating_add(1));
+            self.elapsed_ticks.set(elapsed.saturating_add(1));
             return true;
         }
         let is_met = bytes.wrapping_sub(self.start_bytes.get()) >= bytes_min;
@@ -29,7 +29,7 @@ impl RateCheck {
 
     /// Starts a new measurement at a total of `bytes`.
     pub(crate) fn restart(&self, bytes: u64) {
-        self.ticks.set(0);
+        self.elapsed_ticks.set(0);
         self.start_bytes.set(bytes);
     }
 }

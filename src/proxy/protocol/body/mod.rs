@@ -19,7 +19,7 @@ mod replay;
 pub(crate) mod request;
 mod upload;
 
-pub(crate) use discard::{CLOSING_TIMEOUT, DISCARDED_BYTES_MAX, LINGER_TIMEOUT, discard};
+pub(crate) use discard::{CLOSING_DISCARD_TIMEOUT, DISCARDED_BYTES_MAX, LINGER_TIMEOUT, discard};
 pub(crate) use error::BodyError;
 pub(crate) use inbound::{BodySource, Http1Body, Http2Body, InboundBody};
 pub(crate) use min_rate::RateCheck;

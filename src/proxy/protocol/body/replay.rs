@@ -192,9 +192,9 @@ mod tests {
     }
 
     /// A body whose frames are all ready.
-    struct Pieces(std::vec::IntoIter<Frame<Bytes>>);
+    struct ReadyBody(std::vec::IntoIter<Frame<Bytes>>);
 
-    impl Body for Pieces {
+    impl Body for ReadyBody {
         type Data = Bytes;
         type Error = Infallible;
 
@@ -207,17 +207,17 @@ mod tests {
     }
 
     /// Returns a body of `pieces`, followed by a trailer.
-    fn body(pieces: &[&'static str]) -> Pieces {
+    fn body(pieces: &[&'static str]) -> ReadyBody {
         let mut trailers = HeaderMap::new();
         trailers.insert("x-sum", "1".parse().unwrap());
         let data = pieces
             .iter()
             .map(|piece| Frame::data(Bytes::from_static(piece.as_bytes())));
         let frames: Vec<_> = data.chain([Frame::trailers(trailers)]).collect();
-        Pieces(frames.into_iter())
+        ReadyBody(frames.into_iter())
     }
 
-    async fn collected(replay: ReplayBody<Pieces>) -> (Bytes, bool) {
+    async fn collected(replay: ReplayBody<ReadyBody>) -> (Bytes, bool) {
         let collected = replay.collect().await.unwrap();
         let has_trailer = collected.trailers().is_some();
         (collected.to_bytes(), has_trailer)

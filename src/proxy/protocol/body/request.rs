@@ -24,7 +24,7 @@ pub(crate) enum RequestBody {
     /// The client's body, and its forwarding progress.
     Streamed(Box<ClientBody>, Rc<BodyProgress>),
     /// Like `Streamed`, but buffered so that it can be sent again.
-    Replayed(ReplayBody<ClientBody>, Rc<BodyProgress>),
+    Replayable(ReplayBody<ClientBody>, Rc<BodyProgress>),
 }
 
 /// The forwarding progress of a streamed request body.
@@ -32,7 +32,7 @@ pub(crate) enum RequestBody {
 pub(crate) struct BodyProgress {
     frames: Cell<u64>,
     last_frame_at: Cell<Option<Instant>>,
-    is_waiting: Cell<bool>,
+    awaits_client: Cell<bool>,
     has_failed: Cell<bool>,
     is_too_large: Cell<bool>,
 }
@@ -50,7 +50,7 @@ impl BodyProgress {
 
     /// Returns whether the upstream is ready for more data that the client has not sent yet.
     pub(crate) fn waits_for_client(&self) -> bool {
-        self.is_waiting.get()
+        self.awaits_client.get()
     }
 
     /// Returns whether reading the body from the client failed.
@@ -78,7 +78,7 @@ impl BodyProgress {
             Poll::Ready(Some(Err(_))) => self.has_failed.set(true),
             Poll::Ready(None) | Poll::Pending => {}
         }
-        self.is_waiting.set(polled.is_pending());
+        self.awaits_client.set(polled.is_pending());
         if polled.is_ready() {
             self.last_frame_at.set(Some(Instant::now()));
         }
@@ -115,7 +115,7 @@ impl RequestBody {
             return;
         }
         *self = match std::mem::take(self) {
-            Self::Streamed(body, progress) => Self::Replayed(ReplayBody::new(*body, bytes_max), progress),
+            Self::Streamed(body, progress) => Self::Replayable(ReplayBody::new(*body, bytes_max), progress),
             other => other,
         };
     }
@@ -125,14 +125,14 @@ impl RequestBody {
     pub(crate) fn tee(&mut self, bytes_max: usize) -> impl Future<Output = Option<Self>> + use<> {
         let copy = match self {
             Self::Streamed(body, _) => Some(body.tee(bytes_max)),
-            Self::Empty | Self::Replayed(..) => None,
+            Self::Empty | Self::Replayable(..) => None,
         };
         async move {
             let Some(copy) = copy else {
                 return Some(Self::Empty);
             };
             let buffered = copy.await.ok()?;
-            Some(Self::Replayed(ClientBody::replay(buffered), Rc::default()))
+            Some(Self::Replayable(ClientBody::replay(buffered), Rc::default()))
         }
     }
 
@@ -140,7 +140,7 @@ impl RequestBody {
     pub(crate) fn monitor(&self) -> Option<Rc<UploadMonitor>> {
         match self {
             Self::Streamed(body, _) => body.monitor(),
-            Self::Empty | Self::Replayed(..) => None,
+            Self::Empty | Self::Replayable(..) => None,
         }
     }
 
@@ -148,7 +148,7 @@ impl RequestBody {
     pub(crate) fn progress(&self) -> Option<Rc<BodyProgress>> {
         match self {
             Self::Empty => None,
-            Self::Streamed(_, progress) | Self::Replayed(_, progress) => Some(Rc::clone(progress)),
+            Self::Streamed(_, progress) | Self::Replayable(_, progress) => Some(Rc::clone(progress)),
         }
     }
 }
@@ -164,7 +164,7 @@ impl Body for RequestBody {
         let (mut polled, progress) = match &mut *self {
             Self::Empty => return Poll::Ready(None),
             Self::Streamed(body, progress) => (Pin::new(&mut **body).poll_frame(cx), progress),
-            Self::Replayed(replay, progress) => (Pin::new(replay).poll_frame(cx), progress),
+            Self::Replayable(replay, progress) => (Pin::new(replay).poll_frame(cx), progress),
         };
         drop_untrusted(&mut polled);
         progress.record(&polled);
@@ -175,7 +175,7 @@ impl Body for RequestBody {
         match self {
             Self::Empty => true,
             Self::Streamed(body, _) => body.is_end_stream(),
-            Self::Replayed(replay, _) => replay.is_end_stream(),
+            Self::Replayable(replay, _) => replay.is_end_stream(),
         }
     }
 
@@ -183,7 +183,7 @@ impl Body for RequestBody {
         match self {
             Self::Empty => SizeHint::with_exact(0),
             Self::Streamed(body, _) => body.size_hint(),
-            Self::Replayed(replay, _) => replay.size_hint(),
+            Self::Replayable(replay, _) => replay.size_hint(),
         }
     }
 }

@@ -29,14 +29,14 @@ pub(crate) struct ClientBody {
     /// `None` once the body has ended.
     inbound: Option<InboundBody>,
     /// The bytes that may still be read within the size limit.
-    remaining: u64,
+    remaining_bytes: u64,
     stream: Option<TrackedStream>,
     /// The copies being made for mirrors.
     copiers: Vec<BodyCopier>,
     /// Names to remove from its trailers, before mirrors and retries copy them.
     forbidden_trailers: Box<[HeaderName]>,
     /// The bytes received so far, for a cost estimate.
-    received: Option<Rc<Cell<u64>>>,
+    received_bytes: Option<Rc<Cell<u64>>>,
 }
 
 /// The registration of an HTTP/2 body with the uploads of its connection.
@@ -52,14 +52,14 @@ pub(crate) struct Uploads {
     discard_timeout: Duration,
     /// Whether the connection is closing.
     is_closing: Rc<Cell<bool>>,
-    emptied: Notify,
+    idle_notify: Notify,
 }
 
 /// Tracks the transfer rate of an HTTP/2 request body.
 #[derive(Default)]
 pub(crate) struct UploadMonitor {
     /// Whether the reader is waiting for data from the client.
-    is_waiting: Cell<bool>,
+    awaits_client: Cell<bool>,
     bytes: Cell<u64>,
     rate: RateCheck,
     has_response: Cell<bool>,
@@ -74,7 +74,7 @@ impl Uploads {
             active: RefCell::default(),
             discard_timeout,
             is_closing: Rc::default(),
-            emptied: Notify::new(),
+            idle_notify: Notify::new(),
         }
     }
 
@@ -101,7 +101,7 @@ impl Uploads {
     /// Waits until no body is being forwarded.
     pub(crate) async fn wait_idle(&self) {
         while !self.is_empty() {
-            self.emptied.notified().await;
+            self.idle_notify.notified().await;
         }
     }
 
@@ -117,14 +117,14 @@ impl Uploads {
             active.swap_remove(index);
         }
         if active.is_empty() {
-            self.emptied.notify_waiters();
+            self.idle_notify.notify_waiters();
         }
     }
 }
 
 impl UploadMonitor {
     fn check_rate(&self, ticks: u32, bytes: u64) {
-        let is_enforced = self.is_waiting.get() && !self.has_response.get();
+        let is_enforced = self.awaits_client.get() && !self.has_response.get();
         if is_enforced && !self.rate.is_met(self.bytes.get(), ticks, bytes) {
             self.is_too_slow.set(true);
             self.waker.borrow().iter().for_each(Waker::wake_by_ref);
@@ -132,7 +132,7 @@ impl UploadMonitor {
     }
 
     /// Records that the response has begun. From now on the client may be idle, as in gRPC streams.
-    pub(crate) fn response_began(&self) {
+    pub(crate) fn record_response_start(&self) {
         self.has_response.set(true);
     }
 
@@ -142,7 +142,7 @@ impl UploadMonitor {
     }
 
     fn record(&self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>, cx: &Context<'_>) {
-        self.is_waiting.set(polled.is_pending());
+        self.awaits_client.set(polled.is_pending());
         match polled {
             Poll::Pending => {
                 let mut waker = self.waker.borrow_mut();
@@ -169,16 +169,16 @@ impl ClientBody {
         });
         Self {
             inbound: Some(inbound),
-            remaining: bytes_max,
+            remaining_bytes: bytes_max,
             stream,
             copiers: Vec::new(),
             forbidden_trailers: Box::default(),
-            received: None,
+            received_bytes: None,
         }
     }
 
     pub(crate) fn count_bytes(&mut self, counter: &Rc<Cell<u64>>) {
-        self.received = Some(Rc::clone(counter));
+        self.received_bytes = Some(Rc::clone(counter));
     }
 
     pub(crate) fn forbid_trailers(&mut self, names: &[HeaderName]) {
@@ -237,10 +237,10 @@ impl Body for ClientBody {
         }
         match polled {
             Poll::Pending => Poll::Pending,
-            Poll::Ready(Some(Ok(mut frame))) => match this.remaining.checked_sub(data_bytes(&frame)) {
+            Poll::Ready(Some(Ok(mut frame))) => match this.remaining_bytes.checked_sub(data_bytes(&frame)) {
                 Some(remaining) => {
-                    this.remaining = remaining;
-                    if let Some(received) = &this.received {
+                    this.remaining_bytes = remaining;
+                    if let Some(received) = &this.received_bytes {
                         received.set(received.get() + data_bytes(&frame));
                     }
                     if let Some(trailers) = frame.trailers_mut() {

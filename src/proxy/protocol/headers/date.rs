@@ -18,7 +18,7 @@ impl Default for DateCache {
 
 impl DateCache {
     /// Returns the `Date` value for `now`.
-    pub(crate) fn at(&self, now: UnixMillis) -> HeaderValue {
+    pub(crate) fn value_at(&self, now: UnixMillis) -> HeaderValue {
         let second = now.0 / 1000;
         let mut last = self.0.borrow_mut();
         if last.0 != second {
@@ -50,7 +50,7 @@ mod tests {
             (784_108_178_000, "Sun, 06 Nov 1994 07:49:38 GMT"),
             (0, "Thu, 01 Jan 1970 00:00:00 GMT"),
         ] {
-            assert_eq!(dates.at(UnixMillis(now)), expected);
+            assert_eq!(dates.value_at(UnixMillis(now)), expected);
         }
     }
 }

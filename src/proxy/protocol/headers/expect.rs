@@ -12,7 +12,7 @@ pub(crate) fn has_expect_continue(headers: &HeaderMap) -> bool {
 }
 
 /// Returns whether `Expect` has a value other than `100-continue`.
-pub(crate) fn has_unsupported(headers: &HeaderMap) -> bool {
+pub(crate) fn has_unsupported_expect(headers: &HeaderMap) -> bool {
     expectations(headers).any(|member| !is_continue(member))
 }
 
@@ -53,7 +53,7 @@ mod tests {
                 headers.append(header::EXPECT, HeaderValue::from_static(line));
             }
             assert_eq!(has_expect_continue(&headers), waits, "{lines:?}");
-            assert_eq!(has_unsupported(&headers), unknown, "{lines:?}");
+            assert_eq!(has_unsupported_expect(&headers), unknown, "{lines:?}");
         }
     }
 }

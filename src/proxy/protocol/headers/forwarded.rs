@@ -11,7 +11,7 @@ use weir_config::request::client_ip::{X_FORWARDED_FOR, forwarded, hops, is_trust
 use weir_config::{ClientIpHeader, ProxyConfig, UrlScheme};
 use weir_core::decide::headers::HeaderSink as _;
 
-use super::hop_by_hop::remove_all;
+use super::hop_by_hop::remove_matching;
 use super::writer::{HeaderLines, HeaderWriter};
 use crate::transport::tls::ClientCertificate;
 
@@ -127,7 +127,7 @@ pub(crate) fn set_forwarding_headers<'f>(
 ) -> HeaderWriter<'f> {
     if !peer.is_trusted {
         // Upstreams build links from `X-Forwarded-Port`, `X-Forwarded-Prefix` and others of this family, too.
-        remove_all(headers, |name| name.starts_with("x-forwarded-"));
+        remove_matching(headers, |name| name.starts_with("x-forwarded-"));
     }
     let mut fields = HeaderWriter::new(headers, lines);
     fields.set(&X_REAL_IP, &peer.format_address(client));
@@ -268,7 +268,7 @@ mod tests {
         lines
     }
 
-    const FORGED: [(&str, &str); 9] = [
+    const FORGED_HEADERS: [(&str, &str); 9] = [
         ("x-forwarded-port", "666"),
         ("x-forwarded-prefix", "/evil"),
         ("forwarded", "for=6.6.6.6;proto=https"),
@@ -283,7 +283,7 @@ mod tests {
     #[test]
     fn nothing_that_a_stranger_says_of_itself_reaches_the_upstream() {
         assert_eq!(
-            forwarded_headers("x-forwarded-for", "192.0.2.9", false, &FORGED),
+            forwarded_headers("x-forwarded-for", "192.0.2.9", false, &FORGED_HEADERS),
             [
                 "x-forwarded-for: 192.0.2.9",
                 "x-forwarded-host: a.test",
@@ -292,7 +292,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            forwarded_headers("forwarded", "2001:db8::9", true, &FORGED),
+            forwarded_headers("forwarded", "2001:db8::9", true, &FORGED_HEADERS),
             [
                 "forwarded: for=\"[2001:db8::9]\";host=\"a.test\";proto=https",
                 "x-forwarded-client-cert: Hash=00",

@@ -37,7 +37,7 @@ const REQUEST_ID_BYTES_MAX: usize = 128;
 
 /// Removes the headers whose names match `is_discarded`. Scanning the few names present costs less than looking up every
 /// candidate.
-pub(crate) fn remove_all(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool) {
+pub(crate) fn remove_matching(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool) {
     // Usually none matches.
     let mut unwanted = headers.keys().filter(|name| is_unwanted(name.as_str())).cloned();
     let Some(one) = unwanted.next() else { return };
@@ -68,7 +68,7 @@ pub(crate) fn remove_hop_by_hop(headers: &mut HeaderMap) {
     for name in connection_options(headers) {
         headers.remove(name);
     }
-    remove_all(headers, |name| is_hop_by_hop(name.as_bytes()));
+    remove_matching(headers, |name| is_hop_by_hop(name.as_bytes()));
 }
 
 /// Converts the headers that `peer` sent on behalf of `client` into those for the upstream. `host` is the requested host, and
@@ -309,7 +309,7 @@ mod tests {
         ClientPeer::new("192.0.2.9".parse().unwrap(), &config.proxy)
     }
 
-    fn prepared(fields: &[(&'static str, &str)], trusted: bool) -> HeaderMap {
+    fn prepared_headers(fields: &[(&'static str, &str)], trusted: bool) -> HeaderMap {
         let mut headers = map(fields);
         let host = HeaderValue::from_static("a.test");
         let id = HeaderValue::from_static("id-1");
@@ -356,7 +356,7 @@ mod tests {
             ("forwarded", "for=203.0.113.1"),
             ("via", "1.1 other"),
         ];
-        let headers = prepared(&forged, false);
+        let headers = prepared_headers(&forged, false);
         assert_eq!(headers["x-forwarded-for"], "192.0.2.9");
         assert_eq!(headers["x-forwarded-proto"], "http");
         assert_eq!(headers["x-forwarded-host"], "a.test");
@@ -378,7 +378,7 @@ mod tests {
             ("cookie", "theme=dark"),
             ("cookie", "session=abc"),
         ];
-        let headers = prepared(&fields, true);
+        let headers = prepared_headers(&fields, true);
         let chain: Vec<_> = headers.get_all("x-forwarded-for").iter().collect();
         assert_eq!(chain, ["203.0.113.1, 10.0.0.2, 192.0.2.9"]);
         assert_eq!(headers["x-forwarded-proto"], "https");

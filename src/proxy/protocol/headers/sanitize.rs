@@ -2,10 +2,10 @@
 
 use http::HeaderMap;
 
-use super::hop_by_hop::remove_all;
+use super::hop_by_hop::remove_matching;
 
 /// The headers that upstreams trust, because Weir sets them or they frame the request.
-const PROTECTED: [&str; 22] = [
+const PROTECTED_HEADERS: [&str; 22] = [
     "connection",
     "content-length",
     "forwarded",
@@ -32,7 +32,7 @@ const PROTECTED: [&str; 22] = [
 
 /// `Proxy`, which CGI turns into the variable HTTP_PROXY, and with it redirects what the server fetches
 /// (CVE-2016-5385, "httpoxy").
-const PROXY: &str = "proxy";
+const PROXY_HEADER: &str = "proxy";
 
 /// The prefix of the headers in which proxies describe the client, such as `X-Forwarded-Ssl`. They are removed if the peer is
 /// untrusted.
@@ -41,22 +41,22 @@ const FORWARDED_PREFIX: &str = "x-forwarded-";
 /// Removes `Proxy` and the aliases of protected headers: names such as `X_Forwarded_For`, which CGI, WSGI and similar
 /// interfaces map to the same variable.
 pub(crate) fn drop_untrusted(headers: &mut HeaderMap) {
-    remove_all(headers, |name| name == PROXY || is_alias(name));
+    remove_matching(headers, |name| name == PROXY_HEADER || is_protected_alias(name));
 }
 
 /// Removes the request trailers that frame, route or authenticate a message (RFC 9110 §6.5.1). Also removes protected headers,
 /// which a server that merges trailers would trust.
 pub(crate) fn drop_untrusted_trailers(trailers: &mut HeaderMap) {
-    remove_all(trailers, |name| {
+    remove_matching(trailers, |name| {
         let is_forwarding = name.starts_with(FORWARDED_PREFIX);
-        is_forwarding || PROTECTED.contains(&name) || FORBIDDEN_TRAILERS.contains(&name) || is_alias(name)
+        is_forwarding || PROTECTED_HEADERS.contains(&name) || FORBIDDEN_TRAILERS.contains(&name) || is_protected_alias(name)
     });
 }
 
 /// Removes the response trailers that RFC 9110 §6.5.1 forbids. HTTP/2 clients treat a response with a `Content-Length` or
 /// `Connection` trailer as malformed (RFC 9113 §8.1.1, §8.2.2).
 pub(crate) fn drop_forbidden_trailers(trailers: &mut HeaderMap) {
-    remove_all(trailers, |name| FORBIDDEN_TRAILERS.contains(&name));
+    remove_matching(trailers, |name| FORBIDDEN_TRAILERS.contains(&name));
 }
 
 /// The headers that frame, route, authenticate or control a message, or describe how to read its content.
@@ -97,14 +97,14 @@ const FORBIDDEN_TRAILERS: [&str; 31] = [
 /// Removes `name`, and names that CGI and WSGI map to the same variable, such as `x_user` for `x-user`.
 pub(crate) fn drop_with_aliases(headers: &mut HeaderMap, name: &str) {
     let same = |(a, b): (u8, u8)| a == b || !(a.is_ascii_alphanumeric() || b.is_ascii_alphanumeric());
-    remove_all(headers, |other| {
+    remove_matching(headers, |other| {
         other.len() == name.len() && other.bytes().zip(name.bytes()).all(same)
     });
 }
 
 /// Returns whether servers may map the lowercase `name` to the same variable as a protected header, because it only has
 /// underscores or dots in place of hyphens.
-fn is_alias(name: &str) -> bool {
+fn is_protected_alias(name: &str) -> bool {
     let is_symbol = |b: u8| b != b'-' && !b.is_ascii_alphanumeric();
     // Every protected name with a hyphen starts with one of these letters.
     if !name.starts_with(['c', 't', 'x']) || !name.bytes().any(is_symbol) {
@@ -114,7 +114,7 @@ fn is_alias(name: &str) -> bool {
     let has_prefix = |known: &str| name.len() >= known.len() && name.bytes().zip(known.bytes()).all(same);
     let is_protected = |known: &&str| name.len() == known.len() && has_prefix(known);
     (has_prefix(FORWARDED_PREFIX) && !name.starts_with(FORWARDED_PREFIX))
-        || PROTECTED.iter().any(is_protected)
+        || PROTECTED_HEADERS.iter().any(is_protected)
 }
 
 #[cfg(test)]
@@ -125,8 +125,8 @@ mod tests {
 
     #[test]
     fn every_protected_name_with_a_hyphen_has_aliases() {
-        for name in PROTECTED.iter().filter(|name| name.contains('-')) {
-            assert!(is_alias(&name.replace('-', "_")), "{name}");
+        for name in PROTECTED_HEADERS.iter().filter(|name| name.contains('-')) {
+            assert!(is_protected_alias(&name.replace('-', "_")), "{name}");
         }
     }
 

@@ -22,20 +22,20 @@ pub(crate) struct HeaderWriter<'f> {
     /// The serialized lines. If `None`, all headers go into the map.
     lines: Option<&'f mut HeaderLines>,
     /// One bit for the length of each name in the map. It usually shows without a lookup that there is nothing to replace.
-    length_mask: u64,
+    name_length_mask: u64,
     never_index_unique: bool,
 }
 
 impl<'f> HeaderWriter<'f> {
     pub(crate) fn new(map: &'f mut HeaderMap, lines: Option<&'f mut HeaderLines>) -> Self {
         let length_mask = match lines {
-            Some(_) => map.keys().fold(0, |bits, name| bits | length_bit(name)),
+            Some(_) => map.keys().fold(0, |bits, name| bits | name_length_bit(name)),
             None => u64::MAX,
         };
         Self {
             map,
             lines,
-            length_mask,
+            name_length_mask: length_mask,
             never_index_unique: false,
         }
     }
@@ -53,23 +53,23 @@ impl<'f> HeaderWriter<'f> {
 
     /// Returns the header map for arbitrary changes.
     pub(crate) fn map_mut(&mut self) -> &mut HeaderMap {
-        self.length_mask = u64::MAX;
+        self.name_length_mask = u64::MAX;
         self.map
     }
 
     /// Returns whether the map contains `name`.
     pub(crate) fn has(&self, name: &HeaderName) -> bool {
-        self.length_mask & length_bit(name) != 0 && self.map.contains_key(name)
+        self.name_length_mask & name_length_bit(name) != 0 && self.map.contains_key(name)
     }
 
     /// Returns the first value of `name` in the map.
     #[inline]
     pub(crate) fn get(&self, name: &HeaderName) -> Option<&HeaderValue> {
-        (self.length_mask & length_bit(name) != 0).then(|| self.map.get(name))?
+        (self.name_length_mask & name_length_bit(name) != 0).then(|| self.map.get(name))?
     }
 
     /// The value of the field `name`, in the map or the lines, if it is a number.
-    pub(crate) fn number(&self, name: &HeaderName) -> Option<u64> {
+    pub(crate) fn numeric_value(&self, name: &HeaderName) -> Option<u64> {
         let in_lines = || {
             let mut lines = self.lines.as_ref()?.rsplit(|byte| *byte == b'\n');
             lines.find_map(|line| line.strip_prefix(name.as_str().as_bytes())?.strip_prefix(b":"))
@@ -81,7 +81,7 @@ impl<'f> HeaderWriter<'f> {
     /// Removes all values of `name` from the map.
     #[inline]
     pub(crate) fn remove(&mut self, name: &HeaderName) {
-        if self.length_mask & length_bit(name) != 0 {
+        if self.name_length_mask & name_length_bit(name) != 0 {
             self.map.remove(name);
         }
     }
@@ -139,13 +139,13 @@ impl HeaderSink for HeaderWriter<'_> {
 }
 
 #[inline]
-fn length_bit(name: &HeaderName) -> u64 {
+fn name_length_bit(name: &HeaderName) -> u64 {
     1 << (name.as_str().len() % 64)
 }
 
 /// Returns whether Weir may read, replace or remove the response header `name` on any route. All other headers can be forwarded
 /// as serialized lines.
-pub(crate) fn is_inspected(name: &[u8]) -> bool {
+pub(crate) fn is_inspected_header(name: &[u8]) -> bool {
     const PREFIXES: [&[u8]; 3] = [b"x-weir-", b"x-ratelimit-", b"ratelimit"];
     is_hop_by_hop(name)
         || matches!(

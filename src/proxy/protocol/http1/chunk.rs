@@ -15,8 +15,8 @@ pub(super) struct ChunkScanner {
     /// Whether whitespace may follow a chunk size.
     allows_padding: bool,
     state: State,
-    size: u64,
-    digits: u8,
+    chunk_size: u64,
+    size_digits: u8,
     /// The sum of the chunk sizes read so far.
     total_bytes: u64,
     extension_bytes: usize,
@@ -100,9 +100,9 @@ impl ChunkScanner {
     pub(super) fn scan_part(&mut self, bytes: &[u8], limits: &Limits) -> (usize, Result<(), Violation>) {
         let part = self.part();
         if part == ChunkPart::Data {
-            let taken = usize::try_from(self.size).unwrap_or(usize::MAX).min(bytes.len());
-            self.size -= taken as u64;
-            if self.size == 0 {
+            let taken = usize::try_from(self.chunk_size).unwrap_or(usize::MAX).min(bytes.len());
+            self.chunk_size -= taken as u64;
+            if self.chunk_size == 0 {
                 self.state = State::DataCr;
             }
             return (taken, Ok(()));
@@ -126,24 +126,24 @@ impl ChunkScanner {
             Value, ValueStart,
         };
         match state {
-            Size => self.size_byte(byte, limits),
+            Size => self.scan_size_byte(byte, limits),
             SizeLf if byte == b'\n' => Ok(self.after_size_line()),
             DataCr if byte == b'\r' => Ok(DataLf),
             DataLf if byte == b'\n' => Ok(Size),
             SizeLf | Data | DataCr | DataLf | Done => Err(Violation::Chunk),
             BeforeSemicolon | ExtensionStart | ExtensionName | AfterName | ValueStart | Value | Quoted
-            | QuotedPair | AfterQuoted => self.extension_byte(state, byte),
-            FieldStart | FieldName | FieldValue | FieldLf | EndLf => self.trailer_byte(state, byte, limits),
+            | QuotedPair | AfterQuoted => self.scan_extension_byte(state, byte),
+            FieldStart | FieldName | FieldValue | FieldLf | EndLf => self.scan_trailer_byte(state, byte, limits),
         }
     }
 
-    fn size_byte(&mut self, byte: u8, limits: &Limits) -> Result<State, Violation> {
+    fn scan_size_byte(&mut self, byte: u8, limits: &Limits) -> Result<State, Violation> {
         if let Some(digit) = char::from(byte).to_digit(16) {
-            self.digits += 1;
-            if self.digits > SIZE_DIGITS_MAX {
+            self.size_digits += 1;
+            if self.size_digits > SIZE_DIGITS_MAX {
                 return Err(Violation::Chunk);
             }
-            self.size = self.size << 4 | u64::from(digit);
+            self.chunk_size = self.chunk_size << 4 | u64::from(digit);
             return Ok(State::Size);
         }
         let next = match byte {
@@ -152,11 +152,11 @@ impl ChunkScanner {
             b' ' | b'\t' => State::BeforeSemicolon,
             _ => return Err(Violation::Chunk),
         };
-        if self.digits == 0 {
+        if self.size_digits == 0 {
             return Err(Violation::Chunk);
         }
-        self.digits = 0;
-        self.total_bytes = self.total_bytes.checked_add(self.size).ok_or(Violation::Chunk)?;
+        self.size_digits = 0;
+        self.total_bytes = self.total_bytes.checked_add(self.chunk_size).ok_or(Violation::Chunk)?;
         if self.total_bytes > limits.body_bytes_max {
             return Err(Violation::BodyTooLarge);
         }
@@ -164,7 +164,7 @@ impl ChunkScanner {
     }
 
     fn after_size_line(&self) -> State {
-        if self.size == 0 {
+        if self.chunk_size == 0 {
             State::FieldStart
         } else {
             State::Data
@@ -172,7 +172,7 @@ impl ChunkScanner {
     }
 
     /// Validates one byte of the chunk extensions: `*( BWS ";" BWS name [ BWS "=" BWS ( token / quoted-string ) ] )`.
-    fn extension_byte(&mut self, state: State, byte: u8) -> Result<State, Violation> {
+    fn scan_extension_byte(&mut self, state: State, byte: u8) -> Result<State, Violation> {
         use State::{
             AfterName, AfterQuoted, BeforeSemicolon, ExtensionName, ExtensionStart, Quoted, QuotedPair,
             SizeLf, Value, ValueStart,
@@ -205,7 +205,7 @@ impl ChunkScanner {
         }
     }
 
-    fn trailer_byte(&mut self, state: State, byte: u8, limits: &Limits) -> Result<State, Violation> {
+    fn scan_trailer_byte(&mut self, state: State, byte: u8, limits: &Limits) -> Result<State, Violation> {
         use State::{Done, EndLf, FieldLf, FieldName, FieldStart, FieldValue};
         self.trailer_bytes += 1;
         if self.trailer_bytes > limits.head_bytes_max {

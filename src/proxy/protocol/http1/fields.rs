@@ -49,7 +49,7 @@ const LENGTH_DIGITS_MAX: usize = 18;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FieldScanner {
     is_response: bool,
-    count: usize,
+    field_count: usize,
     length: Option<u64>,
     has_coding: bool,
     /// The number of `chunked_count` codings seen. Only zero, one and more than one are distinguished.
@@ -72,12 +72,12 @@ impl FieldScanner {
 
     /// Validates one line, without its end. Returns the length of the field name, or `None` if the line continues a field.
     pub(crate) fn scan_line(&mut self, line: &[u8], fields_max: usize) -> Result<Option<usize>, Violation> {
-        if self.is_response && self.count > 0 && matches!(line, [b' ' | b'\t', ..]) {
+        if self.is_response && self.field_count > 0 && matches!(line, [b' ' | b'\t', ..]) {
             return self.check_folded(line).map(|()| None);
         }
         let (name, value) = split_field(line, self.is_response)?;
-        self.count += 1;
-        if self.count > fields_max {
+        self.field_count += 1;
+        if self.field_count > fields_max {
             return Err(Violation::TooManyFields);
         }
         self.last_is_framing = false;

@@ -12,7 +12,7 @@ use super::violation::Violation;
 /// The maximum empty lines before a request. RFC 9112 §2.2 asks for at least one to be tolerated.
 const EMPTY_LINES_MAX: u8 = 2;
 /// The initial capacity for header positions, which most messages do not exceed.
-const TYPICAL_FIELDS: usize = 32;
+const TYPICAL_FIELD_COUNT: usize = 32;
 
 /// The kind of message that a scanner expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ enum MessageKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ScannedHead {
     /// The length of the head in bytes, including the final empty line.
-    pub(super) bytes: usize,
+    pub(super) size_bytes: usize,
     pub(super) start_line: StartLine,
     /// The framing of the body, as far as the headers determine it.
     pub(super) framing: Framing,
@@ -64,7 +64,7 @@ struct ScanProgress {
     /// The offset up to which the input has been searched for a line end.
     searched_to: usize,
     empty_lines: u8,
-    start: Option<StartLine>,
+    start_line: Option<StartLine>,
     fields: FieldScanner,
 }
 
@@ -145,7 +145,7 @@ impl HeadScanner {
                 None => return Err(Violation::LineEnd),
             };
             (self.progress.line_start, self.progress.searched_to) = (end + 1, end + 1);
-            match self.progress.start {
+            match self.progress.start_line {
                 Some(start) if line.is_empty() => return self.finish(start).map(Some),
                 Some(_) => self.scan_field_line(at, line, limits)?,
                 None => self.scan_start_line(at, line, limits)?,
@@ -168,12 +168,12 @@ impl HeadScanner {
             MessageKind::Unknown => (StartLine::default(), FieldScanner::for_response()),
         };
         let span = (at, at + line.len());
-        (self.progress.start, self.progress.fields) = (Some(StartLine { span, ..start }), fields);
+        (self.progress.start_line, self.progress.fields) = (Some(StartLine { span, ..start }), fields);
         if self.spans.capacity() == 0 {
             self.spans = PLACES.take();
         }
         self.spans.clear();
-        self.spans.reserve(TYPICAL_FIELDS);
+        self.spans.reserve(TYPICAL_FIELD_COUNT);
         Ok(())
     }
 
@@ -189,7 +189,7 @@ impl HeadScanner {
     /// Validates an incomplete line as far as possible.
     fn check_partial_line(&self, bytes: &[u8], limits: &Limits) -> Result<(), Violation> {
         let part = bytes.get(self.progress.line_start..).unwrap_or_default();
-        if self.kind == MessageKind::Request && self.progress.start.is_none() {
+        if self.kind == MessageKind::Request && self.progress.start_line.is_none() {
             // Reject other protocols immediately, because they may never send a line end.
             let new = bytes.get(self.progress.searched_to..).unwrap_or_default();
             if new.iter().any(|&b| !(b' '..=b'~').contains(&b) && b != b'\r') {
@@ -252,7 +252,7 @@ impl HeadScanner {
             ..
         } = &self.progress;
         Ok(ScannedHead {
-            bytes: *line,
+            size_bytes: *line,
             start_line: start,
             framing: fields.framing(start.is_http10)?,
             has_upgrade: fields.has_upgrade(),

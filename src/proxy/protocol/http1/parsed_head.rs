@@ -72,7 +72,7 @@ impl<'p> ParsedHead<'p> {
 
     /// Removes the head from `unread`. `head` and `spans` must be the result of scanning it.
     pub(super) fn new(head: ScannedHead, unread: &mut BytesMut, spans: &'p [FieldSpan]) -> Self {
-        let text = unread.split_to(head.bytes).freeze();
+        let text = unread.split_to(head.size_bytes).freeze();
         Self { text, head, spans }
     }
 

@@ -11,16 +11,16 @@ use super::target;
 use super::violation::Violation;
 
 /// Spare capacity for the headers that Weir adds to a request, so that its map need not grow.
-const ADDED_FIELDS: usize = 6;
+const EXTRA_HEADER_CAPACITY: usize = 6;
 /// The length of ` HTTP/1.1`, which follows the target in a request line.
 const VERSION_BYTES: usize = 9;
 
 /// Limits on the description of a rejected request; more is no help in a log.
-const DESCRIBED_TARGET_BYTES_MAX: usize = 1024;
-const DESCRIBED_VALUE_BYTES_MAX: usize = 4096;
-const DESCRIBED_FIELDS_MAX: usize = 100;
+const LOGGED_TARGET_BYTES_MAX: usize = 1024;
+const LOGGED_VALUE_BYTES_MAX: usize = 4096;
+const SALVAGED_HEADERS_MAX: usize = 100;
 /// Fields that identify the client or select the format of the error response.
-const DESCRIBED_FIELDS: [HeaderName; 5] = [
+const SALVAGED_HEADERS: [HeaderName; 5] = [
     HeaderName::from_static("x-forwarded-for"),
     header::FORWARDED,
     header::USER_AGENT,
@@ -54,7 +54,7 @@ impl RequestReader {
         request: &mut Request<B>,
     ) -> Result<Option<BodyReader>, Violation> {
         let taken = self.scanner.take(unread, &self.limits);
-        let Some(head) = taken.inspect_err(|_| describe(unread, request))? else {
+        let Some(head) = taken.inspect_err(|_| salvage_invalid_head(unread, request))? else {
             return Ok(None);
         };
         let line = head.start_line();
@@ -68,7 +68,7 @@ impl RequestReader {
         if head.is_http10() {
             *request.version_mut() = Version::HTTP_10;
         }
-        head.fill(request.headers_mut(), ADDED_FIELDS)?;
+        head.fill(request.headers_mut(), EXTRA_HEADER_CAPACITY)?;
         let mut body = head.request_body(&self.limits);
         self.scanner.release();
         body.ends_within(unread)?;
@@ -79,7 +79,7 @@ impl RequestReader {
 /// Copies the unambiguous parts of an invalid `head` into `request`, so that a HEAD request is answered without a body and the
 /// log identifies the client.
 #[cold]
-fn describe<B>(head: &[u8], request: &mut Request<B>) {
+fn salvage_invalid_head<B>(head: &[u8], request: &mut Request<B>) {
     let mut lines = head.split(|&byte| byte == b'\n').map(<[u8]>::trim_ascii_end);
     let start = lines.find(|line| !line.is_empty()).unwrap_or_default();
     let mut words = start.split(|&byte| byte == b' ');
@@ -87,7 +87,7 @@ fn describe<B>(head: &[u8], request: &mut Request<B>) {
         *request.method_mut() = method;
     }
     let is_path = |target: &&[u8]| {
-        target.len() <= DESCRIBED_TARGET_BYTES_MAX && target::check_relative(b"GET", target).is_ok()
+        target.len() <= LOGGED_TARGET_BYTES_MAX && target::check_relative(b"GET", target).is_ok()
     };
     if let Some(Ok(uri)) = words.next().filter(is_path).map(Uri::try_from) {
         *request.uri_mut() = uri;
@@ -96,9 +96,9 @@ fn describe<B>(head: &[u8], request: &mut Request<B>) {
     for (name, value) in lines.take_while(|line| !line.is_empty()).filter_map(parse_field) {
         let is_copied = match name {
             header::HOST => !headers.contains_key(&name) && target::authority_is_valid(value.as_bytes()),
-            _ => DESCRIBED_FIELDS.contains(&name) && value.len() <= DESCRIBED_VALUE_BYTES_MAX,
+            _ => SALVAGED_HEADERS.contains(&name) && value.len() <= LOGGED_VALUE_BYTES_MAX,
         };
-        if is_copied && headers.len() < DESCRIBED_FIELDS_MAX {
+        if is_copied && headers.len() < SALVAGED_HEADERS_MAX {
             headers.append(name, value);
         }
     }

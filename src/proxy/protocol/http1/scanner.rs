@@ -72,7 +72,7 @@ impl RequestScanner {
                 RequestState::Head(head) => match head.scan(rest, &self.limits) {
                     Ok(Some(head)) => {
                         head_at = Some(pass);
-                        pass += head.bytes;
+                        pass += head.size_bytes;
                         self.begin_body(head);
                         continue;
                     }
@@ -232,7 +232,7 @@ impl ResponseScanner {
                 ResponseState::Idle => Violation::Unexpected,
                 ResponseState::Head(head) => match head.scan(rest, &self.limits) {
                     Ok(Some(head)) => {
-                        pass += head.bytes;
+                        pass += head.size_bytes;
                         self.begin_body(head);
                         continue;
                     }

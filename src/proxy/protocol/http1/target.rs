@@ -123,15 +123,15 @@ fn check_absolute(target: &[u8]) -> Result<(), Violation> {
 fn check_path(target: &[u8]) -> Result<(), Violation> {
     let end = target.iter().position(|&b| b == b'?').unwrap_or(target.len());
     let (path, query) = target.split_at(end);
-    if all_in_class(path, IN_PATH) && all_in_class(query, IN_QUERY) && !has_overlong(path) {
+    if all_in_class(path, ALLOWED_IN_PATH) && all_in_class(query, ALLOWED_IN_QUERY) && !has_overlong_utf8(path) {
         Ok(())
     } else {
         Err(Violation::Target)
     }
 }
 
-const IN_PATH: u8 = 1;
-const IN_QUERY: u8 = 2;
+const ALLOWED_IN_PATH: u8 = 1;
+const ALLOWED_IN_QUERY: u8 = 2;
 
 /// The parts of a target in which each byte value is allowed. Beyond RFC 3986, browsers send `[ ] | ^` in paths, and also `{ }
 /// \` and the backquote in queries. A fragment is never allowed.
@@ -148,9 +148,9 @@ const CHAR_CLASSES: [u8; 256] = {
             )
             || matches!(b, b'[' | b']' | b'|' | b'^');
         if common {
-            table[byte] = IN_PATH | IN_QUERY;
+            table[byte] = ALLOWED_IN_PATH | ALLOWED_IN_QUERY;
         } else if matches!(b, b'?' | b'{' | b'}' | b'\\' | b'`') {
-            table[byte] = IN_QUERY;
+            table[byte] = ALLOWED_IN_QUERY;
         }
         byte += 1;
     }
@@ -158,7 +158,7 @@ const CHAR_CLASSES: [u8; 256] = {
 };
 
 /// Returns whether `path` has a percent-encoded overlong UTF-8 sequence (RFC 3629 §3), which servers decode differently.
-fn has_overlong(path: &[u8]) -> bool {
+fn has_overlong_utf8(path: &[u8]) -> bool {
     let encoded = |at: usize| {
         let hex = path.get(at..at + 3)?.strip_prefix(b"%")?;
         u8::from_str_radix(std::str::from_utf8(hex).ok()?, 16).ok()

@@ -7,16 +7,16 @@ use std::cell::Cell;
 
 use http::HeaderMap;
 
-const SLOTS: usize = 64;
+const RECENT_VALUE_SLOTS: usize = 64;
 
 /// Short hashes of the values that one connection has sent recently. A collision only affects compression.
 ///
 /// It must not be shared between connections: the encoding of a value would reveal that another client had received it.
-pub(crate) struct RecentValues([Cell<u16>; SLOTS]);
+pub(crate) struct RecentValues([Cell<u16>; RECENT_VALUE_SLOTS]);
 
 impl Default for RecentValues {
     fn default() -> Self {
-        Self([const { Cell::new(0) }; SLOTS])
+        Self([const { Cell::new(0) }; RECENT_VALUE_SLOTS])
     }
 }
 
@@ -27,7 +27,7 @@ impl RecentValues {
         for value in headers.values_mut() {
             let [slot, high, low, ..] = hash(value.as_bytes()).to_be_bytes();
             let tag = u16::from_be_bytes([high, low]);
-            if self.0[usize::from(slot) % SLOTS].replace(tag) != tag {
+            if self.0[usize::from(slot) % RECENT_VALUE_SLOTS].replace(tag) != tag {
                 value.set_sensitive(true);
             }
         }

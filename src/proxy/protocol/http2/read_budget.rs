@@ -32,7 +32,7 @@ impl<T> BudgetedIo<T> {
 impl<T: AsyncRead + Unpin> AsyncRead for BudgetedIo<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        let read = this.bodies.poll_bytes();
+        let read = this.bodies.poll_read_bytes();
         if read.get() >= POLL_BYTES_MAX {
             cx.waker().wake_by_ref();
             return Poll::Pending;

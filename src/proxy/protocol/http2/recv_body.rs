@@ -10,9 +10,9 @@ use h2::RecvStream;
 use hyper::body::{Frame, SizeHint};
 
 /// Smaller frames are copied, because each one would keep a whole read buffer allocated.
-const COPIED_BYTES_MAX: usize = 8 << 10;
+const COPIED_FRAME_BYTES_MAX: usize = 8 << 10;
 /// A block of merged frames is complete at the default frame size (RFC 9113 §4.2).
-const BLOCK_BYTES: usize = 16 << 10;
+const MERGED_BLOCK_BYTES: usize = 16 << 10;
 /// Bytes read from the socket between two compactions. Bounds the frames in h2's queue without a scan after each read.
 const COMPACTION_INTERVAL_BYTES: usize = 16 << 10;
 
@@ -25,9 +25,9 @@ pub(crate) struct RecvBodies {
     /// The total bytes queued for streams that have no reader yet.
     waiting_bytes: Cell<usize>,
     /// Whether queued data has filled the connection window.
-    is_blocked: Cell<bool>,
+    is_window_full: Cell<bool>,
     /// The bytes read in the current poll of the connection's task.
-    poll_bytes: Cell<usize>,
+    poll_read_bytes: Cell<usize>,
     /// The bytes read in earlier polls since the last compaction.
     uncompacted_bytes: Cell<usize>,
 }
@@ -37,7 +37,7 @@ pub(crate) struct RecvBodies {
 pub(crate) struct RecvBody {
     state: Rc<RefCell<RecvState>>,
     /// Remaining bytes according to `Content-Length`, which h2 enforces.
-    remaining: Option<u64>,
+    remaining_bytes: Option<u64>,
     has_data: bool,
 }
 
@@ -80,7 +80,7 @@ impl RecvBodies {
         streams.push(Rc::downgrade(&state));
         RecvBody {
             state,
-            remaining: length,
+            remaining_bytes: length,
             has_data: true,
         }
     }
@@ -88,7 +88,7 @@ impl RecvBodies {
     /// Ends one poll of the connection's task, and compacts the streams if enough was read. Returns the bytes read in that
     /// poll.
     pub(crate) fn end_poll(&self) -> usize {
-        let read = self.poll_bytes.take();
+        let read = self.poll_read_bytes.take();
         let uncompacted = self.uncompacted_bytes.take() + read;
         if uncompacted < COMPACTION_INTERVAL_BYTES {
             self.uncompacted_bytes.set(uncompacted);
@@ -114,13 +114,13 @@ impl RecvBodies {
     /// Reports the size of the connection window, if it cannot grow to make up for waiting bodies.
     pub(crate) fn set_window(&self, limited_to: Option<usize>) {
         let is_full = |window| self.queued_bytes() + COMPACTION_INTERVAL_BYTES >= window;
-        self.is_blocked.set(limited_to.is_some_and(is_full));
-        self.unblock();
+        self.is_window_full.set(limited_to.is_some_and(is_full));
+        self.evict_if_blocked();
     }
 
     /// Evicts the newest waiting body if the window is blocked while a reader needs data. One eviction runs at a time.
-    fn unblock(&self) {
-        if !self.is_blocked.get() {
+    fn evict_if_blocked(&self) {
+        if !self.is_window_full.get() {
             return;
         }
         let streams: Vec<_> = self.streams.borrow().iter().filter_map(Weak::upgrade).collect();
@@ -135,13 +135,13 @@ impl RecvBodies {
             && let ReadPhase::Waiting(Some(waker)) = std::mem::replace(&mut body.phase, ReadPhase::Evicted)
         {
             // The next resize decides whether that was enough.
-            self.is_blocked.set(false);
+            self.is_window_full.set(false);
             waker.wake();
         }
     }
 
-    pub(super) fn poll_bytes(&self) -> &Cell<usize> {
-        &self.poll_bytes
+    pub(super) fn poll_read_bytes(&self) -> &Cell<usize> {
+        &self.poll_read_bytes
     }
 }
 
@@ -153,7 +153,7 @@ impl RecvBody {
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
         let polled = self.poll_next(cx);
         if polled.is_pending() {
-            self.unblock();
+            self.evict_if_blocked();
         }
         polled
     }
@@ -165,7 +165,7 @@ impl RecvBody {
             ReadPhase::Waiting(waker) => *waker = Some(cx.waker().clone()),
             ReadPhase::Reading => {}
         }
-        self.unblock();
+        self.evict_if_blocked();
         Poll::Pending
     }
 
@@ -181,9 +181,9 @@ impl RecvBody {
         self.state.borrow_mut().is_discarded = true;
     }
 
-    fn unblock(&self) {
+    fn evict_if_blocked(&self) {
         let connection = Rc::clone(&self.state.borrow().connection);
-        connection.unblock();
+        connection.evict_if_blocked();
     }
 
     fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
@@ -196,8 +196,8 @@ impl RecvBody {
             };
             if let Some(data) = data {
                 state.stream.flow_control().release_capacity(data.len())?;
-                self.remaining = self
-                    .remaining
+                self.remaining_bytes = self
+                    .remaining_bytes
                     .map(|remaining| remaining.saturating_sub(data.len() as u64));
                 return Poll::Ready(Some(Ok(Frame::data(data))));
             }
@@ -214,7 +214,7 @@ impl RecvBody {
     }
 
     pub(crate) fn size_hint(&self) -> SizeHint {
-        self.remaining
+        self.remaining_bytes
             .map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }
@@ -251,9 +251,9 @@ impl RecvState {
     }
 
     fn push(&mut self, data: Bytes) {
-        self.set_queued(self.queued_bytes + data.len());
-        let is_small = data.len() < COPIED_BYTES_MAX;
-        if !self.tail.is_empty() && (!is_small || self.tail.len() + data.len() > BLOCK_BYTES) {
+        self.set_queued_bytes(self.queued_bytes + data.len());
+        let is_small = data.len() < COPIED_FRAME_BYTES_MAX;
+        if !self.tail.is_empty() && (!is_small || self.tail.len() + data.len() > MERGED_BLOCK_BYTES) {
             self.blocks.push_back(std::mem::take(&mut self.tail).freeze());
         }
         if is_small {
@@ -269,11 +269,11 @@ impl RecvState {
         }
         let block = self.blocks.pop_front();
         let data = block.unwrap_or_else(|| std::mem::take(&mut self.tail).freeze());
-        self.set_queued(self.queued_bytes - data.len());
+        self.set_queued_bytes(self.queued_bytes - data.len());
         Some(data)
     }
 
-    fn set_queued(&mut self, bytes: usize) {
+    fn set_queued_bytes(&mut self, bytes: usize) {
         let change = |total| total - self.queued_bytes + bytes;
         self.connection.queued_bytes.update(change);
         if !matches!(self.phase, ReadPhase::Reading) {
@@ -288,7 +288,7 @@ impl Drop for RecvState {
         if self.queued_bytes > 0 {
             // The other direction may keep the stream open for long, and with it this part of the connection window.
             let _ = self.stream.flow_control().release_capacity(self.queued_bytes);
-            self.set_queued(0);
+            self.set_queued_bytes(0);
         }
     }
 }

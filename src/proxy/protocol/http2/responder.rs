@@ -14,7 +14,7 @@ use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
 
 /// The maximum interim responses to one request. h2 buffers them for a client that does not read, and servers send only one or
 /// two.
-const INTERIM_MAX: u8 = 16;
+const INTERIM_RESPONSES_MAX: u8 = 16;
 
 /// The sending half of a client's stream, until the final response begins.
 pub(crate) struct Responder(Mutex<ResponderState>);
@@ -37,7 +37,7 @@ impl Responder {
     /// Sends an interim response (RFC 9110 §15.2), unless the response has begun or there were too many.
     pub(crate) fn send_interim(&self, status: StatusCode, headers: HeaderMap) {
         let mut state = self.lock();
-        if state.interim_count >= INTERIM_MAX {
+        if state.interim_count >= INTERIM_RESPONSES_MAX {
             return;
         }
         state.interim_count += 1;

@@ -42,18 +42,18 @@ pub(crate) struct BodySender<T> {
     stream: SendStream<Bytes>,
     timer: T,
     untracked_frames: u8,
-    backlog: Option<Arc<Backlog>>,
+    backlog: Option<Arc<FrameBacklog>>,
 }
 
 /// Small frames that h2 has not written yet.
 #[derive(Default)]
-struct Backlog {
+struct FrameBacklog {
     frames: AtomicUsize,
     waker: AtomicWaker,
 }
 
 /// A frame that counts toward a backlog until h2 drops it.
-struct TrackedFrame(Bytes, Arc<Backlog>);
+struct TrackedFrame(Bytes, Arc<FrameBacklog>);
 
 impl<T: SendTimer> BodySender<T> {
     pub(crate) fn new(stream: SendStream<Bytes>, timer: T) -> Self {
@@ -176,7 +176,7 @@ pub(crate) fn reset_reason(error: &(dyn Error + 'static)) -> Reason {
     reason.unwrap_or(Reason::INTERNAL_ERROR)
 }
 
-impl Backlog {
+impl FrameBacklog {
     fn has_capacity(&self, cx: &Context<'_>) -> bool {
         let has_capacity = self.frames.load(Relaxed) < SMALL_FRAMES_MAX;
         if !has_capacity {

@@ -14,10 +14,10 @@ use super::RequestAttrs;
 /// Computes the key of one rule for the requests of one route.
 pub(super) struct KeyExtractor {
     count_by: CountBy,
-    missing: MissingPolicy,
-    prefixes: IpPrefixes,
+    on_missing: MissingPolicy,
+    ip_prefixes: IpPrefixes,
     /// The precomputed key, if it is the same for every request.
-    fixed: Option<KeyHash>,
+    fixed_key: Option<KeyHash>,
     /// The keys that stand for the names of the route and its upstream, if the rule counts by them.
     route: Option<Box<str>>,
     upstream: Option<Box<str>>,
@@ -30,7 +30,7 @@ struct GroupChooser {
     /// The sorted names of all groups. A consumer refers to them by index.
     names: Arc<[String]>,
     /// The groups in the rule's `for`, which take precedence.
-    preferred: Box<[usize]>,
+    preferred_groups: Box<[usize]>,
 }
 
 impl GroupChooser {
@@ -45,7 +45,7 @@ impl GroupChooser {
             _ => None,
         };
         Self {
-            preferred: listed.iter().filter_map(index).collect(),
+            preferred_groups: listed.iter().filter_map(index).collect(),
             names: Arc::clone(names),
         }
     }
@@ -54,7 +54,7 @@ impl GroupChooser {
         let groups = &subject.caller.as_ref()?.consumer.groups;
         let index = groups
             .iter()
-            .find(|index| self.preferred.contains(index))
+            .find(|index| self.preferred_groups.contains(index))
             .or(groups.first())?;
         self.names.get(*index).map(String::as_str)
     }
@@ -78,10 +78,10 @@ impl KeyExtractor {
         Self {
             route: has(CountBy::Route).then(|| route.into()),
             upstream: upstream.filter(|_| has(CountBy::Upstream)).map(Box::from),
-            fixed: fixed.map(|identity| hasher.hash(&identity)),
-            prefixes: rule.prefixes(defaults),
+            fixed_key: fixed.map(|identity| hasher.hash(&identity)),
+            ip_prefixes: rule.prefixes(defaults),
             count_by: rule.count_by.clone(),
-            missing: rule.missing,
+            on_missing: rule.missing,
             groups: (rule.count_by.key_parts().contains(&KeyPart::Group))
                 .then(|| Box::new(GroupChooser::new(rule, group_names))),
         }
@@ -92,7 +92,7 @@ impl KeyExtractor {
     }
 
     /// Whether `other`, of the same rule on another route, counts by the same route and upstream names.
-    pub(super) fn has_same_names(&self, other: &Self) -> bool {
+    pub(super) fn has_same_destination(&self, other: &Self) -> bool {
         self.route == other.route && self.upstream == other.upstream
     }
 
@@ -103,7 +103,7 @@ impl KeyExtractor {
         subject: &RequestAttrs<'_>,
         hasher: &IdentityHasher,
     ) -> Result<KeyHash, OnMissingKey> {
-        match self.fixed {
+        match self.fixed_key {
             Some(key) => Ok(key),
             None => self.with_identity(subject, |identity| hasher.hash(identity)),
         }
@@ -111,7 +111,7 @@ impl KeyExtractor {
 
     /// The key of the client's IP address.
     pub(super) fn address_hash(&self, subject: &RequestAttrs<'_>, hasher: &IdentityHasher) -> KeyHash {
-        hasher.hash(&self.prefixes.identity(subject.client))
+        hasher.hash(&self.ip_prefixes.identity(subject.client_ip))
     }
 
     /// Calls `read` with the identity that the request is counted by, without copying it.
@@ -123,7 +123,7 @@ impl KeyExtractor {
     ) -> Result<R, OnMissingKey> {
         let CountBy::Combination(combination) = &self.count_by else {
             return Ok(read(
-                &self.or_fallback(find(&self.count_by, subject, self), subject)?,
+                &self.or_fallback(find_identity(&self.count_by, subject, self), subject)?,
             ));
         };
         let mut identities = [Identity::All; CompositeKey::PARTS_MAX];
@@ -145,7 +145,7 @@ impl KeyExtractor {
         subject: &'s RequestAttrs<'_>,
     ) -> Result<Identity<'s>, KeyError> {
         let name = match part {
-            KeyPart::Basic(part) => return find(part, subject, self),
+            KeyPart::Basic(part) => return find_identity(part, subject, self),
             KeyPart::Group => self.groups.as_ref().and_then(|groups| groups.choose(subject)),
             KeyPart::ClientCert => subject.certificate.name.as_deref(),
             KeyPart::Model => subject.model,
@@ -159,11 +159,11 @@ impl KeyExtractor {
         found: Result<Identity<'s>, KeyError>,
         subject: &RequestAttrs<'_>,
     ) -> Result<Identity<'s>, OnMissingKey> {
-        match (found, self.missing) {
+        match (found, self.on_missing) {
             (Ok(identity), _) => Ok(identity),
             (Err(KeyError::Missing), MissingPolicy::Skip) => Err(OnMissingKey::Skip),
             (Err(_), MissingPolicy::Deny) => Err(OnMissingKey::Deny),
-            (Err(_), MissingPolicy::Ip | MissingPolicy::Skip) => Ok(self.prefixes.identity(subject.client)),
+            (Err(_), MissingPolicy::Ip | MissingPolicy::Skip) => Ok(self.ip_prefixes.identity(subject.client_ip)),
         }
     }
 }
@@ -178,14 +178,14 @@ enum KeyError {
 }
 
 #[inline]
-fn find<'s>(
+fn find_identity<'s>(
     part: &'s CountBy,
     subject: &'s RequestAttrs<'_>,
     key: &'s KeyExtractor,
 ) -> Result<Identity<'s>, KeyError> {
     let caller = || subject.caller.as_ref().ok_or(KeyError::Missing);
     Ok(match part {
-        CountBy::Ip => key.prefixes.identity(subject.client),
+        CountBy::Ip => key.ip_prefixes.identity(subject.client_ip),
         // The normalized host is independent of the client's spelling and HTTP version.
         CountBy::Header(name) if *name == HOST => Identity::Header(subject.host.as_bytes()),
         CountBy::Header(name) => {

@@ -9,19 +9,19 @@ use super::plan::{ChargePlan, Charges};
 use super::selector::RuleSelectors;
 
 /// The statuses of failed authentication and authorization.
-pub(crate) const FAILURE_STATUSES: [StatusCode; 2] = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];
+pub(crate) const AUTH_FAILURE_STATUSES: [StatusCode; 2] = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];
 
-/// Whether `hits.statuses` of `rule` includes one of [`FAILURE_STATUSES`].
-pub(super) fn counts_failures(rule: &Rule) -> bool {
+/// Whether `hits.statuses` of `rule` includes one of [`AUTH_FAILURE_STATUSES`].
+pub(super) fn counts_auth_failures(rule: &Rule) -> bool {
     let hits = &rule.options.hits;
     let counts = |status: &StatusCode| hits.by_response(rule.hits, *status, &HeaderMap::new()) > 0;
-    hits.selects_statuses() && FAILURE_STATUSES.iter().any(counts)
+    hits.has_status_filter() && AUTH_FAILURE_STATUSES.iter().any(counts)
 }
 
 impl ChargePlan {
     /// Whether any rule counts failed authentication.
     pub(crate) fn counts_failed_logins(&self) -> bool {
-        self.entries.iter().any(|planned| planned.counts_failed_logins)
+        self.rules.iter().any(|planned| planned.counts_failed_logins)
     }
 
     /// The charges for a failed authentication of `subject`, which has no caller.
@@ -30,7 +30,7 @@ impl ChargePlan {
     /// IP address. Otherwise it could guess without limit, and recognize a correct guess by its 403.
     pub(crate) fn login_charges(&self, subject: &RequestAttrs<'_>, hasher: &IdentityHasher) -> Charges {
         let mut charges = Charges::new();
-        let global = RuleSelectors::matches(self.global.as_deref(), subject);
+        let global = RuleSelectors::matches(self.global_selectors.as_deref(), subject);
         // A denylist takes precedence over exemptions.
         let is_denied = self.is_denylisted(global, subject);
         let counted = |found| match found {
@@ -41,7 +41,7 @@ impl ChargePlan {
         // The selection cannot fail, because denials are mapped to charges.
         let _ = select(
             counted(global),
-            &self.entries,
+            &self.rules,
             |planned| counted(planned.matches(subject)),
             |planned| match planned.key.hash(subject, hasher) {
                 Err(OnMissingKey::Deny) => Ok(planned.key.address_hash(subject, hasher)),

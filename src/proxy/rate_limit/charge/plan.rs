@@ -31,16 +31,16 @@ pub(crate) struct RuleIndex<'c> {
     /// The positions in `rules` of the rules for each route name, for each upstream name, and for all requests.
     by_route: HashMap<String, Vec<usize>>,
     by_upstream: HashMap<String, Vec<usize>>,
-    unscoped: Vec<usize>,
-    global: Option<Arc<RuleSelectors>>,
+    unscoped_rules: Vec<usize>,
+    global_selectors: Option<Arc<RuleSelectors>>,
     /// The headers that the global `exempt` and `deny` lists read.
     global_headers: Vec<HeaderName>,
     /// Without any authentication, consumer headers pass through, for example from a gateway in front.
     sets_consumer_headers: bool,
-    prefixes: IpPrefixes,
-    names: &'c CounterNames,
+    ip_prefixes: IpPrefixes,
+    counter_names: &'c CounterNames,
     config: &'c Config,
-    traits: PropertiesByRule,
+    properties: PropertiesByRule,
     /// Empty unless a rule counts by group.
     group_names: Arc<[String]>,
 }
@@ -61,7 +61,7 @@ impl<'c> RuleIndex<'c> {
         };
         let mut rules: Vec<_> = active.iter().map(with_selectors).collect();
         rules.sort_by_key(|(_, rule, _)| order.get(rule.name.as_str()).copied());
-        let global = Rule {
+        let global_selectors = Rule {
             exempt: config.exempt.clone(),
             deny: config.deny.clone(),
             ..Rule::new("", [])
@@ -71,7 +71,7 @@ impl<'c> RuleIndex<'c> {
             .any(|(_, rule, _)| rule.count_by.key_parts().contains(&KeyPart::Group));
         let mut rule_set = Self {
             config: root,
-            traits: root.rule_traits(),
+            properties: root.rule_properties(),
             group_names: if by_group {
                 directory.group_names().into()
             } else {
@@ -79,19 +79,19 @@ impl<'c> RuleIndex<'c> {
             },
             by_route: HashMap::new(),
             by_upstream: HashMap::new(),
-            unscoped: Vec::new(),
-            global: RuleSelectors::new(&global.into(), directory),
+            unscoped_rules: Vec::new(),
+            global_selectors: RuleSelectors::new(&global_selectors.into(), directory),
             global_headers: (selector_headers(&config.exempt).chain(selector_headers(&config.deny)))
                 .cloned()
                 .collect(),
             sets_consumer_headers,
-            prefixes: config.ip_prefixes,
+            ip_prefixes: config.ip_prefixes,
             rules,
-            names,
+            counter_names: names,
         };
         for (at, (_, rule, _)) in rule_set.rules.iter().enumerate() {
             match &rule.scope {
-                RuleScope::Everything => rule_set.unscoped.push(at),
+                RuleScope::Everything => rule_set.unscoped_rules.push(at),
                 RuleScope::Routes(names) => names
                     .iter()
                     .for_each(|name| rule_set.by_route.entry(name.clone()).or_default().push(at)),
@@ -128,11 +128,11 @@ impl<'c> RuleIndex<'c> {
     ///
     /// Rules that count by upstream are omitted if the route responds directly. Rules that count by descriptor belong to the
     /// rate limit service.
-    fn applicable(&self, route: &str, upstream: Option<&str>) -> Vec<&IndexedRule> {
+    fn applicable_rules(&self, route: &str, upstream: Option<&str>) -> Vec<&IndexedRule> {
         let of_route = self.by_route.get(route);
-        let of_upstream = upstream.and_then(|name| self.by_upstream.get(self.names.upstream_group(name)));
+        let of_upstream = upstream.and_then(|name| self.by_upstream.get(self.counter_names.upstream_group(name)));
         let named = of_route.into_iter().chain(of_upstream).flatten();
-        let mut indexes: Vec<_> = self.unscoped.iter().chain(named).copied().collect();
+        let mut indexes: Vec<_> = self.unscoped_rules.iter().chain(named).copied().collect();
         indexes.sort_unstable();
         // A rule may name a route twice.
         indexes.dedup();
@@ -148,46 +148,46 @@ impl<'c> RuleIndex<'c> {
     }
 
     /// Compiles `rules` for a route and an upstream, placing mutually exclusive rules next to each other.
-    fn plan(
+    fn plan_rules(
         &self,
         rules: &[&IndexedRule],
         (route, upstream): (&str, Option<&str>),
         hasher: &IdentityHasher,
     ) -> Vec<PlannedRule> {
-        let (mut sets, mut indexes) = (Vec::<Vec<PlannedRule>>::new(), HashMap::new());
+        let (mut exclusion_sets, mut indexes) = (Vec::<Vec<PlannedRule>>::new(), HashMap::new());
         let keys = (
-            self.names.route_key(route),
-            upstream.map(|name| self.names.upstream_key(name)),
+            self.counter_names.route_key(route),
+            upstream.map(|name| self.counter_names.upstream_key(name)),
         );
         for (rule_index, rule, selectors) in rules {
-            let set = *indexes.entry(rule.set()).or_insert(sets.len());
-            if set == sets.len() {
-                sets.push(Vec::new());
+            let set = *indexes.entry(rule.set()).or_insert(exclusion_sets.len());
+            if set == exclusion_sets.len() {
+                exclusion_sets.push(Vec::new());
             }
             let route_cost = rule.hits_by_route.get(route).copied();
-            sets[set].push(PlannedRule {
+            exclusion_sets[set].push(PlannedRule {
                 rule_index: *rule_index,
                 hits: route_cost.unwrap_or(rule.hits),
                 has_route_cost: route_cost.is_some(),
-                key: KeyExtractor::new(rule, self.prefixes, &self.group_names, keys, hasher),
+                key: KeyExtractor::new(rule, self.ip_prefixes, &self.group_names, keys, hasher),
                 selectors: selectors.clone(),
                 is_shadow: rule.options.shadow,
-                counts_failed_logins: login::counts_failures(rule),
+                counts_failed_logins: login::counts_auth_failures(rule),
                 exclusion_set: set,
             });
         }
         let mut planned = Vec::with_capacity(rules.len());
-        planned.extend(sets.into_iter().flatten());
+        planned.extend(exclusion_sets.into_iter().flatten());
         planned
     }
 }
 
 /// The rules that apply to the requests of one route.
 pub(crate) struct ChargePlan {
-    pub(super) entries: Vec<PlannedRule>,
-    pub(super) global: Option<Arc<RuleSelectors>>,
+    pub(super) rules: Vec<PlannedRule>,
+    pub(super) global_selectors: Option<Arc<RuleSelectors>>,
     /// Whether no rule is a shadow rule or has a variable cost.
-    is_simple: bool,
+    is_enforced_at_fixed_cost: bool,
     /// The response headers that report a cost to Weir and are hidden from clients.
     cost_headers: Box<[HeaderName]>,
     /// The headers that rules read and that authentication determines.
@@ -196,7 +196,7 @@ pub(crate) struct ChargePlan {
     tracks_clients: bool,
     reads_model: bool,
     /// On a quota route, the rules to report.
-    pub(super) quota: Option<Box<[QuotaRule]>>,
+    pub(super) quota_rules: Option<Box<[QuotaRule]>>,
 }
 
 pub(super) struct PlannedRule {
@@ -219,7 +219,7 @@ impl SelectableRule for PlannedRule {
         self.is_shadow
     }
 
-    fn excludes(&self, next: &Self) -> bool {
+    fn is_exclusive_with(&self, next: &Self) -> bool {
         self.exclusion_set == next.exclusion_set
     }
 }
@@ -247,30 +247,30 @@ impl ChargePlan {
         (route, upstream): (&RouteConfig, Option<&str>),
         hasher: &IdentityHasher,
     ) -> Self {
-        let applicable = rule_set.applicable(&route.name, upstream);
+        let applicable_rules = rule_set.applicable_rules(&route.name, upstream);
         let quota = rule_set.config.extensions.is_quota_route(route).then(|| {
             let rules = rule_set.config.quota_rules(route).into_iter();
             rules.filter_map(|(_, listed)| listed.ok()).collect()
         });
         let is_tracked = |(_, rule, _): &&IndexedRule| {
             rule_set
-                .traits
+                .properties
                 .get(&rule.name)
                 .is_some_and(|it| it.reports_usage || it.tracks_tier)
         };
-        let read = applicable.iter().flat_map(|(_, rule, _)| rule_headers(rule));
+        let read = applicable_rules.iter().flat_map(|(_, rule, _)| rule_headers(rule));
         let read = read.map(|(_, name)| name).chain(&rule_set.global_headers);
         Self {
-            entries: rule_set.plan(&applicable, (&route.name, upstream), hasher),
-            tracks_clients: applicable.iter().any(is_tracked),
-            reads_model: applicable.iter().any(|(_, rule, _)| rule.reads_model()),
-            quota,
+            rules: rule_set.plan_rules(&applicable_rules, (&route.name, upstream), hasher),
+            tracks_clients: applicable_rules.iter().any(is_tracked),
+            reads_model: applicable_rules.iter().any(|(_, rule, _)| rule.reads_model()),
+            quota_rules: quota,
             identity_headers: rule_set.identity_headers(route, read),
-            global: rule_set.global.clone(),
-            is_simple: applicable
+            global_selectors: rule_set.global_selectors.clone(),
+            is_enforced_at_fixed_cost: applicable_rules
                 .iter()
                 .all(|(_, rule, _)| rule.options.decides_plainly()),
-            cost_headers: applicable
+            cost_headers: applicable_rules
                 .iter()
                 .filter_map(|(_, rule, _)| rule.options.hits.hidden())
                 .cloned()
@@ -285,8 +285,8 @@ impl ChargePlan {
     }
 
     /// Returns whether every rule is decided immediately, at its fixed cost.
-    pub(crate) fn is_simple(&self) -> bool {
-        self.is_simple
+    pub(crate) fn is_enforced_at_fixed_cost(&self) -> bool {
+        self.is_enforced_at_fixed_cost
     }
 
     /// Whether a rule depends on the model of an LLM request.
@@ -308,7 +308,7 @@ impl ChargePlan {
     /// Returns the cost of this route under the rule at `rule_index`, if `hits.by_route` has one.
     pub(crate) fn route_cost(&self, rule_index: usize) -> Option<Hits> {
         let planned = self
-            .entries
+            .rules
             .iter()
             .find(|planned| planned.rule_index == rule_index)?;
         planned.has_route_cost.then_some(planned.hits)
@@ -323,22 +323,22 @@ impl ChargePlan {
 
     /// Returns whether the plan has no rules, global selectors or quota to evaluate.
     pub(crate) fn is_empty(&self) -> bool {
-        self.entries.is_empty() && self.global.is_none() && self.quota.is_none()
+        self.rules.is_empty() && self.global_selectors.is_none() && self.quota_rules.is_none()
     }
 
     /// Returns whether the rules select, exempt and deny requests for both paths in the same way.
-    pub(crate) fn treats_equally(&self, one: &str, other: &str) -> bool {
+    pub(crate) fn treats_paths_equally(&self, one: &str, other: &str) -> bool {
         self.all_selectors()
-            .all(|selectors| selectors.treats_equally(one, other))
+            .all(|selectors| selectors.treats_paths_equally(one, other))
     }
 
     /// Returns whether this plan limits a request for the first of `paths` at least as strictly as `other` limits one for the
     /// second. `has_same_key` is set if `by: path` counts them together.
-    pub(crate) fn covers(&self, other: &Self, paths: (&str, &str), has_same_key: bool) -> bool {
+    pub(crate) fn is_as_strict_as(&self, other: &Self, paths: (&str, &str), has_same_key: bool) -> bool {
         let covers_rule = |(own, theirs): (&PlannedRule, &PlannedRule)| {
             own.rule_index == theirs.rule_index
                 && own.hits >= theirs.hits
-                && own.key.has_same_names(&theirs.key)
+                && own.key.has_same_destination(&theirs.key)
                 && (has_same_key || !own.key.counts_by_path())
         };
         let covers_set = |own: &[PlannedRule], theirs: &[PlannedRule]| {
@@ -346,38 +346,38 @@ impl ChargePlan {
             own.len() == theirs.len()
                 && own.iter().zip(theirs).all(covers_rule)
                 && all_selectors.all(|selectors| match own {
-                    [_] => selectors.covers(paths),
+                    [_] => selectors.is_as_strict_as(paths),
                     // Selecting one rule of a set excludes another, which may be stricter.
-                    _ => selectors.treats_equally(paths.0, paths.1),
+                    _ => selectors.treats_paths_equally(paths.0, paths.1),
                 })
         };
         let mut enforced = other
-            .sets()
+            .exclusion_sets()
             .filter(|set| !set.iter().all(|planned| planned.is_shadow));
-        self.global
+        self.global_selectors
             .as_ref()
-            .is_none_or(|selectors| selectors.covers(paths))
-            && enforced.all(|theirs| self.sets().any(|own| covers_set(own, theirs)))
+            .is_none_or(|selectors| selectors.is_as_strict_as(paths))
+            && enforced.all(|theirs| self.exclusion_sets().any(|own| covers_set(own, theirs)))
     }
 
     /// Returns the groups of rules that exclude one another.
-    fn sets(&self) -> impl Iterator<Item = &[PlannedRule]> {
-        self.entries.chunk_by(PlannedRule::excludes)
+    fn exclusion_sets(&self) -> impl Iterator<Item = &[PlannedRule]> {
+        self.rules.chunk_by(PlannedRule::is_exclusive_with)
     }
 
     /// Whether a rule selects, exempts or denies `directory` or a path in it.
-    pub(crate) fn has_path_in(&self, directory: &str) -> bool {
+    pub(crate) fn selects_path_in(&self, directory: &str) -> bool {
         self.all_selectors()
-            .any(|selectors| selectors.has_path_in(directory))
+            .any(|selectors| selectors.selects_path_in(directory))
     }
 
     pub(crate) fn counts_by_path(&self) -> bool {
-        self.entries.iter().any(|planned| planned.key.counts_by_path())
+        self.rules.iter().any(|planned| planned.key.counts_by_path())
     }
 
     fn all_selectors(&self) -> impl Iterator<Item = &Arc<RuleSelectors>> {
-        let all_selectors = self.entries.iter().map(|planned| &planned.selectors);
-        all_selectors.chain([&self.global]).flatten()
+        let all_selectors = self.rules.iter().map(|planned| &planned.selectors);
+        all_selectors.chain([&self.global_selectors]).flatten()
     }
 
     /// Returns the charges of a request, which are empty if it is exempt. Shadow rules that would reject it are added to
@@ -393,8 +393,8 @@ impl ChargePlan {
     ) -> Result<Charges, (DenyReason, Option<usize>)> {
         let mut charges = Charges::new();
         let selected = select(
-            RuleSelectors::matches(self.global.as_deref(), subject),
-            &self.entries,
+            RuleSelectors::matches(self.global_selectors.as_deref(), subject),
+            &self.rules,
             |planned| planned.matches(subject),
             |planned| planned.key.hash(subject, hasher),
             |planned, key| match key {
@@ -408,10 +408,10 @@ impl ChargePlan {
 
     /// Returns whether any denylist selects the request, even that of a rule which another one excludes. `global` is the result
     /// of the lists that apply to all rules.
-    pub(super) fn is_denylisted(&self, global: RuleMatch, subject: &RequestAttrs<'_>) -> bool {
+    pub(super) fn is_denylisted(&self, global_selectors: RuleMatch, subject: &RequestAttrs<'_>) -> bool {
         let denies =
             |planned: &PlannedRule| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;
-        global == RuleMatch::Denied || self.entries.iter().any(denies)
+        global_selectors == RuleMatch::Denied || self.rules.iter().any(denies)
     }
 
     /// Calls `visit` with the identity behind each of `charges`, for the table that shows key names to operators.
@@ -424,7 +424,7 @@ impl ChargePlan {
     ) {
         for charge in charges {
             let planned = self
-                .entries
+                .rules
                 .iter()
                 .find(|planned| planned.rule_index == charge.rule);
             if let Some(planned) = planned {

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use weir_config::{OnMissingKey, QuotaRule, select};
-use weir_core::clients::family_name;
+use weir_core::clients::parent_rule_name;
 use weir_core::decide::{Charge, Limiter, WindowState};
 use weir_core::{HeaderStyle, Hits, IdentityHasher, Rule, UnixMillis};
 
@@ -31,7 +31,7 @@ struct LimitUsage<'r> {
 impl ChargePlan {
     /// Returns the rules to list if its route responds with the caller's quota.
     pub(crate) fn quota_rules(&self) -> Option<&[QuotaRule]> {
-        self.quota.as_deref()
+        self.quota_rules.as_deref()
     }
 
     /// Returns the first rule of each set that applies to `subject`, or `None` if a denylist rejects it.
@@ -43,10 +43,10 @@ impl ChargePlan {
         hasher: &IdentityHasher,
     ) -> Option<Charges> {
         let mut charges = Charges::new();
-        let global = RuleSelectors::matches(self.global.as_deref(), subject);
+        let global = RuleSelectors::matches(self.global_selectors.as_deref(), subject);
         let selected = select(
             global,
-            &self.entries,
+            &self.rules,
             |planned| planned.matches(subject),
             |planned| match planned.key.hash(subject, hasher) {
                 Err(OnMissingKey::Deny) => Ok(None),
@@ -85,7 +85,7 @@ pub(crate) fn to_json(charges: impl Iterator<Item = Charge>, limiter: &Limiter, 
 
 impl<'r> LimitUsage<'r> {
     fn new(rule: &'r Rule, state: &WindowState, counted: u64) -> Self {
-        let family = family_name(rule);
+        let family = parent_rule_name(rule);
         Self {
             rule: family,
             tier: rule

@@ -42,21 +42,21 @@ impl RuleSelectors {
     }
 
     /// Returns whether each list contains either both paths or neither.
-    pub(super) fn treats_equally(&self, one: &str, other: &str) -> bool {
+    pub(super) fn treats_paths_equally(&self, one: &str, other: &str) -> bool {
         let mut lists = self.include.iter().chain([&self.exempt, &self.deny]);
         lists.all(|set| set.has_path(one) == set.has_path(other))
     }
 
     /// Returns whether `path` is treated at least as strictly as `other`: included and denied whenever `other` is, and exempt
     /// only if `other` is.
-    pub(super) fn covers(&self, (path, other): (&str, &str)) -> bool {
+    pub(super) fn is_as_strict_as(&self, (path, other): (&str, &str)) -> bool {
         let mut restricting = self.include.iter().chain([&self.deny]);
         restricting.all(|set| set.has_path(path) || !set.has_path(other))
             && (self.exempt.has_path(other) || !self.exempt.has_path(path))
     }
 
     /// Returns whether any list contains `directory` or a path in it.
-    pub(super) fn has_path_in(&self, directory: &str) -> bool {
+    pub(super) fn selects_path_in(&self, directory: &str) -> bool {
         let mut paths = self
             .include
             .iter()
@@ -78,11 +78,11 @@ impl RuleSelectors {
 /// A list of selectors, grouped by kind so that even long lists can be searched quickly.
 struct SelectorSet {
     networks: Networks,
-    callers: ConsumerSet,
+    consumers: ConsumerSet,
     headers: Box<[(HeaderName, String)]>,
     /// The paths, sorted for binary search.
     paths: Box<[String]>,
-    extended: Box<[RuleSelector]>,
+    other_selectors: Box<[RuleSelector]>,
 }
 
 impl SelectorSet {
@@ -100,22 +100,22 @@ impl SelectorSet {
         paths.sort_unstable();
         Self {
             networks: basic.iter().flat_map(Selector::networks).collect(),
-            callers: ConsumerSet::new(basic, directory),
+            consumers: ConsumerSet::new(basic, directory),
             headers: basic.iter().filter_map(header).collect(),
             paths: paths.into_boxed_slice(),
-            extended: list.iter().filter(|it| it.is_extended()).cloned().collect(),
+            other_selectors: list.iter().filter(|it| it.is_extended()).cloned().collect(),
         }
     }
 
     fn matches(&self, subject: &RequestAttrs<'_>) -> bool {
-        self.has_address(subject.client)
+        self.has_address(subject.client_ip)
             || subject
                 .caller
                 .as_ref()
-                .is_some_and(|caller| self.callers.has(caller))
+                .is_some_and(|caller| self.consumers.has(caller))
             || self.has_header(subject)
             || self.has_path(subject.path)
-            || self.extended.iter().any(|selector| match selector {
+            || self.other_selectors.iter().any(|selector| match selector {
                 RuleSelector::Basic(_) => false,
                 RuleSelector::Claim { name, value } => subject
                     .caller

@@ -10,7 +10,7 @@ use crate::transport::tls::ClientCertificate;
 /// The attributes of a request that rate limit selectors and keys read.
 pub(crate) struct RequestAttrs<'r> {
     /// The client's address.
-    pub(crate) client: IpAddr,
+    pub(crate) client_ip: IpAddr,
     /// The authenticated caller, if the route uses authentication.
     pub(crate) caller: Option<Caller<'r>>,
     /// The verified client certificate of the connection.

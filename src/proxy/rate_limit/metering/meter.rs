@@ -17,7 +17,7 @@ use crate::rate_limit::usage::{UsageFilter, UsageScanner};
 use crate::telemetry::access_log::{AccessEntry, Usage};
 
 /// The statuses of a proxy whose upstream was too slow: the standard one, and Cloudflare's.
-const PROXY_TIMEOUTS: [u16; 2] = [504, 524];
+const TIMEOUT_STATUSES: [u16; 2] = [504, 524];
 /// The endpoints of Anthropic and OpenAI that count the tokens of a prompt for free.
 const TOKEN_COUNT_PATHS: [&str; 2] = ["/messages/count_tokens", "/responses/input_tokens"];
 
@@ -35,17 +35,17 @@ pub(crate) enum ExchangeEnd {
 pub(crate) struct Meter {
     metering: Arc<Metering>,
     worker: u32,
-    rules: Vec<RuleCharge>,
+    charges: Vec<RuleCharge>,
     request_bytes: Rc<Cell<u64>>,
     status: Option<StatusCode>,
     is_compressed: bool,
     /// The request only counts the tokens of a prompt, so its response has no usage.
-    is_token_count: bool,
+    only_counts_tokens: bool,
     scanner: UsageScanner,
     /// Set if Weir asked for the usage event, and the client did not.
     filter: Option<Box<UsageFilter>>,
     /// The charged tokens, once the holds are settled. Boxed, because open streams do not need it.
-    charged: Option<Box<(LlmTokens, Option<Estimate>)>>,
+    charged_tokens: Option<Box<(LlmTokens, Option<Estimate>)>>,
 }
 
 /// The charge of a request under one rule.
@@ -61,22 +61,22 @@ impl Meter {
         Self {
             metering: Arc::clone(metering),
             worker: u32::try_from(worker).unwrap_or(u32::MAX),
-            rules: Vec::new(),
+            charges: Vec::new(),
             request_bytes: Rc::default(),
             status: None,
             is_compressed: false,
-            is_token_count: false,
+            only_counts_tokens: false,
             scanner: UsageScanner::default(),
             filter: None,
-            charged: None,
+            charged_tokens: None,
         }
     }
 
     /// Takes over the `reservation` of `charge`.
     pub(crate) fn add_hold(&mut self, charge: &Charge, reservation: Reservation) {
         // Streams last for minutes, so spare capacity adds up.
-        self.rules.reserve_exact(1);
-        self.rules.push(RuleCharge {
+        self.charges.reserve_exact(1);
+        self.charges.push(RuleCharge {
             rule_index: charge.rule,
             hits: charge.hits.get().into(),
             reservation: Some(reservation),
@@ -85,18 +85,18 @@ impl Meter {
 
     /// Records the requested `model`, the upstream's `path`, and whether Weir has added `include_usage` to the request.
     pub(crate) fn record_request(&mut self, model: &str, path: &str, has_added_usage: bool) {
-        self.is_token_count = TOKEN_COUNT_PATHS.iter().any(|end| path.ends_with(*end));
-        self.scanner.expect_model(model);
+        self.only_counts_tokens = TOKEN_COUNT_PATHS.iter().any(|end| path.ends_with(*end));
+        self.scanner.set_default_model(model);
         self.filter = has_added_usage.then(Box::default);
     }
 
     /// Returns whether the client may receive fewer bytes than the upstream sends.
-    pub(crate) fn removes_usage(&self) -> bool {
+    pub(crate) fn strips_usage_event(&self) -> bool {
         self.filter.is_some() && self.status.is_some()
     }
 
     pub(crate) fn is_settled(&self) -> bool {
-        self.charged.is_some()
+        self.charged_tokens.is_some()
     }
 
     pub(crate) fn scanner(&self) -> &UsageScanner {
@@ -127,7 +127,7 @@ impl Meter {
     }
 
     /// Scans a part of the response body. Settles before the client receives the last event, because its next request may follow at once.
-    /// Returns the bytes for the client if it [removes the usage](Self::removes_usage).
+    /// Returns the bytes for the client if it [removes the usage](Self::strips_usage_event).
     pub(crate) fn scan(&mut self, bytes: &[u8], is_last: bool) -> Option<Bytes> {
         if self.is_settled() || self.is_compressed {
             return None;
@@ -148,16 +148,16 @@ impl Meter {
             return;
         }
         let (tokens, estimate) = self.tokens(ending);
-        self.charged = Some(Box::new((tokens, estimate)));
-        let (parts, decider) = (self.scanner.observed().by_model(tokens), &self.metering.decider);
+        self.charged_tokens = Some(Box::new((tokens, estimate)));
+        let (parts, decider) = (self.scanner.observed().tokens_by_model(tokens), &self.metering.decider);
         let mut urgency = SyncAction::No;
-        for charge in &mut self.rules {
+        for charge in &mut self.charges {
             let (Some(rule), Some(reservation)) =
                 (self.metering.rule(charge.rule_index), charge.reservation.take())
             else {
                 continue;
             };
-            let (cost, unpriced) = rule.usage.as_ref().map_or((0, None), |usage| usage.hits(&parts));
+            let (cost, unpriced) = rule.token_cost.as_ref().map_or((0, None), |usage| usage.hits(&parts));
             // An estimate is at least the hold.
             charge.hits = estimate.map_or(cost, |_| cost.max(charge.hits));
             urgency = urgency.max(decider.limiter().settle(reservation, &mut [], |_, _| charge.hits));
@@ -177,27 +177,27 @@ impl Meter {
 
     /// Adds the settled usage and costs to the access log.
     pub(crate) fn log(&self, entry: &mut AccessEntry) {
-        let Some(&(tokens, estimate)) = self.charged.as_deref() else {
+        let Some(&(tokens, estimate)) = self.charged_tokens.as_deref() else {
             return;
         };
         let usage = Usage {
             model: Some(self.scanner.observed().model()).filter(|model| !model.is_empty()),
             tokens,
-            estimated: estimate.map(Estimate::label),
+            estimate_reason: estimate.map(Estimate::label),
         };
         let named =
             |charge: &RuleCharge| Some((self.metering.rule(charge.rule_index)?.name.clone(), charge.hits));
-        entry.add_usage(usage, self.rules.iter().filter_map(named));
+        entry.add_usage(usage, self.charges.iter().filter_map(named));
     }
 
     fn tokens(&self, ending: ExchangeEnd) -> (LlmTokens, Option<Estimate>) {
         let observed = self.scanner.observed();
-        if let Some(tokens) = observed.reported(ending == ExchangeEnd::Complete) {
+        if let Some(tokens) = observed.reported_tokens(ending == ExchangeEnd::Complete) {
             return (tokens, None);
         }
         let reason = match (ending, self.status) {
             // A model behind another proxy may still have run.
-            (_, Some(status)) if PROXY_TIMEOUTS.contains(&status.as_u16()) => Estimate::Timeout,
+            (_, Some(status)) if TIMEOUT_STATUSES.contains(&status.as_u16()) => Estimate::Timeout,
             (_, Some(status)) if status.as_u16() >= 300 => return (LlmTokens::default(), None),
             // Providers do not bill an error without output, whatever its status.
             _ if observed.has_error && observed.text_bytes == 0 => return (LlmTokens::default(), None),
@@ -206,12 +206,12 @@ impl Meter {
             _ if self.is_compressed => Estimate::Compressed,
             (ExchangeEnd::Interrupted(reason), _) => reason,
             (ExchangeEnd::Complete, _) if observed.is_truncated() => Estimate::Aborted,
-            (ExchangeEnd::Complete, _) if self.is_token_count && observed.text_bytes == 0 => {
+            (ExchangeEnd::Complete, _) if self.only_counts_tokens && observed.text_bytes == 0 => {
                 return (LlmTokens::default(), None);
             }
             (ExchangeEnd::Complete, _) => Estimate::Missing,
         };
-        (observed.estimated(self.request_bytes.get()), Some(reason))
+        (observed.estimated_tokens(self.request_bytes.get()), Some(reason))
     }
 }
 

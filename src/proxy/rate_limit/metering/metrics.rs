@@ -39,10 +39,10 @@ pub(crate) struct RuleCostCounts {
     cost: Count,
     estimates: [Count; Estimate::ALL.len()],
     /// The time of the last response whose cost could not be read.
-    unreadable_at: AtomicU64,
+    cost_unreadable_at: AtomicU64,
     /// The time of the last successful response without the cost header.
     header_missing_at: AtomicU64,
-    headers_read: Count,
+    cost_headers_read: Count,
     price_fallbacks: Count,
     /// A model without a price of its own, and the time of its last response. It stays while it is recent, so that the report is stable.
     unpriced: Mutex<Option<(String, UnixMillis)>>,
@@ -57,7 +57,7 @@ impl RuleCostCounts {
     }
 
     pub(super) fn record_unreadable(&self) {
-        self.unreadable_at.store(wall_clock().0, Relaxed);
+        self.cost_unreadable_at.store(wall_clock().0, Relaxed);
     }
 
     pub(super) fn unpriced(&self, model: &str) {
@@ -84,8 +84,8 @@ impl RuleCostCounts {
         let Some((status, headers)) = response else {
             return self.record_cost(cost, Some(Estimate::Disconnect));
         };
-        let estimate = if hits.cost_in(headers).is_some() {
-            self.headers_read.add(1);
+        let estimate = if hits.response_header_cost(headers).is_some() {
+            self.cost_headers_read.add(1);
             None
         } else if cost == 0 {
             // `hits.statuses` excludes the response.
@@ -160,9 +160,9 @@ impl CostCounts {
         let rules = self.0.read(|rule, shards| {
             let (mut is_unreadable, mut is_missing, mut was_read) = (false, false, false);
             for shard in shards {
-                is_unreadable |= is_recent(&shard.unreadable_at);
+                is_unreadable |= is_recent(&shard.cost_unreadable_at);
                 is_missing |= is_recent(&shard.header_missing_at);
-                was_read |= shard.headers_read.get() > 0;
+                was_read |= shard.cost_headers_read.get() > 0;
             }
             (is_unreadable || (is_missing && !was_read)).then(|| rule.clone())
         });

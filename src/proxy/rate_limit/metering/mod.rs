@@ -26,7 +26,7 @@ pub(crate) struct Metering {
 struct MeteredRule {
     name: String,
     /// `None` for a cost in a response header.
-    usage: Option<Arc<TokenCost>>,
+    token_cost: Option<Arc<TokenCost>>,
     counts: Arc<Sharded<RuleCostCounts>>,
 }
 
@@ -40,11 +40,11 @@ impl Metering {
         counts.retain(rules);
         let by_name: HashMap<_, _> = definitions.iter().map(|rule| (&rule.name, rule)).collect();
         let metered = rules.iter().filter_map(|(rule_index, rule)| {
-            let usage = by_name.get(&rule.name).and_then(|it| it.usage.as_ref());
+            let usage = by_name.get(&rule.name).and_then(|it| it.token_cost.as_ref());
             let header = &rule.options.hits.response_header;
             let metered = (usage.is_some() || header.is_some()).then(|| MeteredRule {
                 name: rule.name.clone(),
-                usage: usage.cloned(),
+                token_cost: usage.cloned(),
                 counts: counts.for_rule(&rule.name),
             });
             Some((rule_index, metered?))
@@ -55,12 +55,12 @@ impl Metering {
 
     /// Returns whether the rule at `rule_index` has `hits.usage`.
     pub(crate) fn reads_usage(&self, rule_index: usize) -> bool {
-        self.rule(rule_index).is_some_and(|rule| rule.usage.is_some())
+        self.rule(rule_index).is_some_and(|rule| rule.token_cost.is_some())
     }
 
     /// Returns whether the hits of the rule at `rule_index` are millionths of a dollar.
     pub(crate) fn counts_money(&self, rule_index: usize) -> bool {
-        let usage = self.rule(rule_index).and_then(|rule| rule.usage.as_deref());
+        let usage = self.rule(rule_index).and_then(|rule| rule.token_cost.as_deref());
         usage.is_some_and(TokenCost::is_money)
     }
 

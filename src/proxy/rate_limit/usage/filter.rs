@@ -5,47 +5,47 @@ use bytes::Bytes;
 use super::{Framing, UsageScanner};
 
 /// The maximum bytes of an event to buffer. A usage event has about 500 bytes, so longer events are forwarded.
-const HELD_BYTES_MAX: usize = 16 << 10;
+const EVENT_BYTES_MAX: usize = 16 << 10;
 
 /// Removes the usage event from a stream. It buffers each event until that ends or contains a choice. Clients cannot use an
 /// incomplete event, so this adds no delay.
 #[derive(Default)]
 pub struct UsageFilter {
-    pending: Vec<u8>,
+    pending_event: Vec<u8>,
     /// Whether part of the current event has already been forwarded.
     is_forwarding: bool,
     /// If the last byte ended an event, whether that event was removed.
-    removed_last: Option<bool>,
+    last_event_removed: Option<bool>,
 }
 
 impl UsageFilter {
     /// Feeds `bytes` to `scanner`, and returns the bytes for the client. `is_last` releases an incomplete event.
     pub fn filter(&mut self, scanner: &mut UsageScanner, mut bytes: &[u8], is_last: bool) -> Bytes {
-        let mut output = std::mem::take(&mut self.pending);
+        let mut output = std::mem::take(&mut self.pending_event);
         output.reserve(bytes.len());
         // The start of the bytes that may still be removed.
         let mut undecided = 0;
         while !bytes.is_empty() {
             let ends_line = scanner.framing == Framing::AfterCarriageReturn && bytes.starts_with(b"\n");
-            let (rest, event) = scanner.step(bytes);
+            let (rest, event) = scanner.scan_line(bytes);
             output.extend_from_slice(&bytes[..bytes.len() - rest.len()]);
             bytes = rest;
             let is_removed = event.map(|event| event.has_only_usage() && !self.is_forwarding);
             // The line feed of a final CRLF is removed or kept together with its event.
-            self.removed_last = is_removed.or(self.removed_last.filter(|_| ends_line));
-            self.is_forwarding = self.removed_last.is_none()
+            self.last_event_removed = is_removed.or(self.last_event_removed.filter(|_| ends_line));
+            self.is_forwarding = self.last_event_removed.is_none()
                 && (self.is_forwarding
                     || scanner.json.document.has_output
                     || scanner.framing == Framing::Json
-                    || output.len() - undecided > HELD_BYTES_MAX);
-            if self.removed_last == Some(true) {
+                    || output.len() - undecided > EVENT_BYTES_MAX);
+            if self.last_event_removed == Some(true) {
                 output.truncate(undecided);
-            } else if self.removed_last.is_some() || self.is_forwarding {
+            } else if self.last_event_removed.is_some() || self.is_forwarding {
                 undecided = output.len();
             }
         }
         if !is_last && !scanner.has_last_event() {
-            self.pending = output.split_off(undecided);
+            self.pending_event = output.split_off(undecided);
         }
         output.into()
     }

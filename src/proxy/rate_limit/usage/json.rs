@@ -3,7 +3,7 @@
 //! It tracks only strings and nesting, and validates nothing: SDKs accept unpaired surrogates and `NaN`, so rejecting those would let a
 //! client avoid its charge through the model's output. Keys are compared as written, without decoding escapes.
 
-use super::observed::{ObservedUsage, Position, ShortText, UsageField};
+use super::observed::{ObservedUsage, BodyPosition, ShortText, UsageField};
 use super::string;
 
 /// An incremental JSON scanner, which keeps its state between the parts of a document.
@@ -11,7 +11,7 @@ use super::string;
 pub(super) struct JsonScanner {
     state: State,
     /// The open containers that are relevant to usage, outermost first. The longest path is `message.usage.iterations[]`.
-    scopes: [Scope; 5],
+    scopes: [JsonScope; 5],
     depth: u8,
     /// The number of other containers that are open inside the innermost scope.
     ignored_depth: u32,
@@ -20,12 +20,12 @@ pub(super) struct JsonScanner {
     /// The current key, or the current value if it is needed.
     token: ShortText,
     is_whole_body: bool,
-    pub(super) document: Document,
+    pub(super) document: DocumentSummary,
 }
 
 /// A summary of the contents of the current JSON document.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Document {
+pub(super) struct DocumentSummary {
     has_usage: bool,
     has_text: bool,
     /// Whether the document has a choice, even an empty one, or an error.
@@ -33,7 +33,7 @@ pub(super) struct Document {
     is_last_event: bool,
 }
 
-impl Document {
+impl DocumentSummary {
     pub(super) fn has_only_usage(self) -> bool {
         self.has_usage && !self.has_output
     }
@@ -49,7 +49,7 @@ enum State {
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Scope {
+enum JsonScope {
     #[default]
     Outside,
     Root,
@@ -58,7 +58,7 @@ enum Scope {
     /// The response in an event of OpenAI's Responses API.
     Response,
     /// The block of Anthropic's `content_block_start` event, and the model that takes over in a `fallback` block.
-    Block,
+    ContentBlock,
     Fallback,
     Usage,
     InputDetails,
@@ -80,7 +80,7 @@ enum ValueRole {
     Text,
     /// Text in the Responses API, and a container of text in Anthropic's.
     Delta,
-    Container(Scope),
+    Container(JsonScope),
 }
 
 impl JsonScanner {
@@ -93,7 +93,7 @@ impl JsonScanner {
     }
 
     /// Abandons the current document, and returns its contents.
-    pub(super) fn reset(&mut self) -> Document {
+    pub(super) fn reset(&mut self) -> DocumentSummary {
         (self.state, self.depth, self.ignored_depth, self.role) = (State::Structure, 0, 0, None);
         self.token.clear();
         std::mem::take(&mut self.document)
@@ -111,9 +111,9 @@ impl JsonScanner {
         }
     }
 
-    fn scope(&self) -> Scope {
+    fn scope(&self) -> JsonScope {
         let innermost = usize::from(self.depth).checked_sub(1);
-        innermost.map_or(Scope::Outside, |at| self.scopes[at])
+        innermost.map_or(JsonScope::Outside, |at| self.scopes[at])
     }
 
     fn scan_structure(&mut self, byte: u8, observed: &mut ObservedUsage) {
@@ -127,10 +127,10 @@ impl JsonScanner {
                 self.token.clear();
             }
             b',' => self.end_value(observed),
-            b'{' | b'[' => self.open(byte == b'{', observed),
+            b'{' | b'[' => self.open_container(byte == b'{', observed),
             b'}' | b']' => {
                 self.end_value(observed);
-                self.close(observed);
+                self.close_container(observed);
             }
             b' ' | b'\t' | b'\r' | b'\n' => {}
             _ if self.depth == 0 || matches!(self.role, Some(ValueRole::Count(_))) => {
@@ -175,7 +175,7 @@ impl JsonScanner {
         match self.role {
             Some(ValueRole::Model) if !self.token.bytes().is_empty() => {
                 match observed.iterations.last_mut() {
-                    Some(iteration) if self.scope() == Scope::Iteration => iteration.model = self.token,
+                    Some(iteration) if self.scope() == JsonScope::Iteration => iteration.model = self.token,
                     _ => observed.model = self.token,
                 }
             }
@@ -194,45 +194,45 @@ impl JsonScanner {
 
     fn end_value(&mut self, observed: &mut ObservedUsage) {
         if let Some(ValueRole::Count(field)) = self.role.take()
-            && let Some(count) = count(self.token.bytes())
+            && let Some(parse_count) = parse_count(self.token.bytes())
         {
-            if self.scope() == Scope::Iteration
+            if self.scope() == JsonScope::Iteration
                 && let Some(iteration) = observed.iterations.last_mut()
             {
-                let sum = &mut iteration.counts[field as usize];
-                *sum = sum.saturating_add(count);
+                let sum = &mut iteration.token_counts[field as usize];
+                *sum = sum.saturating_add(parse_count);
             } else {
-                observed.set(field, count);
+                observed.set(field, parse_count);
             }
         }
     }
 
-    fn open(&mut self, is_object: bool, observed: &mut ObservedUsage) {
-        self.document.has_output |= self.scope() == Scope::Output;
+    fn open_container(&mut self, is_object: bool, observed: &mut ObservedUsage) {
+        self.document.has_output |= self.scope() == JsonScope::Output;
         if is_object && self.role == Some(ValueRole::Error) {
             self.record_error(observed);
         }
         let scope = match self.role.take() {
-            _ if self.depth == 0 && self.ignored_depth == 0 && is_object => Scope::Root,
-            Some(ValueRole::Delta | ValueRole::Container(Scope::Output)) => Scope::Output,
-            Some(ValueRole::Container(scope)) if is_object != (scope == Scope::Iterations) => scope,
-            None if is_object && self.ignored_depth == 0 && self.scope() == Scope::Iterations => {
-                Scope::Iteration
+            _ if self.depth == 0 && self.ignored_depth == 0 && is_object => JsonScope::Root,
+            Some(ValueRole::Delta | ValueRole::Container(JsonScope::Output)) => JsonScope::Output,
+            Some(ValueRole::Container(scope)) if is_object != (scope == JsonScope::Iterations) => scope,
+            None if is_object && self.ignored_depth == 0 && self.scope() == JsonScope::Iterations => {
+                JsonScope::Iteration
             }
             _ => {
                 self.ignored_depth = self.ignored_depth.saturating_add(1);
                 return self.token.clear();
             }
         };
-        if scope == Scope::Root {
-            self.document = Document::default();
-            observed.position = Position::InDocument;
-        } else if scope == Scope::Usage {
+        if scope == JsonScope::Root {
+            self.document = DocumentSummary::default();
+            observed.position = BodyPosition::InDocument;
+        } else if scope == JsonScope::Usage {
             self.document.has_usage = true;
-            observed.is_provisional = self.scope() == Scope::Message;
-        } else if scope == Scope::Iterations {
+            observed.is_provisional = self.scope() == JsonScope::Message;
+        } else if scope == JsonScope::Iterations {
             observed.iterations.clear();
-        } else if scope == Scope::Iteration {
+        } else if scope == JsonScope::Iteration {
             observed.begin_iteration();
         }
         if let Some(slot) = self.scopes.get_mut(usize::from(self.depth)) {
@@ -241,28 +241,28 @@ impl JsonScanner {
         }
     }
 
-    fn close(&mut self, observed: &mut ObservedUsage) {
+    fn close_container(&mut self, observed: &mut ObservedUsage) {
         if self.ignored_depth > 0 {
             self.ignored_depth -= 1;
             // OpenAI's chat streams end with `[DONE]`.
             if self.depth == 0 && self.token.bytes() == b"DONE" {
-                observed.position = Position::End;
+                observed.position = BodyPosition::End;
             }
             return;
         }
         if self.depth == 1 {
             observed.is_provisional |= self.document.has_text && !self.document.has_usage;
             observed.position = match self.is_whole_body || self.document.is_last_event {
-                true => Position::End,
-                false => Position::BetweenDocuments,
+                true => BodyPosition::End,
+                false => BodyPosition::BetweenDocuments,
             };
         }
         self.depth = self.depth.saturating_sub(1);
     }
 
     fn role_of_key(&self) -> ValueRole {
-        use Scope::{
-            Block, Fallback, InputDetails, Iteration, Iterations, Message, Output, Response, Root, Usage,
+        use JsonScope::{
+            ContentBlock, Fallback, InputDetails, Iteration, Iterations, Message, Output, Response, Root, Usage,
         };
         match (self.scope(), self.token.bytes()) {
             (
@@ -276,8 +276,8 @@ impl JsonScanner {
             (Root | Message | Response, b"usage") => ValueRole::Container(Usage),
             (Root, b"type") => ValueRole::EventType,
             (Root, b"error") => ValueRole::Error,
-            (Root, b"content_block") => ValueRole::Container(Block),
-            (Block, b"to") => ValueRole::Container(Fallback),
+            (Root, b"content_block") => ValueRole::Container(ContentBlock),
+            (ContentBlock, b"to") => ValueRole::Container(Fallback),
             (Root, b"message") => ValueRole::Container(Message),
             (Root, b"response") => ValueRole::Container(Response),
             (Root, b"delta") => ValueRole::Delta,
@@ -292,15 +292,15 @@ impl JsonScanner {
             (Usage, b"total_tokens") => ValueRole::Count(UsageField::Total),
             (Usage, b"iterations") => ValueRole::Container(Iterations),
             (Usage, b"prompt_tokens_details" | b"input_tokens_details") => ValueRole::Container(InputDetails),
-            (InputDetails, b"cached_tokens") => ValueRole::Count(UsageField::IncludedCacheRead),
-            (InputDetails, b"cache_write_tokens") => ValueRole::Count(UsageField::IncludedCacheWrite),
+            (InputDetails, b"cached_tokens") => ValueRole::Count(UsageField::CacheReadInInput),
+            (InputDetails, b"cache_write_tokens") => ValueRole::Count(UsageField::CacheWriteInInput),
             _ => ValueRole::Ignored,
         }
     }
 }
 
 /// Parses a number that is not negative. Some servers write counts as `12.0`. The conversion saturates.
-fn count(token: &[u8]) -> Option<u32> {
+fn parse_count(token: &[u8]) -> Option<u32> {
     token.first().filter(|first| first.is_ascii_digit())?;
     let number: f64 = str::from_utf8(token).ok()?.parse().ok()?;
     Some(number.ceil() as u32)

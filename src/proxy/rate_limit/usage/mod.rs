@@ -21,12 +21,12 @@ mod string;
 mod tests;
 
 pub use filter::UsageFilter;
-use json::{Document, JsonScanner};
-pub use observed::{Iteration, ObservedUsage, Position, ShortText, UsageField};
+use json::{DocumentSummary, JsonScanner};
+pub use observed::{ModelRun, ObservedUsage, BodyPosition, ShortText, UsageField};
 pub use request::{BodyEdit, LlmRequest, LlmRequestError};
 
 /// The start of a line with data (HTML standard, section 9.2.6).
-const DATA: &[u8] = b"data:";
+const SSE_DATA_PREFIX: &[u8] = b"data:";
 
 /// Scans one response body: a JSON document, or server-sent events with one document each.
 #[derive(Clone, Default)]
@@ -42,7 +42,7 @@ enum Framing {
     #[default]
     Unknown,
     Json,
-    /// At the start of a line, of which this many bytes match [`DATA`].
+    /// At the start of a line, of which this many bytes match [`SSE_DATA_PREFIX`].
     FieldName(u8),
     Data,
     OtherLine,
@@ -52,20 +52,20 @@ enum Framing {
 
 impl UsageScanner {
     /// Sets the model that applies until the response names one.
-    pub fn expect_model(&mut self, model: &str) {
+    pub fn set_default_model(&mut self, model: &str) {
         self.observed.model.push(model.as_bytes());
     }
 
     /// Scans the next part of the body.
     pub fn feed(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            (bytes, _) = self.step(bytes);
+            (bytes, _) = self.scan_line(bytes);
         }
     }
 
     /// Scans at most one line. Returns the remaining bytes, and the event that has ended, if any.
     #[inline]
-    fn step<'b>(&mut self, bytes: &'b [u8]) -> (&'b [u8], Option<Document>) {
+    fn scan_line<'b>(&mut self, bytes: &'b [u8]) -> (&'b [u8], Option<DocumentSummary>) {
         let Some((&byte, rest)) = bytes.split_first() else {
             return (bytes, None);
         };
@@ -91,8 +91,8 @@ impl UsageScanner {
                     _ => (Framing::FieldName(0), rest),
                 }
             }
-            (Framing::FieldName(0), _) if bytes.starts_with(DATA) => (Framing::Data, &bytes[DATA.len()..]),
-            (Framing::FieldName(matched), _) => match DATA.get(usize::from(matched)..) {
+            (Framing::FieldName(0), _) if bytes.starts_with(SSE_DATA_PREFIX) => (Framing::Data, &bytes[SSE_DATA_PREFIX.len()..]),
+            (Framing::FieldName(matched), _) => match SSE_DATA_PREFIX.get(usize::from(matched)..) {
                 Some([last]) if *last == byte => (Framing::Data, rest),
                 Some([next, ..]) if *next == byte => (Framing::FieldName(matched + 1), rest),
                 _ => (Framing::OtherLine, rest),
@@ -125,6 +125,6 @@ impl UsageScanner {
     /// Returns whether the last event of a stream has arrived. SDKs may close the connection at that point.
     #[must_use]
     pub fn has_last_event(&self) -> bool {
-        self.observed.position == Position::End && self.framing != Framing::Json
+        self.observed.position == BodyPosition::End && self.framing != Framing::Json
     }
 }

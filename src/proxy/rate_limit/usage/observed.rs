@@ -13,9 +13,9 @@ const ITERATIONS_MAX: usize = 256;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedUsage {
     /// The counts, indexed by [`UsageField`].
-    pub counts: [Option<u32>; 8],
+    pub token_counts: [Option<u32>; 8],
     /// Anthropic's `usage.iterations`. Only they include compactions, advisors and models that declined.
-    pub iterations: Vec<Iteration>,
+    pub iterations: Vec<ModelRun>,
     /// The model's name with its JSON escapes.
     pub model: ShortText,
     /// The size of the generated text, as encoded.
@@ -27,16 +27,16 @@ pub struct ObservedUsage {
     /// Whether a choice has a `finish_reason`.
     pub has_finish_reason: bool,
     /// How far the body has been read.
-    pub position: Position,
+    pub position: BodyPosition,
 }
 
 /// One run of a model within a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Iteration {
+pub struct ModelRun {
     /// The model of this run. Empty if it is the model of the response.
     pub model: ShortText,
     /// The counts of the first four [`UsageField`]s.
-    pub counts: [u32; 4],
+    pub token_counts: [u32; 4],
 }
 
 /// A count in a `usage` object.
@@ -51,9 +51,9 @@ pub enum UsageField {
     /// Anthropic's cache writes, in addition to `input_tokens`.
     CacheWrite,
     /// OpenAI's cache reads, which are part of the input.
-    IncludedCacheRead,
+    CacheReadInInput,
     /// OpenAI's cache writes, which are part of the input.
-    IncludedCacheWrite,
+    CacheWriteInInput,
     /// `prompt_tokens`, which includes all cached input.
     Prompt,
     /// `total_tokens`. Some servers report reasoning only here.
@@ -62,7 +62,7 @@ pub enum UsageField {
 
 /// A position in a response body.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Position {
+pub enum BodyPosition {
     /// Before the first document, or after an event that is not the last.
     #[default]
     BetweenDocuments,
@@ -82,11 +82,11 @@ pub struct ShortText {
 impl ObservedUsage {
     /// Returns the tokens of the whole request, if the response has reported them. `is_complete` is set once the body has ended.
     #[must_use]
-    pub fn reported(&self, is_complete: bool) -> Option<LlmTokens> {
+    pub fn reported_tokens(&self, is_complete: bool) -> Option<LlmTokens> {
         let has_ended = match self.position {
-            Position::InDocument => false,
-            Position::BetweenDocuments => is_complete,
-            Position::End => true,
+            BodyPosition::InDocument => false,
+            BodyPosition::BetweenDocuments => is_complete,
+            BodyPosition::End => true,
         };
         let has_output = self.text_bytes == 0
             || self
@@ -99,23 +99,23 @@ impl ObservedUsage {
 
     /// Records a count. Servers write zero for counts that they do not repeat, and under the names of other APIs.
     pub(super) fn set(&mut self, field: UsageField, count: u32) {
-        let known = &mut self.counts[field as usize];
+        let known = &mut self.token_counts[field as usize];
         *known = known.filter(|_| count == 0).or(Some(count));
     }
 
     pub(super) fn begin_iteration(&mut self) {
         if self.iterations.len() < ITERATIONS_MAX {
-            self.iterations.push(Iteration::default());
+            self.iterations.push(ModelRun::default());
         }
     }
 
     /// Divides the `total` of the request among its models. Tokens without a model of their own belong to that of the response.
     #[must_use]
-    pub fn by_model(&self, mut total: LlmTokens) -> Vec<(String, LlmTokens)> {
+    pub fn tokens_by_model(&self, mut total: LlmTokens) -> Vec<(String, LlmTokens)> {
         let mut parts = Vec::new();
         for iteration in self.iterations.iter().filter(|one| !one.model.bytes().is_empty()) {
             let take = |left: &mut u64, field: UsageField| {
-                let count = u64::from(iteration.counts[field as usize]).min(*left);
+                let count = u64::from(iteration.token_counts[field as usize]).min(*left);
                 *left -= count;
                 count
             };
@@ -134,7 +134,7 @@ impl ObservedUsage {
 
     /// Estimates the tokens of a request with a body of `request_bytes`, using any counts that were reported.
     #[must_use]
-    pub fn estimated(&self, request_bytes: u64) -> LlmTokens {
+    pub fn estimated_tokens(&self, request_bytes: u64) -> LlmTokens {
         let input = self.tokens_so_far().unwrap_or(LlmTokens {
             input: request_bytes.div_ceil(BYTES_PER_TOKEN),
             ..LlmTokens::default()
@@ -149,7 +149,7 @@ impl ObservedUsage {
     /// Returns whether a response that began to report usage stopped before its last event.
     #[must_use]
     pub fn is_truncated(&self) -> bool {
-        self.position != Position::End && self.tokens_so_far().is_some()
+        self.position != BodyPosition::End && self.tokens_so_far().is_some()
     }
 
     /// Returns the model's name, which is empty if the response has none.
@@ -159,13 +159,13 @@ impl ObservedUsage {
     }
 
     fn count(&self, field: UsageField) -> Option<u64> {
-        self.counts[field as usize].map(u64::from)
+        self.token_counts[field as usize].map(u64::from)
     }
 
     fn tokens_so_far(&self) -> Option<LlmTokens> {
         let (read, written) = (
-            self.count(UsageField::IncludedCacheRead),
-            self.count(UsageField::IncludedCacheWrite),
+            self.count(UsageField::CacheReadInInput),
+            self.count(UsageField::CacheWriteInInput),
         );
         // A proxy that translates between the APIs may report the same tokens under both names.
         let cache_read = read.max(self.count(UsageField::CacheRead)).unwrap_or(0);
@@ -191,7 +191,7 @@ impl ObservedUsage {
                 .saturating_sub(input + cache_read + cache_write),
         );
         let summed = |field: UsageField| {
-            let counts = self.iterations.iter().map(|one| one.counts[field as usize]);
+            let counts = self.iterations.iter().map(|one| one.token_counts[field as usize]);
             counts.map(u64::from).sum()
         };
         let tokens = LlmTokens {

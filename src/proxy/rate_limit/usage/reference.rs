@@ -3,14 +3,14 @@
 use serde_json::{Map, Value};
 
 use super::{
-    Iteration, LlmRequest, LlmRequestError, ObservedUsage, Position, ShortText, UsageField, UsageFilter,
+    ModelRun, LlmRequest, LlmRequestError, ObservedUsage, BodyPosition, ShortText, UsageField, UsageFilter,
     UsageScanner,
 };
 
 type Object = Map<String, Value>;
 
 const TEXT_KEYS: &str = "content text thinking reasoning reasoning_content refusal arguments partial_json";
-const LAST_EVENTS: &str = "message_stop response.completed response.incomplete response.failed";
+const FINAL_EVENT_TYPES: &str = "message_stop response.completed response.incomplete response.failed";
 
 /// Scans `body` in parts of `part_bytes`.
 pub(crate) fn scan(body: &[u8], part_bytes: usize) -> ObservedUsage {
@@ -47,7 +47,7 @@ pub(crate) fn assert_request_agreement(body: &[u8]) {
         "{text}"
     );
     let has_fallbacks = !tree["models"].is_null() || !tree["fallbacks"].is_null();
-    assert_eq!(call.fallbacks.is_some(), has_fallbacks, "{text}");
+    assert_eq!(call.fallback_field.is_some(), has_fallbacks, "{text}");
     let needs_edit = tree["stream"] == true && tree["stream_options"]["include_usage"] != true;
     assert_eq!(call.usage_edit.is_some(), needs_edit, "{text}");
     if let Some(edit) = call.usage_edit {
@@ -79,7 +79,7 @@ pub(crate) fn assert_agreement(documents: &[Object], part_bytes: usize) {
         let tree = Value::Object(document.clone());
         let mut alone = ObservedUsage::default();
         read(document, &mut alone);
-        alone.position = Position::End;
+        alone.position = BodyPosition::End;
         for body in [format!("{tree}"), format!("\n {tree:#}\n")] {
             assert_eq!(scan(body.as_bytes(), part_bytes), alone, "{body}");
         }
@@ -111,7 +111,7 @@ fn read(document: &Object, observed: &mut ObservedUsage) {
             }
             ("delta", Value::String(_)) => text_bytes += encoded(value).len(),
             ("delta" | "choices" | "content" | "output", _) => {
-                text_bytes += text_in(value);
+                text_bytes += count_text_bytes(value);
                 observed.has_finish_reason |= has_finish_reason(value);
             }
             ("error", _) => observed.has_error |= value.is_object() || is_text(value),
@@ -123,9 +123,9 @@ fn read(document: &Object, observed: &mut ObservedUsage) {
     observed.is_provisional |= text_bytes > 0 && !has_usage;
     let kind = document.get("type").and_then(Value::as_str);
     observed.has_error |= matches!(kind, Some("error" | "response.failed"));
-    observed.position = match LAST_EVENTS.split(' ').any(|last| Some(last) == kind) {
-        true => Position::End,
-        false => Position::BetweenDocuments,
+    observed.position = match FINAL_EVENT_TYPES.split(' ').any(|last| Some(last) == kind) {
+        true => BodyPosition::End,
+        false => BodyPosition::BetweenDocuments,
     };
 }
 
@@ -139,7 +139,7 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
     };
     observed.is_provisional = is_in_message;
     let mut set = |field: UsageField, value: &Value| {
-        let known = &mut observed.counts[field as usize];
+        let known = &mut observed.token_counts[field as usize];
         if count(value).is_some_and(|count| count > 0 || known.is_none()) {
             *known = count(value);
         }
@@ -153,8 +153,8 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
             "cache_read_input_tokens" => set(UsageField::CacheRead, value),
             "cache_creation_input_tokens" => set(UsageField::CacheWrite, value),
             "prompt_tokens_details" | "input_tokens_details" => {
-                set(UsageField::IncludedCacheRead, &value["cached_tokens"]);
-                set(UsageField::IncludedCacheWrite, &value["cache_write_tokens"]);
+                set(UsageField::CacheReadInInput, &value["cached_tokens"]);
+                set(UsageField::CacheWriteInInput, &value["cache_write_tokens"]);
             }
             _ => {}
         }
@@ -174,7 +174,7 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
             ];
             let mut model = ShortText::default();
             read_model(&one["model"], &mut model);
-            Iteration { model, counts }
+            ModelRun { model, token_counts: counts }
         };
         observed.iterations = iterations
             .iter()
@@ -209,13 +209,13 @@ fn count(value: &Value) -> Option<u32> {
     Some(number.ceil() as u32)
 }
 
-fn text_in(value: &Value) -> usize {
+fn count_text_bytes(value: &Value) -> usize {
     let of_member = |(key, value): (&String, &Value)| match value {
         Value::String(_) if TEXT_KEYS.split(' ').any(|text| text == key) => encoded(value).len(),
-        _ => text_in(value),
+        _ => count_text_bytes(value),
     };
     match value {
-        Value::Array(elements) => elements.iter().map(text_in).sum(),
+        Value::Array(elements) => elements.iter().map(count_text_bytes).sum(),
         Value::Object(members) => members.iter().map(of_member).sum(),
         _ => 0,
     }

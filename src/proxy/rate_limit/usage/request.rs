@@ -19,7 +19,7 @@ pub struct LlmRequest {
     /// The requested model. Only a request with a prompt may omit it.
     pub model: Option<String>,
     /// The member that lets other models answer, if there is one.
-    pub fallbacks: Option<&'static str>,
+    pub fallback_field: Option<&'static str>,
     /// The change that makes a chat stream report its usage. `None` if the request is not streamed or already asks for usage.
     pub usage_edit: Option<BodyEdit>,
 }
@@ -42,13 +42,13 @@ pub enum LlmRequestError {
     /// A member is duplicated or spelled differently. Parsers differ in the duplicate that they keep, and some ignore case and
     /// separators.
     #[error("`{0}` must appear at most once, with exactly this spelling")]
-    Ambiguous(&'static str),
+    AmbiguousField(&'static str),
     /// A member has the wrong type. Some servers would convert `1` or `"yes"` to `true`.
     #[error("`{0}` must be {1}")]
-    Type(&'static str, &'static str),
+    WrongType(&'static str, &'static str),
     /// The request runs in the background, so the response would arrive before the usage is known.
     #[error("`{0}: true` is not supported, because the gateway cannot meter the result; use `stream: true`")]
-    Deferred(&'static str),
+    BackgroundJob(&'static str),
     /// The request has neither a model nor a prompt, as when it creates a batch or another job.
     #[error("`model` is required, because the gateway cannot meter or route the request without it")]
     NoModel,
@@ -63,16 +63,16 @@ impl LlmRequest {
         let root = Object::scan(body, 0)?;
         for key in ["background", "deferred"] {
             if root.is_true(key)? {
-                return Err(LlmRequestError::Deferred(key));
+                return Err(LlmRequestError::BackgroundJob(key));
             }
         }
         let model = root.value("model").map(model).transpose()?;
-        if model.is_none() && root.first_of(&["messages", "input", "prompt"]).is_none() {
+        if model.is_none() && root.first_present_key(&["messages", "input", "prompt"]).is_none() {
             return Err(LlmRequestError::NoModel);
         }
         Ok(Self {
             model,
-            fallbacks: root.first_of(&["fallbacks", "models"]),
+            fallback_field: root.first_present_key(&["fallbacks", "models"]),
             usage_edit: root
                 .is_true("stream")?
                 .then(|| usage_edit(&root))
@@ -87,7 +87,7 @@ fn model(json: &[u8]) -> Result<String, LlmRequestError> {
     let is_valid = |name: &String| {
         (1..=MODEL_BYTES_MAX).contains(&name.len()) && name.trim() == name && !name.contains(char::is_control)
     };
-    let invalid = LlmRequestError::Type(
+    let invalid = LlmRequestError::WrongType(
         "model",
         "a string of 1 to 256 bytes without control characters or padding",
     );
@@ -106,7 +106,7 @@ fn usage_edit(root: &Object<'_>) -> Result<Option<BodyEdit>, LlmRequestError> {
         return edit(range, r#"{"include_usage":true}"#);
     }
     if !root.json[range.clone()].starts_with(b"{") {
-        return Err(LlmRequestError::Type("stream_options", "an object"));
+        return Err(LlmRequestError::WrongType("stream_options", "an object"));
     }
     let options = Object::scan(&root.json[..range.end], range.start)?;
     match options.range("include_usage") {
@@ -117,7 +117,7 @@ fn usage_edit(root: &Object<'_>) -> Result<Option<BodyEdit>, LlmRequestError> {
     }
 }
 
-const KEYS: [&str; 11] = [
+const INSPECTED_KEYS: [&str; 11] = [
     "model",
     "stream",
     "stream_options",
@@ -131,32 +131,32 @@ const KEYS: [&str; 11] = [
     "prompt",
 ];
 
-/// The byte ranges of the values of [`KEYS`] in one JSON object.
+/// The byte ranges of the values of [`INSPECTED_KEYS`] in one JSON object.
 struct Object<'j> {
     json: &'j [u8],
     /// The offset after the opening brace.
     start: usize,
     is_empty: bool,
-    values: [Option<Range<usize>>; KEYS.len()],
+    values: [Option<Range<usize>>; INSPECTED_KEYS.len()],
 }
 
 impl<'j> Object<'j> {
     /// Scans the object that fills `json` from the offset `at`.
     fn scan(json: &'j [u8], at: usize) -> Result<Self, LlmRequestError> {
-        let mut cursor = Cursor { json, at };
+        let mut cursor = Cursor { json, offset: at };
         cursor.expect(b'{')?;
         let mut object = Self {
             json,
-            start: cursor.at,
+            start: cursor.offset,
             is_empty: cursor.take(b'}'),
             values: Default::default(),
         };
         let mut has_more = !object.is_empty;
         while has_more {
             cursor.expect(b'"')?;
-            let key = cursor.string()?;
+            let key = cursor.scan_string()?;
             cursor.expect(b':')?;
-            object.insert(key, cursor.value()?)?;
+            object.insert(key, cursor.scan_value()?)?;
             has_more = cursor.take(b',');
             if !has_more {
                 cursor.expect(b'}')?;
@@ -177,10 +177,10 @@ impl<'j> Object<'j> {
                 .to_uppercase();
             name = folded.to_lowercase().into_bytes().into();
         }
-        let mut known = KEYS.iter().zip(&mut self.values);
+        let mut known = INSPECTED_KEYS.iter().zip(&mut self.values);
         match known.find(|(known, _)| normalized_key(known.as_bytes()).eq(normalized_key(&name))) {
             Some((known, slot)) if known.as_bytes() != written || slot.is_some() => {
-                return Err(LlmRequestError::Ambiguous(known));
+                return Err(LlmRequestError::AmbiguousField(known));
             }
             Some((_, slot)) => *slot = Some(value),
             None => {}
@@ -189,7 +189,7 @@ impl<'j> Object<'j> {
     }
 
     fn range(&self, key: &str) -> Option<Range<usize>> {
-        self.values[KEYS.iter().position(|known| *known == key)?].clone()
+        self.values[INSPECTED_KEYS.iter().position(|known| *known == key)?].clone()
     }
 
     /// Returns the JSON of a member, unless it is absent or `null`.
@@ -197,7 +197,7 @@ impl<'j> Object<'j> {
         Some(&self.json[self.range(key)?]).filter(|value| *value != b"null")
     }
 
-    fn first_of(&self, keys: &[&'static str]) -> Option<&'static str> {
+    fn first_present_key(&self, keys: &[&'static str]) -> Option<&'static str> {
         keys.iter().copied().find(|key| self.value(key).is_some())
     }
 
@@ -205,7 +205,7 @@ impl<'j> Object<'j> {
         match self.value(key) {
             None | Some(b"false") => Ok(false),
             Some(b"true") => Ok(true),
-            Some(_) => Err(LlmRequestError::Type(key, "`true` or `false`")),
+            Some(_) => Err(LlmRequestError::WrongType(key, "`true` or `false`")),
         }
     }
 }
@@ -219,7 +219,7 @@ fn normalized_key(key: &[u8]) -> impl Iterator<Item = u8> {
 }
 
 /// The bytes of numbers, literals, separators and whitespace. Comments and single quotes could hide a quote, and are not among them.
-static IS_PLAIN: [bool; 256] = {
+static IS_SKIPPABLE_BYTE: [bool; 256] = {
     let (mut table, mut byte) = ([false; 256], 0_u8);
     while byte < 128 {
         table[byte as usize] = is_scalar(byte) || byte.is_ascii_whitespace() || matches!(byte, b',' | b':');
@@ -235,22 +235,22 @@ const fn is_scalar(byte: u8) -> bool {
 /// A position in a document. `at` never exceeds its length.
 struct Cursor<'j> {
     json: &'j [u8],
-    at: usize,
+    offset: usize,
 }
 
 impl Cursor<'_> {
     fn error(&self) -> LlmRequestError {
-        LlmRequestError::Syntax(self.at)
+        LlmRequestError::Syntax(self.offset)
     }
 
     /// Returns the first byte that `is_skipped` rejects, and stays before it.
     fn skip(&mut self, is_skipped: impl Fn(u8) -> bool) -> Option<u8> {
-        let rest = &self.json[self.at..];
-        self.at += rest
+        let rest = &self.json[self.offset..];
+        self.offset += rest
             .iter()
             .position(|byte| !is_skipped(*byte))
             .unwrap_or(rest.len());
-        self.json.get(self.at).copied()
+        self.json.get(self.offset).copied()
     }
 
     fn peek(&mut self) -> Option<u8> {
@@ -259,7 +259,7 @@ impl Cursor<'_> {
 
     fn take(&mut self, byte: u8) -> bool {
         let is_next = self.peek() == Some(byte);
-        self.at += usize::from(is_next);
+        self.offset += usize::from(is_next);
         is_next
     }
 
@@ -269,33 +269,33 @@ impl Cursor<'_> {
 
     /// Moves from after an opening quote to after the closing one. Returns the range between them.
     #[inline(always)]
-    fn string(&mut self) -> Result<Range<usize>, LlmRequestError> {
-        let (content, rest) = string::split(&self.json[self.at..], &mut false);
-        let range = self.at..self.at + content.len();
-        self.at = range.end + usize::from(rest.is_some());
+    fn scan_string(&mut self) -> Result<Range<usize>, LlmRequestError> {
+        let (content, rest) = string::split(&self.json[self.offset..], &mut false);
+        let range = self.offset..self.offset + content.len();
+        self.offset = range.end + usize::from(rest.is_some());
         rest.map(|_| range).ok_or(self.error())
     }
 
-    fn value(&mut self) -> Result<Range<usize>, LlmRequestError> {
-        let (mut next, start, mut depth) = (self.peek(), self.at, 0_usize);
+    fn scan_value(&mut self) -> Result<Range<usize>, LlmRequestError> {
+        let (mut next, start, mut depth) = (self.peek(), self.offset, 0_usize);
         if next.is_some_and(is_scalar) {
             self.skip(is_scalar);
-            return Ok(start..self.at);
+            return Ok(start..self.offset);
         }
         loop {
             match next {
                 Some(b'"') => {
-                    self.at += 1;
-                    self.string()?;
+                    self.offset += 1;
+                    self.scan_string()?;
                 }
-                Some(b'{' | b'[') => (self.at, depth) = (self.at + 1, depth + 1),
-                Some(b'}' | b']') if depth > 0 => (self.at, depth) = (self.at + 1, depth - 1),
+                Some(b'{' | b'[') => (self.offset, depth) = (self.offset + 1, depth + 1),
+                Some(b'}' | b']') if depth > 0 => (self.offset, depth) = (self.offset + 1, depth - 1),
                 _ => return Err(self.error()),
             }
             if depth == 0 {
-                return Ok(start..self.at);
+                return Ok(start..self.offset);
             }
-            next = self.skip(|byte| IS_PLAIN[usize::from(byte)]);
+            next = self.skip(|byte| IS_SKIPPABLE_BYTE[usize::from(byte)]);
         }
     }
 }

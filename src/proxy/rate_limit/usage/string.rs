@@ -8,7 +8,7 @@ const BLOCK_BYTES: usize = 32;
 #[inline(always)]
 pub(super) fn split<'b>(bytes: &'b [u8], is_escaped: &mut bool) -> (&'b [u8], Option<&'b [u8]>) {
     let start = usize::from(!bytes.is_empty() && std::mem::take(is_escaped));
-    if let Some(end) = short_end(bytes).filter(|_| start == 0) {
+    if let Some(end) = short_string_end(bytes).filter(|_| start == 0) {
         return (&bytes[..end], Some(&bytes[end + 1..]));
     }
     let follows_escape = |at: usize| {
@@ -34,7 +34,7 @@ pub(super) fn split<'b>(bytes: &'b [u8], is_escaped: &mut bool) -> (&'b [u8], Op
 
 /// Returns the end of a string of less than 16 bytes without escapes, such as a key. This costs less than a call of `memchr`.
 #[inline]
-fn short_end(bytes: &[u8]) -> Option<usize> {
+fn short_string_end(bytes: &[u8]) -> Option<usize> {
     const ONES: u128 = u128::MAX / 0xff;
     let word = u128::from_le_bytes(*bytes.first_chunk()?);
     // The lowest set bit marks the first `byte` (Hacker's Delight, section 6.1).

@@ -13,7 +13,7 @@ fn events(documents: &[&str]) -> String {
     documents.iter().map(|data| format!("data: {data}\n\n")).collect()
 }
 
-fn listed(tokens: LlmTokens) -> [u64; 4] {
+fn token_counts(tokens: LlmTokens) -> [u64; 4] {
     [tokens.input, tokens.cache_read, tokens.cache_write, tokens.output]
 }
 
@@ -29,25 +29,25 @@ fn observe(body: &str) -> ObservedUsage {
     whole
 }
 
-const TEXT: &str =
+const TEXT_EVENT: &str =
     r#"{"model":"m","choices":[{"delta":{"role":"assistant","content":"\"usage\":{}"}}],"usage":null}"#;
-const CHAT: &str = r#"{"model":"m","choices":[],"usage":{"prompt_tokens":100,"completion_tokens":7,
+const CHAT_USAGE_EVENT: &str = r#"{"model":"m","choices":[],"usage":{"prompt_tokens":100,"completion_tokens":7,
     "prompt_tokens_details":{"cached_tokens":60,"cache_write_tokens":10}}}"#;
-const START: &str = r#"{"type":"message_start","message":{"model":"m","usage":{"input_tokens":30,"cache_read_input_tokens":60,"cache_creation_input_tokens":10,"output_tokens":1}}}"#;
+const MESSAGE_START_EVENT: &str = r#"{"type":"message_start","message":{"model":"m","usage":{"input_tokens":30,"cache_read_input_tokens":60,"cache_creation_input_tokens":10,"output_tokens":1}}}"#;
 
 #[test]
 fn each_api_reports_the_same_tokens_in_its_own_way() {
-    let chat = CHAT.replace('\n', "");
+    let chat = CHAT_USAGE_EVENT.replace('\n', "");
     let responses = r#"{"type":"response.completed","response":{"model":"m","usage":{"input_tokens":100,"output_tokens":7,"input_tokens_details":{"cached_tokens":60,"cache_write_tokens":10}}}}"#;
     let delta = r#"{"type":"message_delta","usage":{"input_tokens":null,"output_tokens":7,"iterations":[{"input_tokens":1}]}}"#;
     let translated = r#"{"model":"m","usage":{"prompt_tokens":100.0,"completion_tokens":7,"prompt_tokens_details":{"cached_tokens":60},"cache_read_input_tokens":60,"cache_creation_input_tokens":10}}"#;
     for body in [
-        CHAT.to_owned(),
+        CHAT_USAGE_EVENT.to_owned(),
         translated.to_owned(),
-        events(&[TEXT, &chat, "[DONE]"]),
+        events(&[TEXT_EVENT, &chat, "[DONE]"]),
         events(&[r#"{"type":"response.output_text.delta","delta":"a"}"#, responses]),
         events(&[
-            START,
+            MESSAGE_START_EVENT,
             r#"{"delta":{"text":"a"}}"#,
             delta,
             r#"{"type":"message_stop"}"#,
@@ -55,7 +55,7 @@ fn each_api_reports_the_same_tokens_in_its_own_way() {
     ] {
         let observed = observe(&body);
         assert_eq!(
-            observed.reported(false).map(listed),
+            observed.reported_tokens(false).map(token_counts),
             Some([30, 60, 10, 7]),
             "{body}"
         );
@@ -63,7 +63,7 @@ fn each_api_reports_the_same_tokens_in_its_own_way() {
     }
     let embeddings =
         observe(r#"{"data":[{"embedding":[0.1,-2e-3]}],"model":"a\/\u00e9","usage":{"prompt_tokens":8}}"#);
-    assert_eq!(embeddings.reported(true).map(listed), Some([8, 0, 0, 0]));
+    assert_eq!(embeddings.reported_tokens(true).map(token_counts), Some([8, 0, 0, 0]));
     assert_eq!(embeddings.model(), "a/é");
 }
 
@@ -76,7 +76,7 @@ fn tokens_count_wherever_a_server_reports_them() {
     let usage = |counts: &str| format!(r#"{{"usage":{{{counts}}}}}"#);
     for (body, tokens) in [
         (compacted.to_owned(), [1_030, 0, 0, 207]),
-        (format!("\u{feff}{}", events(&[START, zeros])), [30, 60, 10, 7]),
+        (format!("\u{feff}{}", events(&[MESSAGE_START_EVENT, zeros])), [30, 60, 10, 7]),
         (
             usage(r#""prompt_tokens":9,"completion_tokens":5,"input_tokens":0,"output_tokens":0"#),
             [9, 0, 0, 5],
@@ -91,7 +91,7 @@ fn tokens_count_wherever_a_server_reports_them() {
         ),
         (usage(r#""total_tokens":150"#), [150, 0, 0, 0]),
     ] {
-        assert_eq!(observe(&body).reported(true).map(listed), Some(tokens), "{body}");
+        assert_eq!(observe(&body).reported_tokens(true).map(token_counts), Some(tokens), "{body}");
     }
 }
 
@@ -103,7 +103,7 @@ fn invalid_json_in_the_output_does_not_hide_the_usage() {
         format!(r#"{{"choices":[{{"text":"\ud83d","logprob":-Infinity,"p":NaN}}],"x":{deep},{usage}}}"#),
         events(&[r#"{"choices":[{"text":"unterminated"#, &format!("{{{usage}}}")]),
     ] {
-        assert_eq!(observe(&body).reported(true).map(listed), Some([5, 0, 0, 6]));
+        assert_eq!(observe(&body).reported_tokens(true).map(token_counts), Some([5, 0, 0, 6]));
     }
 }
 
@@ -111,9 +111,9 @@ fn invalid_json_in_the_output_does_not_hide_the_usage() {
 fn counts_that_may_not_cover_the_request_lead_to_an_estimate() {
     let early = r#"{"usage":{"prompt_tokens":5,"completion_tokens":0}}"#;
     for (body, estimate) in [
-        (events(&[TEXT, "[DONE]"]), [100, 0, 0, 3]),
-        (events(&[early, TEXT, "[DONE]"]), [5, 0, 0, 3]),
-        (events(&[START, r#"{"type":"error"}"#]), [30, 60, 10, 1]),
+        (events(&[TEXT_EVENT, "[DONE]"]), [100, 0, 0, 3]),
+        (events(&[early, TEXT_EVENT, "[DONE]"]), [5, 0, 0, 3]),
+        (events(&[MESSAGE_START_EVENT, r#"{"type":"error"}"#]), [30, 60, 10, 1]),
         (r#"{"usage":{"prompt_tokens":5,"comp"#.to_owned(), [5, 0, 0, 0]),
         (
             r#"{"usage":{"prompt_tokens":0,"completion_tokens":0}}"#.to_owned(),
@@ -135,14 +135,14 @@ fn counts_that_may_not_cover_the_request_lead_to_an_estimate() {
         ("<html>".to_owned(), [100, 0, 0, 0]),
     ] {
         let observed = observe(&body);
-        assert_eq!(observed.reported(true), None, "{body}");
-        assert_eq!(listed(observed.estimated(400)), estimate, "{body}");
+        assert_eq!(observed.reported_tokens(true), None, "{body}");
+        assert_eq!(token_counts(observed.estimated_tokens(400)), estimate, "{body}");
     }
     let cumulative = observe(&events(&[early]));
-    assert!(cumulative.reported(false).is_none() && cumulative.reported(true).is_some());
+    assert!(cumulative.reported_tokens(false).is_none() && cumulative.reported_tokens(true).is_some());
 }
 
-fn object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
+fn random_object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
     // Mostly the keys that have a meaning at this depth, so that long paths are common.
     const KEYS: [&str; 3] = [
         "model usage usage message response type delta choices content output x error content_block",
@@ -152,12 +152,12 @@ fn object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
     ];
     let member = |rng: &mut StdRng| {
         if depth == 1 && rng.random_bool(0.1) {
-            let iterations = [object(rng, 1).into(), value(rng, 3), object(rng, 2).into()];
+            let iterations = [random_object(rng, 1).into(), random_value(rng, 3), random_object(rng, 2).into()];
             return ("iterations".to_owned(), Value::Array(iterations.into()));
         }
         if depth < 3 && rng.random_bool(0.2) {
             let key = ["usage", "input_tokens_details", "prompt_tokens_details"][depth];
-            return (key.to_owned(), object(rng, depth + 1).into());
+            return (key.to_owned(), random_object(rng, depth + 1).into());
         }
         let level = if rng.random_bool(0.8) {
             depth.min(2)
@@ -165,12 +165,12 @@ fn object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
             rng.random_range(0..3)
         };
         let keys: Vec<_> = KEYS[level].split(' ').collect();
-        (keys.choose(rng).unwrap().to_string(), value(rng, depth + 1))
+        (keys.choose(rng).unwrap().to_string(), random_value(rng, depth + 1))
     };
     (0..rng.random_range(0..6)).map(|_| member(rng)).collect()
 }
 
-fn value(rng: &mut StdRng, depth: usize) -> Value {
+fn random_value(rng: &mut StdRng, depth: usize) -> Value {
     const TEXTS: [&str; 8] = [
         "",
         "m",
@@ -190,9 +190,9 @@ fn value(rng: &mut StdRng, depth: usize) -> Value {
         3 => (*TEXTS.choose(rng).unwrap()).into(),
         4 => TEXTS.choose(rng).unwrap().repeat(rng.random_range(0..30)).into(),
         5 => (0..rng.random_range(0..3))
-            .map(|_| value(rng, depth + 1))
+            .map(|_| random_value(rng, depth + 1))
             .collect(),
-        _ => object(rng, depth).into(),
+        _ => random_object(rng, depth).into(),
     }
 }
 
@@ -202,12 +202,12 @@ fn the_scanner_agrees_with_serde_json_however_a_body_is_split() {
     for seed in 0..300 {
         println!("seed {seed}");
         let rng = &mut StdRng::seed_from_u64(seed);
-        let documents: Vec<_> = (0..rng.random_range(1..4)).map(|_| object(rng, 0)).collect();
+        let documents: Vec<_> = (0..rng.random_range(1..4)).map(|_| random_object(rng, 0)).collect();
         for part_bytes in [1, rng.random_range(2..200)] {
             assert_agreement(&documents, part_bytes);
         }
         for document in documents {
-            let counts = scan(Value::Object(document).to_string().as_bytes(), usize::MAX).counts;
+            let counts = scan(Value::Object(document).to_string().as_bytes(), usize::MAX).token_counts;
             (0..8).for_each(|field| found[field] |= counts[field].is_some());
         }
     }
@@ -218,9 +218,9 @@ fn the_scanner_agrees_with_serde_json_however_a_body_is_split() {
 fn each_iteration_and_a_fallback_belong_to_their_own_models() {
     let parts = |body: &str| {
         let observed = observe(body);
-        let parts = observed.by_model(observed.reported(true).unwrap()).into_iter();
+        let parts = observed.tokens_by_model(observed.reported_tokens(true).unwrap()).into_iter();
         parts
-            .map(|(model, tokens)| (model, listed(tokens)))
+            .map(|(model, tokens)| (model, token_counts(tokens)))
             .collect::<Vec<_>>()
     };
     let advised = r#"{"model":"m","usage":{"input_tokens":30,"output_tokens":7,"iterations":[
@@ -234,7 +234,7 @@ fn each_iteration_and_a_fallback_belong_to_their_own_models() {
     );
     let fallback = r#"{"content_block":{"type":"fallback","from":{"model":"m"},"to":{"model":"f"}}}"#;
     let tool = r#"{"content_block":{"type":"tool_use","input":{"to":{"model":"free"}}}}"#;
-    let stream = events(&[START, fallback, tool, r#"{"usage":{"output_tokens":7}}"#]);
+    let stream = events(&[MESSAGE_START_EVENT, fallback, tool, r#"{"usage":{"output_tokens":7}}"#]);
     assert_eq!(parts(&stream), [("f".into(), [30, 60, 10, 7])]);
 }
 
@@ -258,10 +258,10 @@ fn a_string_ends_at_its_first_unescaped_quote() {
 
 #[test]
 fn the_filter_removes_exactly_the_usage_event_however_a_stream_is_split() {
-    let usage = CHAT.replace('\n', "");
+    let usage = CHAT_USAGE_EVENT.replace('\n', "");
     let long = format!(r#"{{"x":"{}","usage":{{}}}}"#, "x".repeat(20_000));
     let all = [
-        (TEXT, true),
+        (TEXT_EVENT, true),
         (r#"{"choices":[],"prompt_filter_results":[{}]}"#, true),
         (
             r#"{"usage":{"prompt_tokens":1},"choices":[{"delta":{},"finish_reason":"stop"}]}"#,
@@ -296,7 +296,7 @@ fn the_filter_removes_exactly_the_usage_event_however_a_stream_is_split() {
             );
         }
     }
-    assert_eq!(filter(CHAT.as_bytes(), 7), CHAT.as_bytes());
+    assert_eq!(filter(CHAT_USAGE_EVENT.as_bytes(), 7), CHAT_USAGE_EVENT.as_bytes());
 }
 
 #[test]
@@ -308,19 +308,19 @@ fn the_request_scanner_agrees_with_serde_json() {
             json!(null),
             json!({}),
             json!({"include_usage": rng.random::<bool>()}),
-            object(rng, 1).into(),
+            random_object(rng, 1).into(),
         ];
         let mut tree =
-            json!({"messages": value(rng, 1), "model": "a/é", "x": {"model": "b", "background": true}});
-        for (key, value) in [
+            json!({"messages": random_value(rng, 1), "model": "a/é", "x": {"model": "b", "background": true}});
+        for (key, random_value) in [
             ("stream", json!(rng.random_bool(0.8))),
             ("stream_options", options.choose(rng).unwrap().clone()),
             ("background", json!(false)),
-            ("models", value(rng, 4)),
-            ("ключ\n", value(rng, 1)),
+            ("models", random_value(rng, 4)),
+            ("ключ\n", random_value(rng, 1)),
         ] {
             if rng.random_bool(0.7) {
-                tree[key] = value;
+                tree[key] = random_value;
             }
         }
         for body in [
@@ -387,7 +387,7 @@ fn a_request_that_cannot_be_metered_or_that_parsers_read_differently_is_rejected
         assert!(
             matches!(
                 LlmRequest::scan(body.as_bytes()),
-                Err(LlmRequestError::Type("model", _))
+                Err(LlmRequestError::WrongType("model", _))
             ),
             "{body}"
         );

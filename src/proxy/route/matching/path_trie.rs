@@ -12,7 +12,7 @@ use super::candidate::{MatchCandidate, MatchInput};
 #[derive(Clone, Default)]
 pub(crate) struct PathTrie {
     root: TrieNode,
-    patterns: Vec<usize>,
+    regex_matches: Vec<usize>,
 }
 
 /// The matches for one path, each list in order of precedence. Children are in a B-tree, so that clients cannot cause hash
@@ -22,16 +22,16 @@ struct TrieNode {
     children: BTreeMap<Arc<str>, Arc<TrieNode>>,
     /// The length of this node's path in bytes.
     path_len: usize,
-    exact: Vec<usize>,
-    prefix: Vec<usize>,
+    exact_matches: Vec<usize>,
+    prefix_matches: Vec<usize>,
     /// The prefix matches that end within the next segment, keyed by their part of that segment, longest first.
-    partial: Vec<(Arc<str>, Vec<usize>)>,
+    partial_segments: Vec<(Arc<str>, Vec<usize>)>,
 }
 
 /// One lookup: a request and the candidates that it is tested against.
 struct Search<'s> {
     candidates: &'s [MatchCandidate],
-    patterns: &'s [usize],
+    regex_matches: &'s [usize],
     request: &'s MatchInput<'s>,
 }
 
@@ -39,11 +39,11 @@ impl PathTrie {
     /// Adds the candidate at `index`, whose path condition is `path`.
     pub(crate) fn insert(&mut self, path: &PathMatch, index: usize, candidates: &[MatchCandidate]) {
         let indexes = match path {
-            PathMatch::Regex(_) => &mut self.patterns,
-            PathMatch::Exact(path) => &mut self.node_mut(Some(path)).exact,
+            PathMatch::Regex(_) => &mut self.regex_matches,
+            PathMatch::Exact(path) => &mut self.node_mut(Some(path)).exact_matches,
             PathMatch::Prefix(path) => {
                 let path = path.trim_end_matches('/');
-                &mut self.node_mut(Some(path).filter(|path| !path.is_empty())).prefix
+                &mut self.node_mut(Some(path).filter(|path| !path.is_empty())).prefix_matches
             }
             PathMatch::Start(path) => {
                 let (whole, part) = path.rsplit_once('/').unwrap_or(("", path));
@@ -61,24 +61,24 @@ impl PathTrie {
     pub(crate) fn find(&self, candidates: &[MatchCandidate], request: &MatchInput<'_>) -> Option<usize> {
         let search = Search {
             candidates,
-            patterns: &self.patterns,
+            regex_matches: &self.regex_matches,
             request,
         };
         search.descend(&self.root, segments(request.path))
     }
 
     /// Whether some match may accept only a part of the paths in `directory`, which has no trailing slash.
-    pub(crate) fn splits_directory(&self, directory: &str) -> bool {
+    pub(crate) fn may_differ_within(&self, directory: &str) -> bool {
         let mut names = directory.split('/').skip(1);
         let node = names.try_fold(&self.root, |node, name| {
             node.children.get(name).map(|child| &**child)
         });
         let is_divided = |node: &TrieNode| {
             !(node.children.is_empty()
-                && node.exact.is_empty()
-                && node.partial.iter().all(|(part, _)| part.is_empty()))
+                && node.exact_matches.is_empty()
+                && node.partial_segments.iter().all(|(part, _)| part.is_empty()))
         };
-        !self.patterns.is_empty() || node.is_some_and(is_divided)
+        !self.regex_matches.is_empty() || node.is_some_and(is_divided)
     }
 
     /// Returns the node for `path`, creating it if needed. `None` selects the root.
@@ -100,18 +100,18 @@ impl Search<'_> {
     fn descend(&self, node: &TrieNode, mut rest: Split<'_, char>) -> Option<usize> {
         let deeper = match rest.next() {
             None => self
-                .first_match(&node.exact)
-                .or_else(|| self.first_match(self.patterns)),
+                .first_match(&node.exact_matches)
+                .or_else(|| self.first_match(self.regex_matches)),
             Some(segment) => match node.children.get(segment) {
                 Some(child) => self.descend(child, rest),
-                None => self.first_match(self.patterns),
+                None => self.first_match(self.regex_matches),
             },
         };
         let partial = || {
             node.partial_matches(self.request.path)
                 .find_map(|indexes| self.first_match(indexes))
         };
-        deeper.or_else(partial).or_else(|| self.first_match(&node.prefix))
+        deeper.or_else(partial).or_else(|| self.first_match(&node.prefix_matches))
     }
 
     fn first_match(&self, indexes: &[usize]) -> Option<usize> {
@@ -127,19 +127,19 @@ impl Search<'_> {
 impl TrieNode {
     /// Returns the matches that end with `part` of the next segment, creating the list if needed.
     fn partial_mut(&mut self, part: &str) -> &mut Vec<usize> {
-        let known = self.partial.iter().position(|(other, _)| **other == *part);
+        let known = self.partial_segments.iter().position(|(other, _)| **other == *part);
         let at = known.unwrap_or_else(|| {
-            let at = self.partial.partition_point(|(it, _)| it.len() > part.len());
-            self.partial.insert(at, (part.into(), Vec::new()));
+            let at = self.partial_segments.partition_point(|(it, _)| it.len() > part.len());
+            self.partial_segments.insert(at, (part.into(), Vec::new()));
             at
         });
-        &mut self.partial[at].1
+        &mut self.partial_segments[at].1
     }
 
     /// Returns the partial-segment matches that are prefixes of `path`, which must pass through this node.
     fn partial_matches<'n>(&'n self, path: &'n str) -> impl Iterator<Item = &'n [usize]> {
         let below = path.get(self.path_len..).and_then(|rest| rest.strip_prefix('/'));
-        let partial = self.partial.iter().filter(move |(part, _)| {
+        let partial = self.partial_segments.iter().filter(move |(part, _)| {
             let begins = |rest: &str| rest.starts_with(&**part);
             below.is_some_and(begins)
         });

@@ -30,7 +30,7 @@ const HOST_BYTES_MAX: usize = 253;
 pub(crate) struct Router {
     candidates: Vec<MatchCandidate>,
     /// The index of each listener, in configuration order. Listeners with the same routes share one.
-    indexes: Vec<Arc<ListenerIndex>>,
+    listener_indexes: Vec<Arc<ListenerIndex>>,
 }
 
 /// The route matches of one listener, grouped by priority, highest first.
@@ -43,9 +43,9 @@ struct HostIndex {
     exact: HashMap<Arc<str>, Arc<PathTrie>>,
     by_suffix: HashMap<Arc<str>, Arc<PathTrie>>,
     /// The wildcards for exactly one label, keyed by the parent domain.
-    by_parent: HashMap<Arc<str>, Arc<PathTrie>>,
+    by_parent_domain: HashMap<Arc<str>, Arc<PathTrie>>,
     by_prefix: HashMap<Arc<str>, Arc<PathTrie>>,
-    any: Arc<PathTrie>,
+    any_host: Arc<PathTrie>,
 }
 
 /// The route that matched a request.
@@ -93,13 +93,13 @@ impl Router {
             Arc::clone(index)
         };
         let indexes = listeners.iter().map(index).collect();
-        Self { candidates, indexes }
+        Self { candidates, listener_indexes: indexes }
     }
 
     /// Returns the route that matches `request`.
     pub(crate) fn find(&self, request: &MatchInput<'_>) -> Option<MatchedRoute<'_>> {
         let find = |table: &PathTrie| table.find(&self.candidates, request);
-        let ListenerIndex(ranks) = &**self.indexes.get(request.listener)?;
+        let ListenerIndex(ranks) = &**self.listener_indexes.get(request.listener)?;
         let found = ranks
             .iter()
             .find_map(|(_, hosts)| hosts.find_by_host(request.host, find));
@@ -111,11 +111,11 @@ impl Router {
     }
 
     /// Returns whether the paths in `directory` may have different routes, for the listener and host of `request`.
-    pub(crate) fn splits_directory(&self, request: &MatchInput<'_>, directory: &str) -> bool {
-        let splits_directory = |table: &PathTrie| table.splits_directory(directory).then_some(0);
-        let index = self.indexes.get(request.listener);
+    pub(crate) fn routes_differ_within(&self, request: &MatchInput<'_>, directory: &str) -> bool {
+        let routes_differ_within = |table: &PathTrie| table.may_differ_within(directory).then_some(0);
+        let index = self.listener_indexes.get(request.listener);
         let mut ranks = index.into_iter().flat_map(|index| &index.0);
-        ranks.any(|(_, hosts)| hosts.find_by_host(request.host, splits_directory).is_some())
+        ranks.any(|(_, hosts)| hosts.find_by_host(request.host, routes_differ_within).is_some())
     }
 }
 
@@ -131,7 +131,7 @@ impl ListenerIndex {
         });
         let (_, tables) = &mut ranks[rank];
         if hosts.is_empty() {
-            Arc::make_mut(&mut tables.any).insert(path, position, candidates);
+            Arc::make_mut(&mut tables.any_host).insert(path, position, candidates);
         }
         for host in hosts {
             tables.trie_mut(host).insert(path, position, candidates);
@@ -144,7 +144,7 @@ impl HostIndex {
         let (tables, name) = match host {
             HostMatch::Exact(name) => (&mut self.exact, name),
             HostMatch::Below(name) => (&mut self.by_suffix, name),
-            HostMatch::Child(name) => (&mut self.by_parent, name),
+            HostMatch::Child(name) => (&mut self.by_parent_domain, name),
             HostMatch::Above(name) => (&mut self.by_prefix, name),
         };
         Arc::make_mut(tables.entry(name.as_str().into()).or_default())
@@ -155,7 +155,7 @@ impl HostIndex {
     fn find_by_host(&self, host: &str, find: impl Fn(&PathTrie) -> Option<usize>) -> Option<usize> {
         let host = &*normalize_host(host);
         let named = !(self.exact.is_empty()
-            && self.by_parent.is_empty()
+            && self.by_parent_domain.is_empty()
             && self.by_suffix.is_empty()
             && self.by_prefix.is_empty());
         if named && host.len() <= HOST_BYTES_MAX {
@@ -164,10 +164,10 @@ impl HostIndex {
             let below = parents.filter_map(|parent| self.by_suffix.get(parent));
             let prefixes = dots().rev().filter_map(|dot| host.get(..dot));
             let above = prefixes.filter_map(|prefix| self.by_prefix.get(prefix));
-            let parent = (!self.by_parent.is_empty())
+            let parent = (!self.by_parent_domain.is_empty())
                 .then(|| host.split_once('.'))
                 .flatten();
-            let child = parent.and_then(|(_, parent)| self.by_parent.get(parent));
+            let child = parent.and_then(|(_, parent)| self.by_parent_domain.get(parent));
             let exact = self.exact.get(host);
             let named = exact.into_iter().chain(child).chain(below).chain(above);
             let found = named.into_iter().find_map(|table| find(table));
@@ -175,6 +175,6 @@ impl HostIndex {
                 return found;
             }
         }
-        find(&self.any)
+        find(&self.any_host)
     }
 }

@@ -9,7 +9,7 @@ use crate::route::state::RouteState;
 
 /// Returns whether no interpretation of the raw path `sent` can bypass a route or a rule. `route` matches the normalized path.
 #[cold]
-pub(crate) fn may_keep_dots(
+pub(crate) fn may_keep_dot_segments(
     sent: &str,
     request: &MatchInput<'_>,
     route: &RouteState,
@@ -20,10 +20,10 @@ pub(crate) fn may_keep_dots(
     };
     // An authentication service may have rules on paths.
     route.external_auth.is_none()
-        && !router.splits_directory(request, directory)
+        && !router.routes_differ_within(request, directory)
         && route.destinations().all(|one| {
             // `/login/../1`, `/login/../2` and so on would each have a counter.
-            !(one.charge_plan.has_path_in(directory) || has_parent && one.charge_plan.counts_by_path())
+            !(one.charge_plan.selects_path_in(directory) || has_parent && one.charge_plan.counts_by_path())
         })
 }
 

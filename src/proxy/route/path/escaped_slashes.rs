@@ -11,7 +11,7 @@ use crate::route::state::RouteState;
 ///
 /// Otherwise a client could present one path to Weir and another to the server, and bypass the policies of the latter.
 #[cold]
-pub(crate) fn are_harmless<'c>(
+pub(crate) fn are_unambiguous<'c>(
     path: &RequestPath<'_>,
     request: &MatchInput<'_>,
     find: impl Fn(&MatchInput<'_>) -> Option<(&'c RouteState, MatchedRoute<'c>)>,
@@ -27,7 +27,7 @@ pub(crate) fn are_harmless<'c>(
                 let paths = [(hit.path, &**path.normal()), (read.path, &*variant)];
                 hit.route == read.route
                     && route.destinations().all(|one| {
-                        one.charge_plan.treats_equally(path.normal(), &variant)
+                        one.charge_plan.treats_paths_equally(path.normal(), &variant)
                             && one.action.rewrites_equally(paths)
                     })
             }

@@ -42,7 +42,7 @@ struct PathVariant<'c> {
     path: String,
     route: &'c RouteState,
     config: &'c RouteConfig,
-    hit: MatchedRoute<'c>,
+    matched: MatchedRoute<'c>,
     /// Whether it lacks parameters that the route's match includes, so that the route's rewrite does not apply to it.
     lacks_route_parameters: bool,
 }
@@ -62,7 +62,7 @@ pub(crate) fn route_with_parameters<'c>(
         path,
         route,
         config: &routes[hit.route],
-        hit,
+        matched: hit,
         lacks_route_parameters: false,
     };
     let mut variants = vec![variant(request.path.to_owned(), literal)];
@@ -91,21 +91,21 @@ pub(crate) fn route_with_parameters<'c>(
     let is_safe = |chosen: &PathVariant<'_>| {
         variants
             .iter()
-            .all(|other| chosen.covers(other, path.counted(), slashes))
+            .all(|other| chosen.is_as_strict_as(other, path.counted(), slashes))
             && chosen.rewrites_consistently(request.path, &variants, slashes)
     };
     if is_safe(literal) {
-        return Some((literal.route, literal.hit, PathForm::Literal));
+        return Some((literal.route, literal.matched, PathForm::Literal));
     }
     let stripped = variants.iter().find(|variant| variant.path == path.counted())?;
     // The routes do not expose the literal path of another upstream.
     let is_exposed = !stripped.forwards() || stripped.config.upstreams().eq(literal.config.upstreams());
-    (is_exposed && is_safe(stripped)).then_some((stripped.route, stripped.hit, PathForm::WithoutParameters))
+    (is_exposed && is_safe(stripped)).then_some((stripped.route, stripped.matched, PathForm::WithoutParameters))
 }
 
 /// Returns whether the route of a path as it was `sent` applies all restrictions of the route of its [`RequestPath::decoded`] form.
 #[cold]
-pub(crate) fn covers_decoded<'c>(
+pub(crate) fn is_as_strict_as_decoded<'c>(
     sent: (&RequestPath<'_>, ResolvedRoute<'c>),
     decoded: (&RequestPath<'_>, ResolvedRoute<'c>),
     routes: &'c [RouteConfig],
@@ -115,14 +115,14 @@ pub(crate) fn covers_decoded<'c>(
         path: form.select(path).to_owned(),
         route,
         config: &routes[hit.route],
-        hit,
+        matched: hit,
         lacks_route_parameters: false,
     };
-    variant(sent).covers(&variant(decoded), decoded.0.counted(), slashes)
+    variant(sent).is_as_strict_as(&variant(decoded), decoded.0.counted(), slashes)
 }
 
 /// Returns whether `matched` contains a percent-encoding. Such a route is meant for the path as it was sent.
-pub(crate) fn has_encoding(matched: &PathMatch) -> bool {
+pub(crate) fn has_percent_encoding(matched: &PathMatch) -> bool {
     match matched {
         PathMatch::Exact(text) | PathMatch::Prefix(text) | PathMatch::Start(text) => text.contains('%'),
         PathMatch::Regex(pattern) => literal_prefix(pattern.as_str()).0.contains('%'),
@@ -146,12 +146,12 @@ impl PathVariant<'_> {
 
     /// Returns whether routing by this variant applies all restrictions and limits of `other`. Limits count the request as
     /// `counted`.
-    fn covers(&self, other: &Self, counted: &str, slashes: EscapedSlashes) -> bool {
+    fn is_as_strict_as(&self, other: &Self, counted: &str, slashes: EscapedSlashes) -> bool {
         let paths = (&*self.path, &*other.path);
-        let has_same_key = counted_form(&other.path, slashes).is_some_and(|key| key == counted);
-        if self.hit.route == other.hit.route {
+        let has_same_key = rate_limit_path(&other.path, slashes).is_some_and(|key| key == counted);
+        if self.matched.route == other.matched.route {
             let mut plans = self.route.destinations().map(|to| &to.charge_plan);
-            return plans.all(|plan| plan.covers(plan, paths, has_same_key));
+            return plans.all(|plan| plan.is_as_strict_as(plan, paths, has_same_key));
         }
         let [own, theirs] = [self.route, other.route].map(|route| {
             let upstreams = route.destinations().filter(|to| to.upstream().is_some());
@@ -164,7 +164,7 @@ impl PathVariant<'_> {
                 && own.iter().all(|own| {
                     theirs
                         .iter()
-                        .all(|theirs| own.covers(theirs, paths, has_same_key))
+                        .all(|theirs| own.is_as_strict_as(theirs, paths, has_same_key))
                 }))
     }
 
@@ -184,7 +184,7 @@ impl PathVariant<'_> {
             return false;
         };
         let mut served = parameter_variants(&sent, slashes);
-        served.extend(counted_form(&sent, slashes));
+        served.extend(rate_limit_path(&sent, slashes));
         // Replacing the prefix of `/a;x` gives `/new/;x`, which stays below `/new`.
         let is_served = |path: &str| {
             served
@@ -192,12 +192,12 @@ impl PathVariant<'_> {
                 .any(|one| one.trim_end_matches('/') == path.trim_end_matches('/'))
         };
         let mut compared = variants.iter().filter(|other| {
-            let is_same_route = other.hit.route == self.hit.route;
+            let is_same_route = other.matched.route == self.matched.route;
             !other.lacks_route_parameters && (is_same_route || (self.forwards() && other.path != literal))
         });
         compared.all(|other| {
             let expected = other.rewritten(&other.path, slashes);
-            let expected = expected.and_then(|expected| counted_form(&expected, slashes));
+            let expected = expected.and_then(|expected| rate_limit_path(&expected, slashes));
             expected.is_some_and(|expected| is_served(&expected))
         })
     }
@@ -213,7 +213,7 @@ impl PathVariant<'_> {
     fn rewritten(&self, path: &str, slashes: EscapedSlashes) -> Option<String> {
         let changed = match self.path_rewrite() {
             Some(change) => {
-                rewrite_path(change, self.hit.path, (path, &RawPath::normally(path)), slashes).ok()?
+                rewrite_path(change, self.matched.path, (path, &RawPath::normally(path)), slashes).ok()?
             }
             None => path.to_owned(),
         };
@@ -222,7 +222,7 @@ impl PathVariant<'_> {
     }
 }
 
-fn counted_form(path: &str, slashes: EscapedSlashes) -> Option<String> {
+fn rate_limit_path(path: &str, slashes: EscapedSlashes) -> Option<String> {
     Some(RequestPath::try_new(path, slashes).ok()?.counted().to_owned())
 }
 

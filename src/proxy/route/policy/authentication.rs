@@ -15,14 +15,14 @@ use crate::local_reply::Rejection;
 pub(crate) struct RouteAuth {
     sources: Box<[CredentialSource]>,
     /// Whether a request needs one credential of each kind.
-    requires_each_kind: bool,
+    needs_all_credentials: bool,
     /// The requirements for tokens, if the route accepts any.
     token_policy: Option<TokenPolicy>,
     access: AccessList,
-    skips_options: bool,
+    exempts_options_method: bool,
     hides_credentials: bool,
     /// The index of the consumer that unauthenticated requests count as.
-    anonymous: Option<usize>,
+    anonymous_consumer: Option<usize>,
     challenges: Vec<HeaderValue>,
 }
 
@@ -40,19 +40,19 @@ impl RouteAuth {
         }
         Self {
             sources: from.into(),
-            requires_each_kind: config.each_kind,
+            needs_all_credentials: config.each_kind,
             token_policy: accepts_tokens.then(|| config.tokens.clone()),
             access: AccessList::new(&config.allow, &config.deny, directory),
-            skips_options: config.options_pass,
+            exempts_options_method: config.options_pass,
             hides_credentials: config.hide_credentials,
-            anonymous: config.anonymous.as_ref().and_then(|it| directory.consumer(it)),
+            anonymous_consumer: config.anonymous.as_ref().and_then(|it| directory.consumer(it)),
             challenges: challenges.into_iter().map(HeaderValue::from_static).collect(),
         }
     }
 
     /// Whether requests with `method` pass without credentials.
-    pub(crate) fn skips(&self, method: &Method) -> bool {
-        self.skips_options && method == Method::OPTIONS
+    pub(crate) fn exempts_method(&self, method: &Method) -> bool {
+        self.exempts_options_method && method == Method::OPTIONS
     }
 
     /// Verifies the credentials of a request.
@@ -65,14 +65,14 @@ impl RouteAuth {
         credentials: (&HeaderMap, &str),
         now: impl Fn() -> UnixMillis,
     ) -> Result<Caller<'d>, AuthRejection> {
-        self.verify_in(&self.sources, directory, credentials, now)
+        self.verify_sources(&self.sources, directory, credentials, now)
     }
 
     /// Returns the caller as this route would identify it, given that `other` has identified the request as `caller`. `None` if
     /// this route would reject that credential.
     ///
     /// Other credentials in the request do not count, because guessing them would escape the limits on failed logins.
-    pub(crate) fn accept<'d>(
+    pub(crate) fn reverify_caller<'d>(
         &self,
         directory: &'d ConsumerIndex,
         (other, caller): (&Self, &Caller<'d>),
@@ -95,13 +95,13 @@ impl RouteAuth {
         {
             return Some(caller.clone());
         }
-        let again = self.verify_in(&sources, directory, credentials, now).ok()?;
+        let again = self.verify_sources(&sources, directory, credentials, now).ok()?;
         (again.consumer.place == caller.consumer.place && again.credential() == caller.credential())
             .then_some(again)
     }
 
     #[inline]
-    fn verify_in<'d>(
+    fn verify_sources<'d>(
         &self,
         from: &[CredentialSource],
         directory: &'d ConsumerIndex,
@@ -114,7 +114,7 @@ impl RouteAuth {
             tokens: self.token_policy.as_ref().map(|terms| (terms, now())),
         };
         let are_alternatives = |one: &CredentialSource, next: &CredentialSource| {
-            !self.requires_each_kind || CredentialType::from_source(one) == CredentialType::from_source(next)
+            !self.needs_all_credentials || CredentialType::from_source(one) == CredentialType::from_source(next)
         };
         let mut caller = None;
         for sources in from.chunk_by(are_alternatives) {
@@ -135,7 +135,7 @@ impl RouteAuth {
         on_identified: impl FnOnce(&Caller<'d>),
     ) -> Result<Caller<'d>, Rejection> {
         let caller = verified.or_else(|rejection| {
-            let anonymous = self.anonymous.and_then(|index| directory.anonymous(index));
+            let anonymous = self.anonymous_consumer.and_then(|index| directory.anonymous(index));
             anonymous.ok_or_else(|| match rejection.token {
                 Some(TokenRejection::RouteClaim) => Rejection::Forbidden("the token lacks a required claim"),
                 _ => self.rejection(rejection.unproven),
@@ -159,7 +159,7 @@ impl RouteAuth {
         }
         Rejection::Unauthenticated {
             // Kong reports a missing key only on routes that accept keys.
-            has_credential: failure == AuthFailure::Wrong || !CredentialType::Key.is_in(&self.sources),
+            has_credential: failure == AuthFailure::Wrong || !CredentialType::ApiKey.is_in(&self.sources),
             challenges: self.challenges.clone(),
         }
     }
@@ -202,7 +202,7 @@ pub(crate) fn without_credentials(
 }
 
 /// Returns the query parameters from which any route reads credentials. The access log omits them for every request.
-pub(crate) fn sources_in_queries(routes: &[RouteConfig]) -> Box<[CredentialSource]> {
+pub(crate) fn query_credentials(routes: &[RouteConfig]) -> Box<[CredentialSource]> {
     let auths = routes.iter().filter_map(|route| route.auth.as_ref());
     let all = auths.flat_map(|auth| &auth.from);
     let mut sources = Vec::new();

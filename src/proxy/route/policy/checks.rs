@@ -76,10 +76,10 @@ impl PolicyChecks {
         self.ip_restriction.as_ref().is_none_or(|it| it.admits(client))
     }
 
-    pub(crate) fn admits_agent(&self, headers: &HeaderMap) -> bool {
+    pub(crate) fn admits_user_agent(&self, headers: &HeaderMap) -> bool {
         self.user_agents
             .as_ref()
-            .is_none_or(|agents| check_agent(agents, headers).is_ok())
+            .is_none_or(|agents| check_user_agent(agents, headers).is_ok())
     }
 
     /// Checks a request, and records in `state` the values that its response needs. Returns the response to a CORS preflight,
@@ -98,7 +98,7 @@ impl PolicyChecks {
             state.correlation_id = Some(Box::new(sent.unwrap_or_else(|| context.new_id(id.generator))));
         }
         if let Some(agents) = &self.user_agents {
-            check_agent(agents, headers)?;
+            check_user_agent(agents, headers)?;
         }
         if let Some(cors) = &self.cors {
             state.origin = headers.get(ORIGIN).cloned().map(Box::new);
@@ -121,7 +121,7 @@ impl PolicyChecks {
             return Err(Rejection::Protocol(Violation::BodyTooLarge));
         }
         if let Some(cookie) = &self.session_cookie {
-            state.session = NewSession::unless_present(cookie, headers, context);
+            state.session = NewSession::create_if_missing(cookie, headers, context);
         }
         Ok(None)
     }
@@ -151,7 +151,7 @@ impl PolicyChecks {
 }
 
 /// Applies the User-Agent restrictions. Several `User-Agent` headers are ambiguous, and are rejected.
-fn check_agent(agents: &UserAgents, headers: &HeaderMap) -> Result<(), Rejection> {
+fn check_user_agent(agents: &UserAgents, headers: &HeaderMap) -> Result<(), Rejection> {
     let mut lines = headers.get_all(USER_AGENT).iter();
     match (lines.next(), lines.next()) {
         (_, Some(_)) => Err(Rejection::BadRequest("Only one User-Agent header allowed")),

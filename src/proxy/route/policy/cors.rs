@@ -11,16 +11,16 @@ use weir_config::{CorsConfig, OriginMatch, Origins};
 
 const REQUEST_PRIVATE_NETWORK: HeaderName = HeaderName::from_static("access-control-request-private-network");
 const ALLOW_PRIVATE_NETWORK: HeaderName = HeaderName::from_static("access-control-allow-private-network");
-const ANY: HeaderValue = HeaderValue::from_static("*");
+const WILDCARD: HeaderValue = HeaderValue::from_static("*");
 const TRUE: HeaderValue = HeaderValue::from_static("true");
 
 /// The CORS settings of a route, with the request-independent header values precomputed.
 pub(crate) struct Cors {
     config: CorsConfig,
     /// `None` if any method is allowed.
-    methods: Option<HeaderValue>,
-    headers: Option<HeaderValue>,
-    exposed: Option<HeaderValue>,
+    allowed_methods: Option<HeaderValue>,
+    allowed_headers: Option<HeaderValue>,
+    exposed_headers: Option<HeaderValue>,
     max_age: Option<HeaderValue>,
 }
 
@@ -28,13 +28,13 @@ impl Cors {
     pub(crate) fn new(config: &CorsConfig) -> Self {
         let names = |names: &[HeaderName]| join_names(names.iter().map(HeaderName::as_str));
         Self {
-            methods: config
+            allowed_methods: config
                 .methods
                 .iter()
                 .all(|method| method != "*")
                 .then(|| join_names(config.methods.iter().map(Method::as_str))),
-            headers: config.headers.as_deref().map(names),
-            exposed: Some(&*config.exposed_headers)
+            allowed_headers: config.headers.as_deref().map(names),
+            exposed_headers: Some(&*config.exposed_headers)
                 .filter(|exposed| !exposed.is_empty())
                 .map(names),
             max_age: config.max_age.map(|age| HeaderValue::from(age.as_secs())),
@@ -52,16 +52,16 @@ impl Cors {
         let mut response = HeaderMap::new();
         self.allow_origin(request.get(ORIGIN), &mut response);
         let requested_headers = request.get(ACCESS_CONTROL_REQUEST_HEADERS);
-        let headers = self.headers.as_ref().or(requested_headers);
+        let headers = self.allowed_headers.as_ref().or(requested_headers);
         // Browsers take a literal `*` as a method name if the request has credentials.
         let requested_method = request.get(ACCESS_CONTROL_REQUEST_METHOD);
-        let methods = self.methods.as_ref().or(requested_method);
+        let methods = self.allowed_methods.as_ref().or(requested_method);
         let private = request.get(REQUEST_PRIVATE_NETWORK).filter(|it| *it == TRUE);
         let private = private.filter(|_| self.config.private_network);
         for (name, value) in [
             (ACCESS_CONTROL_ALLOW_METHODS, methods),
             // Gateway API requires it on preflight responses too.
-            (ACCESS_CONTROL_EXPOSE_HEADERS, self.exposed.as_ref()),
+            (ACCESS_CONTROL_EXPOSE_HEADERS, self.exposed_headers.as_ref()),
             (ACCESS_CONTROL_ALLOW_HEADERS, headers),
             (ACCESS_CONTROL_MAX_AGE, self.max_age.as_ref()),
             (ALLOW_PRIVATE_NETWORK, private),
@@ -78,14 +78,14 @@ impl Cors {
         headers.remove(ACCESS_CONTROL_ALLOW_ORIGIN);
         headers.remove(ACCESS_CONTROL_ALLOW_CREDENTIALS);
         self.allow_origin(origin, headers);
-        if let Some(exposed) = &self.exposed {
+        if let Some(exposed) = &self.exposed_headers {
             headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed.clone());
         }
     }
 
     fn allow_origin(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
         let Origins::These(allowed) = &self.config.origins else {
-            headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, ANY);
+            headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, WILDCARD);
             return;
         };
         // Without this, a cache could serve one origin the response for another.

@@ -15,7 +15,7 @@ pub(crate) struct NewSession {
 }
 
 impl NewSession {
-    pub(crate) fn unless_present(
+    pub(crate) fn create_if_missing(
         config: &SessionCookie,
         headers: &HeaderMap,
         context: &impl PolicyContext,

@@ -13,7 +13,7 @@ fn resolve_target(settings: &str, url: &str) -> String {
     let hit = router.find(&request.match_input(&path)).expect("a route");
     let states = states(&routes);
     let asked = ActionInput {
-        may_keep_dots: false,
+        may_keep_dot_segments: false,
         scheme: UrlScheme::Http,
         host: &request.host,
         path: &path,

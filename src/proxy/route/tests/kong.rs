@@ -24,7 +24,7 @@ struct KongRoute {
 }
 
 /// The priority of a matching part of a route, and the length of the path that it matched.
-type Match = (u64, usize);
+type PriorityAndLength = (u64, usize);
 
 impl KongRoute {
     fn to_json(&self, name: &str) -> Value {
@@ -34,7 +34,7 @@ impl KongRoute {
         })
     }
 
-    fn matches(&self, request: &Request, path: &str) -> Vec<Match> {
+    fn matches(&self, request: &Request, path: &str) -> Vec<PriorityAndLength> {
         let host = |pattern: &&str| match (pattern.strip_prefix('*'), pattern.strip_suffix('*')) {
             (Some(end), _) => request.host.ends_with(end),
             (_, Some(start)) => request.host.starts_with(start),
@@ -217,7 +217,7 @@ proptest! {
             let found = hit.map(|hit| {
                 let route = &config.routes[hit.route];
                 let asked = ActionInput {
-may_keep_dots: false,
+may_keep_dot_segments: false,
                     scheme: UrlScheme::Http,
                     host: &request.host,
                     path: &path,

@@ -19,7 +19,7 @@ fn variants(path: &str) -> [String; 4] {
 }
 
 /// Returns whether the request for `path` passes the check for encoded slashes.
-fn passes(path: &str, request: &Request, states: &[RouteState], router: &Router) -> bool {
+fn passes_slash_check(path: &str, request: &Request, states: &[RouteState], router: &Router) -> bool {
     let path = match RequestPath::try_new(path, EscapedSlashes::Check) {
         Ok(path) => path,
         Err(error) => {
@@ -31,7 +31,7 @@ fn passes(path: &str, request: &Request, states: &[RouteState], router: &Router)
         let hit = router.find(wanted)?;
         Some((&states[hit.route], hit))
     };
-    are_harmless(&path, &request.match_input(path.normal()), find)
+    are_unambiguous(&path, &request.match_input(path.normal()), find)
 }
 
 proptest! {
@@ -52,6 +52,6 @@ proptest! {
             !has_dots && expected_route(&routes, &request(reading)) == expected
         });
         let (states, router) = (states(&routes), Router::new(&routes));
-        prop_assert_eq!(passes(&path, &request(&path), &states, &router), is_one, "{}", path);
+        prop_assert_eq!(passes_slash_check(&path, &request(&path), &states, &router), is_one, "{}", path);
     }
 }

@@ -36,7 +36,7 @@ pub(super) enum FetchError {
     #[error("{0}")]
     Tls(#[from] TlsError),
     #[error("failed to read the bearer token from {}: {}", .0.display(), .1)]
-    Token(PathBuf, #[source] io::Error),
+    TokenFile(PathBuf, #[source] io::Error),
     #[error("invalid response: {0}")]
     Http(#[from] hyper::Error),
     #[error("unexpected status {0}")]
@@ -46,9 +46,9 @@ pub(super) enum FetchError {
     #[error(transparent)]
     Discovery(#[from] DiscoveryError),
     #[error("discovered JWKS {0}: {1}")]
-    Discovered(String, #[source] Box<Self>),
+    DiscoveredJwks(String, #[source] Box<Self>),
     #[error(transparent)]
-    Keys(#[from] EmptyJwks),
+    NoKeys(#[from] EmptyJwks),
     #[error("request timed out")]
     Timeout,
 }
@@ -64,7 +64,7 @@ pub(super) async fn refresh(keys: &JwksCache, connector: &Connector) -> Result<u
     if keys.options().is_discovery() {
         let url = keys.discover(&document)?;
         let jwks = get(&url).await;
-        document = jwks.map_err(|error| FetchError::Discovered(url.to_string(), Box::new(error)))?;
+        document = jwks.map_err(|error| FetchError::DiscoveredJwks(url.to_string(), Box::new(error)))?;
     }
     Ok(keys.renew(&document)?)
 }
@@ -80,7 +80,7 @@ async fn get(url: &JwksUrl, keys: &JwksCache, connector: &Connector) -> Result<B
     let is_configured_host = url.tls && url.authority() == keys.url().authority();
     if let Some(path) = keys.options().bearer_token_file().filter(|_| is_configured_host) {
         let token = bearer_token(path).await;
-        let token = token.map_err(|error| FetchError::Token(path.to_owned(), error))?;
+        let token = token.map_err(|error| FetchError::TokenFile(path.to_owned(), error))?;
         headers.insert(header::AUTHORIZATION, token);
     }
     let stream = if url.tls {

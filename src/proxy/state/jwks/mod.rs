@@ -25,11 +25,11 @@ use fetch::refresh;
 /// Refresh interval, and so the longest time that a withdrawn key stays valid.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
 /// Minimum interval between fetches caused by unknown keys, because any client can name one.
-const MISS_INTERVAL: Duration = Duration::from_secs(10);
+const REFETCH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 /// Maximum backoff after consecutive failures; the first is one second.
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 /// How long a request waits for keys: enough for two TLS connections across continents.
-const REQUEST_WAIT: Duration = Duration::from_secs(2);
+const KEY_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Maximum number of requests that wait for keys at once.
 const WAITERS_MAX: usize = 1024;
 
@@ -39,41 +39,41 @@ pub(crate) struct JwksRefresher {
 }
 
 /// Connects requests that need a key with the thread that fetches keys.
-pub(crate) struct KeySignals {
-    missed: Notify,
-    fetched: Notify,
+pub(crate) struct JwksSignals {
+    key_missed: Notify,
+    keys_fetched: Notify,
     waiters: Semaphore,
 }
 
-impl Default for KeySignals {
+impl Default for JwksSignals {
     fn default() -> Self {
         Self {
-            missed: Notify::new(),
-            fetched: Notify::new(),
+            key_missed: Notify::new(),
+            keys_fetched: Notify::new(),
             waiters: Semaphore::new(WAITERS_MAX),
         }
     }
 }
 
-impl KeySignals {
+impl JwksSignals {
     /// Starts a fetch for each JWKS that missed a key, unless it was just fetched for that reason.
-    pub(crate) fn report_miss(&self) {
-        self.missed.notify_waiters();
+    pub(crate) fn report_unknown_key(&self) {
+        self.key_missed.notify_waiters();
     }
 
     /// Repeats `attempt` after each successful fetch, until its result is not `pending` or the wait times out.
     /// Does not wait if too many requests already do.
     pub(crate) async fn retry<T>(&self, attempt: impl Fn() -> T, pending: impl Fn(&T) -> bool) -> T {
-        let deadline = Instant::now() + REQUEST_WAIT;
+        let deadline = Instant::now() + KEY_WAIT_MAX;
         let permit = self.waiters.try_acquire();
         loop {
             // Created first, so that a fetch that ends during the attempt is not lost.
-            let fetched = self.fetched.notified();
+            let fetched = self.keys_fetched.notified();
             let outcome = attempt();
             if !pending(&outcome) {
                 return outcome;
             }
-            self.report_miss();
+            self.report_unknown_key();
             if permit.is_err() || timeout_at(deadline, fetched).await.is_err() {
                 return outcome;
             }
@@ -83,7 +83,7 @@ impl KeySignals {
     /// Waits until a token needs a key that `keys` lacks.
     async fn wait_for_miss(&self, keys: &JwksCache) {
         loop {
-            let missed = self.missed.notified();
+            let missed = self.key_missed.notified();
             if keys.is_missed() {
                 return;
             }
@@ -100,7 +100,7 @@ impl JwksRefresher {
     pub(crate) fn start(
         keys: Vec<Arc<JwksCache>>,
         dns: &DnsConfig,
-        signals: &Arc<KeySignals>,
+        signals: &Arc<JwksSignals>,
     ) -> io::Result<Option<Self>> {
         if keys.is_empty() {
             return Ok(None);
@@ -121,7 +121,7 @@ impl JwksRefresher {
 }
 
 /// Refreshes `keys` until the task is dropped.
-async fn refresh_loop(keys: Arc<JwksCache>, connector: Rc<Connector>, signals: Arc<KeySignals>) {
+async fn refresh_loop(keys: Arc<JwksCache>, connector: Rc<Connector>, signals: Arc<JwksSignals>) {
     let mut rng = SmallRng::from_os_rng();
     let (mut failures, mut known) = (0, 0);
     let mut misses_from = Instant::now();
@@ -130,7 +130,7 @@ async fn refresh_loop(keys: Arc<JwksCache>, connector: Rc<Connector>, signals: A
         let pause = match refresh(&keys, &connector).await {
             Ok(count) => {
                 keys.set_paused(Instant::now() < misses_from);
-                signals.fetched.notify_waiters();
+                signals.keys_fetched.notify_waiters();
                 if failures > 0 || count != known {
                     weir_telemetry::log::info!(%url, count, "fetched JWKS");
                 }
@@ -154,7 +154,7 @@ async fn refresh_loop(keys: Arc<JwksCache>, connector: Rc<Connector>, signals: A
         // Jitter spreads the fetches of nodes that started together.
         let pause = pause.mul_f64(rng.random_range(0.9..=1.0));
         if timeout(pause, miss).await.is_ok() {
-            misses_from = Instant::now() + MISS_INTERVAL;
+            misses_from = Instant::now() + REFETCH_INTERVAL_MIN;
         }
     }
 }
@@ -171,7 +171,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_over_the_waiter_limit_does_not_wait() {
-        let signals = KeySignals::default();
+        let signals = JwksSignals::default();
         let is_ready = || {
             let mut context = std::task::Context::from_waker(std::task::Waker::noop());
             std::pin::pin!(signals.retry(|| 0, |_| true))

@@ -41,18 +41,18 @@ fn an_entry_is_written_once_when_it_ends_and_only_for_the_sample() {
         entry.is_some_and(|mut entry| {
             if number % 2 == 0 {
                 entry.add_bytes(5);
-                entry.set_outcome(Outcome {
+                entry.set_outcome(RequestOutcome {
                     request_id: HeaderValue::from_static("id"),
                     status: StatusCode::OK,
                     consumer: None,
                     route: Some("r".into()),
                     upstream: Some("u".into()),
                     upstream_time: Some(Duration::from_millis(2)),
-                    limit: Some(LimitDecision::Admitted),
-                    counted: None,
+                    limit_decision: Some(LimitDecision::Admitted),
+                    counted_client: None,
                     costs: Vec::new(),
                     usage: None,
-                    shadowed: Vec::new(),
+                    shadow_denials: Vec::new(),
                     rejection: None,
                     token_rejection: None,
                 });

@@ -16,7 +16,7 @@ pub(crate) type RouteName = (String, String);
 /// One worker's response counters for one route.
 #[derive(Default)]
 pub(crate) struct ResponseCounts {
-    pub(crate) by_class: [Count; 5],
+    pub(crate) by_status_class: [Count; 5],
     pub(crate) by_latency: [Count; LATENCY_BUCKETS.len() + 1],
     pub(crate) latency_micros: Count,
     /// Requests denied by a rate limit, whatever status their rule returns.
@@ -27,7 +27,7 @@ impl ResponseCounts {
     /// Counts a response whose headers were ready `latency` after the request's headers arrived.
     pub(crate) fn add(&self, status: StatusCode, latency: Duration) {
         let class = usize::from(status.as_u16() / 100).clamp(1, 5) - 1;
-        self.by_class[class].add(1);
+        self.by_status_class[class].add(1);
         self.by_latency[bucket_index(latency)].add(1);
         self.latency_micros.add(micros(latency));
     }
@@ -65,21 +65,21 @@ pub(crate) struct Shard {
     pub(super) rejected: [Count; RefusalReason::ALL.len()],
     pub(super) external_auth: [Count; AccessOutcome::LABELS.len()],
     pub(super) tls_passthrough: [Count; AccessOutcome::LABELS.len()],
-    pub(super) tokens_rejected: [Count; TokenRejection::ALL.len()],
+    pub(super) jwts_rejected: [Count; TokenRejection::ALL.len()],
     pub(crate) in_flight: Count,
     pub(crate) connections: Count,
-    pub(crate) accepted: Count,
+    pub(crate) connections_accepted: Count,
     pub(crate) connections_rejected: Count,
     /// Requests rejected and connections closed because of the memory budget.
-    pub(crate) memory_rejected: Count,
-    pub(crate) memory_closed: Count,
+    pub(crate) requests_shed: Count,
+    pub(crate) connections_shed: Count,
     /// Requests with a forwarding header from an untrusted address. This and the next field are the totals of `Traffic`.
-    pub(crate) forwarded_untrusted: Count,
+    pub(crate) untrusted_forwards: Count,
     pub(crate) direct_connections: Count,
     pub(crate) upstream_connections: Count,
     pub(crate) tls_handshakes: Count,
     /// Requests that were mirrored. The next field counts those that could not be.
-    pub(crate) mirrored: Count,
+    pub(crate) requests_mirrored: Count,
     pub(crate) mirrors_skipped: Count,
     pub(super) transport_failures: [Count; TransportFailure::ALL.len()],
 }
@@ -90,8 +90,8 @@ impl Shard {
         self.rejected[reason as usize].add(1);
     }
 
-    pub(crate) fn token_rejected(&self, reason: TokenRejection) {
-        self.tokens_rejected[reason as usize].add(1);
+    pub(crate) fn record_jwt_rejection(&self, reason: TokenRejection) {
+        self.jwts_rejected[reason as usize].add(1);
     }
 
     pub(crate) fn tls_passthrough(&self, outcome: AccessOutcome) {
@@ -102,7 +102,7 @@ impl Shard {
         self.external_auth[outcome as usize].add(1);
     }
 
-    pub(crate) fn transport_failed(&self, failure: TransportFailure) {
+    pub(crate) fn record_transport_failure(&self, failure: TransportFailure) {
         self.transport_failures[failure as usize].add(1);
     }
 }

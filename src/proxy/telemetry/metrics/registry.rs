@@ -29,16 +29,16 @@ pub struct ProxyMetrics {
     /// The responses of removed routes, which remain part of the totals.
     removed_routes: Mutex<RouteStats>,
     /// The response counters of requests without a route.
-    unrouted: Arc<Sharded<ResponseCounts>>,
+    unrouted_responses: Arc<Sharded<ResponseCounts>>,
     decisions: Arc<DecisionCounts>,
     upstreams: ArcSwapOption<Upstreams>,
     issuer_keys: ArcSwap<Vec<Arc<JwksCache>>>,
     /// The number of lines that the current access log has dropped.
-    log_dropped: ArcSwapOption<AtomicU64>,
+    log_lines_dropped: ArcSwapOption<AtomicU64>,
     /// The number of lines that previous access logs dropped.
-    past_logs_dropped: AtomicU64,
+    past_log_lines_dropped: AtomicU64,
     certificates: ArcSwap<Vec<CertificateInfo>>,
-    reloads: [AtomicU64; ReloadOutcome::ALL.len()],
+    certificate_reloads: [AtomicU64; ReloadOutcome::ALL.len()],
     certificate_errors: AtomicU64,
     problems: Arc<Problems>,
     memory: MemoryBudget,
@@ -73,7 +73,7 @@ pub struct RouteStats {
 
 impl RouteStats {
     fn add(&mut self, shard: &ResponseCounts) {
-        add_all(&mut self.responses, &shard.by_class);
+        add_all(&mut self.responses, &shard.by_status_class);
         add_all(&mut self.latency, &shard.by_latency);
         self.latency_micros += shard.latency_micros.get();
     }
@@ -198,13 +198,13 @@ impl ProxyMetrics {
             "memory_rejected_requests",
             &[],
             "Requests rejected with 503 near the memory budget",
-            |it, to| to.one(it.sum(|shard| &shard.memory_rejected)),
+            |it, to| to.one(it.sum(|shard| &shard.requests_shed)),
         ),
         counter(
             "memory_closed_connections",
             &[],
             "Client connections closed because the memory budget was exceeded",
-            |it, to| to.one(it.sum(|shard| &shard.memory_closed)),
+            |it, to| to.one(it.sum(|shard| &shard.connections_shed)),
         ),
         counter(
             "tokens_rejected",
@@ -212,7 +212,7 @@ impl ProxyMetrics {
             "JWTs rejected, including those of requests that continued as anonymous",
             |it, to| {
                 for reason in TokenRejection::ALL {
-                    let count = it.sum(|shard| &shard.tokens_rejected[*reason as usize]);
+                    let count = it.sum(|shard| &shard.jwts_rejected[*reason as usize]);
                     to.labeled([reason.label()], count);
                 }
             },
@@ -241,10 +241,10 @@ impl ProxyMetrics {
             "untrusted_forwarded_requests",
             &[],
             "Requests whose forwarding header was ignored, because their source is not a [trusted proxy](client-ip.md)",
-            |it, to| to.one(it.sum(|shard| &shard.forwarded_untrusted)),
+            |it, to| to.one(it.sum(|shard| &shard.untrusted_forwards)),
         ),
         counter("mirrored_requests", &[], "Requests mirrored", |it, to| {
-            to.one(it.sum(|shard| &shard.mirrored));
+            to.one(it.sum(|shard| &shard.requests_mirrored));
         }),
         counter(
             "mirrored_requests_refused",
@@ -294,16 +294,16 @@ impl ProxyMetrics {
         let routes = ShardedMap::new(workers);
         Self {
             shards: (0..workers.max(1)).map(|_| Shard::default()).collect(),
-            unrouted: routes.get_or_create(&RouteName::default()),
+            unrouted_responses: routes.get_or_create(&RouteName::default()),
             routes,
             removed_routes: Mutex::default(),
             decisions: Arc::new(DecisionCounts::new(workers)),
             upstreams: ArcSwapOption::empty(),
             issuer_keys: ArcSwap::default(),
-            log_dropped: ArcSwapOption::empty(),
-            past_logs_dropped: AtomicU64::new(0),
+            log_lines_dropped: ArcSwapOption::empty(),
+            past_log_lines_dropped: AtomicU64::new(0),
             certificates: ArcSwap::default(),
-            reloads: Default::default(),
+            certificate_reloads: Default::default(),
             certificate_errors: AtomicU64::default(),
             problems: Arc::default(),
             memory: MemoryBudget::new(),
@@ -349,8 +349,8 @@ impl ProxyMetrics {
     #[must_use]
     pub fn untrusted_proxy(&self) -> Option<std::net::IpAddr> {
         let totals = Traffic {
-            forwarded: self.sum(|shard| &shard.forwarded_untrusted),
-            direct: self.sum(|shard| &shard.direct_connections),
+            forwarded_requests: self.sum(|shard| &shard.untrusted_forwards),
+            direct_connections: self.sum(|shard| &shard.direct_connections),
         };
         self.untrusted_proxies.detect(totals, wall_clock())
     }
@@ -358,7 +358,7 @@ impl ProxyMetrics {
     /// Returns the number of requests and connections that were shed to stay within the memory budget.
     #[must_use]
     pub fn shed_for_memory(&self) -> u64 {
-        self.sum(|shard| &shard.memory_rejected) + self.sum(|shard| &shard.memory_closed)
+        self.sum(|shard| &shard.requests_shed) + self.sum(|shard| &shard.connections_shed)
     }
 
     /// Returns the denials of each rule, without the cost of a [`ProxyMetrics::snapshot`].
@@ -375,16 +375,16 @@ impl ProxyMetrics {
 
     /// Sets the access log whose dropped lines are counted.
     pub(crate) fn track_log(&self, log: &AccessLog) {
-        let dropped = log.output().dropped();
-        let previous = self.log_dropped.swap(Some(Arc::clone(dropped)));
+        let dropped = log.output().dropped_lines();
+        let previous = self.log_lines_dropped.swap(Some(Arc::clone(dropped)));
         if let Some(previous) = previous.filter(|previous| !Arc::ptr_eq(previous, dropped)) {
-            self.past_logs_dropped.fetch_add(previous.load(Relaxed), Relaxed);
+            self.past_log_lines_dropped.fetch_add(previous.load(Relaxed), Relaxed);
         }
     }
 
     /// Returns the response counters for requests without a route.
-    pub(crate) fn unrouted(&self) -> &Sharded<ResponseCounts> {
-        &self.unrouted
+    pub(crate) fn unrouted_responses(&self) -> &Sharded<ResponseCounts> {
+        &self.unrouted_responses
     }
 
     /// Returns the response counters of a route.
@@ -417,7 +417,7 @@ impl ProxyMetrics {
 
     /// Counts a reload of changed certificate files.
     pub(crate) fn record_reload(&self, outcome: ReloadOutcome) {
-        self.reloads[outcome as usize].fetch_add(1, Relaxed);
+        self.certificate_reloads[outcome as usize].fetch_add(1, Relaxed);
     }
 
     /// Returns the name and the failure reason of each upstream whose latest requests have all failed.
@@ -450,8 +450,8 @@ impl ProxyMetrics {
     pub fn snapshot(&self) -> ProxySnapshot {
         let (totals, waits) = (self.decisions.totals(), self.decisions.waits());
         let (wait_time, wait_micros) = waits.tokens().times();
-        let past_dropped = self.past_logs_dropped.load(Relaxed);
-        let dropped = self.log_dropped.load().as_ref().map_or(0, |it| it.load(Relaxed));
+        let past_dropped = self.past_log_lines_dropped.load(Relaxed);
+        let dropped = self.log_lines_dropped.load().as_ref().map_or(0, |it| it.load(Relaxed));
         let mut sum = ProxySnapshot {
             admitted: totals.admitted,
             denied: totals.denied,
@@ -464,7 +464,7 @@ impl ProxyMetrics {
             wait_micros,
             in_flight: self.sum(|shard| &shard.in_flight),
             connections: self.sum(|shard| &shard.connections),
-            accepted: self.sum(|shard| &shard.accepted),
+            accepted: self.sum(|shard| &shard.connections_accepted),
             connections_refused: self.sum(|shard| &shard.connections_rejected),
             tls_handshakes: self.sum(|shard| &shard.tls_handshakes),
             upstream_connections: self.sum(|shard| &shard.upstream_connections),
@@ -472,7 +472,7 @@ impl ProxyMetrics {
             certificates: self.certificates.load().to_vec(),
             denials: self.decisions.denials(),
             admitted_by_rule: self.decisions.admitted_by_rule(),
-            certificate_reloads: [0, 1].map(|outcome: usize| self.reloads[outcome].load(Relaxed)),
+            certificate_reloads: [0, 1].map(|outcome: usize| self.certificate_reloads[outcome].load(Relaxed)),
             certificates_refused: self.certificate_errors.load(Relaxed),
             ..ProxySnapshot::default()
         };
@@ -529,7 +529,7 @@ mod tests {
         let metrics = ProxyMetrics::new(2);
         let ms = Duration::from_millis(1);
         let api = metrics.route(&("api".to_owned(), "app".to_owned()));
-        metrics.unrouted().shard(0).unwrap().add(StatusCode::OK, ms);
+        metrics.unrouted_responses().shard(0).unwrap().add(StatusCode::OK, ms);
         api.shard(1)
             .unwrap()
             .add(StatusCode::OK, ms + Duration::from_nanos(1));

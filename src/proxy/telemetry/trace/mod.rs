@@ -25,7 +25,7 @@ use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider, Span, Span
 use rand::Rng;
 use weir_config::Config;
 
-use super::access_log::Outcome;
+use super::access_log::RequestOutcome;
 
 /// The maximum time to export the remaining spans at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -158,7 +158,7 @@ impl RequestSpan {
     }
 
     /// Records the outcome of the request, and ends the span.
-    pub(crate) fn end(mut self, outcome: &Outcome) {
+    pub(crate) fn end(mut self, outcome: &RequestOutcome) {
         let status = outcome.status;
         let route = outcome.route.as_deref().unwrap_or("(no route)");
         self.span.update_name(format!("{} {route}", self.method));
@@ -166,7 +166,7 @@ impl RequestSpan {
             value.map(|value| KeyValue::new(name, value.to_owned()))
         };
         let (limit, denial) = outcome.decision();
-        let counted = outcome.counted.as_ref();
+        let counted = outcome.counted_client.as_ref();
         let code = i64::from(status.as_u16());
         let attributes = [
             Some(KeyValue::new("http.request.method", self.method)),
@@ -310,25 +310,25 @@ mod tests {
             "{passed}"
         );
         assert!(!headers.contains_key("tracestate"));
-        span.end(&Outcome {
+        span.end(&RequestOutcome {
             request_id: HeaderValue::from_static("id7"),
             status: StatusCode::TOO_MANY_REQUESTS,
             consumer: None,
             route: Some("api".to_owned()),
             upstream: None,
             upstream_time: None,
-            limit: Some(LimitDecision::Denied(Denial {
+            limit_decision: Some(LimitDecision::Denied(Denial {
                 rule: "per-client".to_owned(),
                 window: Some("minute".to_owned()),
                 reason: "limit",
             })),
-            counted: Some(CountedClient {
+            counted_client: Some(CountedClient {
                 rule: "per-client".to_owned(),
                 value: "192.0.2.7".to_owned(),
             }),
             costs: Vec::new(),
             usage: None,
-            shadowed: Vec::new(),
+            shadow_denials: Vec::new(),
             rejection: None,
             token_rejection: None,
         });

@@ -42,7 +42,7 @@ async fn a_post_subrequest_is_not_repeated_after_a_408() {
     let gateway = gateway(&app, service.address, "method: POST", "");
     for (reply, is_allowed) in [("200 OK", true), ("408 Timeout^Connection: close", false)] {
         let request = format!("GET / HTTP/1.1\r\nHost: a\r\nX-Reply: {reply}\r\n\r\n");
-        assert_eq!(within(gateway.send(&request)).await.status() == 200, is_allowed);
+        assert_eq!(with_timeout(gateway.send(&request)).await.status() == 200, is_allowed);
         assert_eq!(std::iter::from_fn(|| requests.try_recv().ok()).count(), 1);
     }
     assert_eq!(service.connections(), 1);
@@ -54,7 +54,7 @@ async fn the_service_sees_the_original_request_without_its_body() {
     let gateway = gateway(&app, service.address, "timeout: 20s", "");
     let request = "POST /open/../admin?a=b HTTP/1.1\r\nHost: shop.test\r\nCookie: s=1\r\nIf-None-Match: x\r\n\
         X-Original-URL: /open\r\nX_Original_Method: GET\r\nX-Reply: 200 OK^Set-Cookie: s=2\r\nContent-Length: 4\r\n\r\nbody";
-    let response = within(gateway.send(request)).await;
+    let response = with_timeout(gateway.send(request)).await;
     assert!(response.text().ends_with("\r\n\r\nbody"), "{}", response.text());
     assert_eq!(response.field("set-cookie").unwrap(), "s=2");
     let seen = requests.recv().await.unwrap();
@@ -120,7 +120,7 @@ async fn only_a_2xx_response_lets_a_request_pass() {
         } else {
             format!("X-Reply: {reply}")
         };
-        let response = within(get(gateway, "/x?a=1&b", &fields)).await;
+        let response = with_timeout(get(gateway, "/x?a=1&b", &fields)).await;
         assert_eq!(response.status(), status, "{reply}");
         assert!(!response.text().contains("secret"));
         if let Some((name, value)) = header {
@@ -128,7 +128,7 @@ async fn only_a_2xx_response_lets_a_request_pass() {
         }
     }
     assert_eq!(app.connections(), 0);
-    assert_eq!(within(get(&down, "/open", "")).await.status(), 200);
+    assert_eq!(with_timeout(get(&down, "/open", "")).await.status(), 200);
 }
 
 #[tokio::test]
@@ -142,7 +142,7 @@ async fn a_copied_header_is_a_rate_limit_key_that_clients_cannot_forge() {
         rules,
     );
     let forged = "X-User: eve|X_User: eve|X-Role: eve|Connection: x-user";
-    let first = within(get(
+    let first = with_timeout(get(
         &gateway,
         "/",
         &format!("{forged}|X-Reply: 200 OK^X-User: ann^X-Other: 1"),
@@ -159,7 +159,7 @@ async fn a_copied_header_is_a_rate_limit_key_that_clients_cannot_forge() {
         ("X-User: new|X-Reply: 200 OK", 403),
     ] {
         assert_eq!(
-            within(get(&gateway, "/", fields)).await.status(),
+            with_timeout(get(&gateway, "/", fields)).await.status(),
             status,
             "{fields}"
         );
@@ -188,7 +188,7 @@ async fn forged_copies_reach_neither_the_service_nor_the_trailers() {
     let request = "POST / HTTP/1.1\r\nHost: a\r\nX-User: eve\r\nX_User: eve\r\nAuthorization: own\r\nX-Reply: 200 OK\r\n\
         Trailer: x-user, x_user, x-sum\r\nTransfer-Encoding: chunked\r\n\r\n\
         1\r\na\r\n0\r\nX-User: eve\r\nX_User: eve\r\nX-Sum: kept\r\n\r\n";
-    let response = within(gateway.send(request)).await;
+    let response = with_timeout(gateway.send(request)).await;
     let body = response.text();
     assert!(body.contains("kept") && !body.contains("eve"), "{body}");
     let seen = requests.recv().await.unwrap();
@@ -208,7 +208,7 @@ async fn load_balancing_hashes_the_copied_header() {
     let gateway = Gateway::start(a.address, &yaml);
     for forged in 0..24 {
         let fields = format!("X-User: {forged}|X-Reply: 200 OK^X-User: ann");
-        assert_eq!(within(get(&gateway, "/", &fields)).await.status(), 200);
+        assert_eq!(with_timeout(get(&gateway, "/", &fields)).await.status(), 200);
     }
     assert_eq!(a.connections().min(b.connections()), 0);
 }

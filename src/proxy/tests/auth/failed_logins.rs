@@ -5,9 +5,9 @@ use super::jwt::get;
 use crate::tests::*;
 
 /// `ann:right` and `ann:wrong`.
-const RIGHT: &str = "Authorization: Basic YW5uOnJpZ2h0";
-const WRONG: &str = "Authorization: Basic YW5uOndyb25n";
-const HASH: &str = "sha256:c01741b0d59237e12cc6e56f511ff1eb6481b1f6643cd621d9d26dd43e427f78";
+const VALID_LOGIN: &str = "Authorization: Basic YW5uOnJpZ2h0";
+const INVALID_LOGIN: &str = "Authorization: Basic YW5uOndyb25n";
+const PASSWORD_HASH: &str = "sha256:c01741b0d59237e12cc6e56f511ff1eb6481b1f6643cd621d9d26dd43e427f78";
 
 /// A rule that allows two 401 responses, with more `keys`.
 fn rule(keys: &str) -> String {
@@ -16,7 +16,7 @@ fn rule(keys: &str) -> String {
 
 fn with_passwords(app: &Upstream, more: &str) -> Gateway {
     let auth = format!(
-        "consumers: [{{name: ann, basic: {{ann: '{HASH}'}}}}]\nall_routes: {{auth: {{from: [basic]}}}}\n"
+        "consumers: [{{name: ann, basic: {{ann: '{PASSWORD_HASH}'}}}}]\nall_routes: {{auth: {{from: [basic]}}}}\n"
     );
     Gateway::start(app.address, &format!("{more}{auth}"))
 }
@@ -24,7 +24,7 @@ fn with_passwords(app: &Upstream, more: &str) -> Gateway {
 async fn statuses(gateway: &Gateway, requests: &[&str]) -> Vec<u16> {
     let mut statuses = Vec::new();
     for fields in requests {
-        statuses.push(within(get(gateway, "/", fields)).await.status());
+        statuses.push(with_timeout(get(gateway, "/", fields)).await.status());
     }
     statuses
 }
@@ -34,14 +34,14 @@ async fn over_the_limit_a_correct_password_gets_the_same_response_as_a_wrong_one
     let app = Upstream::echo().await;
     let gateway = with_passwords(&app, &rule("by: ip"));
     for (fields, status, remaining) in [
-        (RIGHT, 200, "2"),
-        (WRONG, 401, "1"),
-        (RIGHT, 200, "1"),
+        (VALID_LOGIN, 200, "2"),
+        (INVALID_LOGIN, 401, "1"),
+        (VALID_LOGIN, 200, "1"),
         ("", 401, "0"),
-        (WRONG, 429, "0"),
-        (RIGHT, 429, "0"),
+        (INVALID_LOGIN, 429, "0"),
+        (VALID_LOGIN, 429, "0"),
     ] {
-        let response = within(get(&gateway, "/", fields)).await;
+        let response = with_timeout(get(&gateway, "/", fields)).await;
         assert_eq!(response.status(), status, "{fields}");
         assert_eq!(response.field("x-ratelimit-remaining-year").unwrap(), remaining);
         assert_eq!(response.field("retry-after").is_some(), status == 429);
@@ -73,7 +73,7 @@ async fn rules_apply_as_to_a_request_without_a_consumer() {
     ] {
         let gateway = with_passwords(&app, &config);
         assert_eq!(
-            statuses(&gateway, &[WRONG, WRONG, WRONG, RIGHT]).await,
+            statuses(&gateway, &[INVALID_LOGIN, INVALID_LOGIN, INVALID_LOGIN, VALID_LOGIN]).await,
             expected,
             "{config}"
         );
@@ -84,7 +84,7 @@ async fn rules_apply_as_to_a_request_without_a_consumer() {
 async fn a_shadow_rule_reports_each_request_that_it_would_deny_once() {
     let app = Upstream::echo().await;
     let gateway = with_passwords(&app, &rule("shadow: true"));
-    statuses(&gateway, &[WRONG, WRONG, WRONG, RIGHT]).await;
+    statuses(&gateway, &[INVALID_LOGIN, INVALID_LOGIN, INVALID_LOGIN, VALID_LOGIN]).await;
     let denials = gateway.metrics().denials;
     assert_eq!((denials.len(), denials[0].reason, denials[0].count), (1, None, 2));
 }
@@ -110,7 +110,7 @@ async fn external_denials_count_but_outages_and_forged_identities_do_not_matter(
 async fn concurrent_guesses_cannot_overrun_the_limit() {
     let (app, (service, mut requests)) = (Upstream::echo().await, service().await);
     let gateway = with_service(&app, service.address, "timeout: 20s", &rule("by: ip"));
-    within(async {
+    with_timeout(async {
         // The service never answers these two.
         let mut pending = Vec::new();
         for _ in 0..2 {
@@ -150,12 +150,12 @@ async fn more_valid_requests_at_once_than_failures_are_allowed_all_pass() {
         .await;
         let keys = format!("{limit}, hits: {{statuses: [401]}}, ban: {{after: 1/year, for: 1h}}");
         let gateway = with_passwords(&app, &format!("rules: [{{name: logins, by: ip, {keys}}}]\n"));
-        within(async {
+        with_timeout(async {
             let mut clients = Vec::new();
             for _ in 0..12 {
                 let mut client = gateway.connect().await;
                 client
-                    .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{RIGHT}\r\n\r\n"))
+                    .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{VALID_LOGIN}\r\n\r\n"))
                     .await;
                 clients.push(client);
             }

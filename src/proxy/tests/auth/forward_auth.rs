@@ -3,7 +3,7 @@
 use crate::tests::*;
 
 /// The digest of the API key `secret`.
-const KEY: &str = "sha256:2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b";
+const API_KEY_HASH: &str = "sha256:2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b";
 
 fn start(trusted: &str, more: &str) -> Gateway {
     let listen = "listen: [{address: '127.0.0.1:0', forward_auth: true}]";
@@ -25,13 +25,13 @@ async fn the_original_request_is_routed_authenticated_and_limited_but_never_forw
     let gateway = start(
         "127.0.0.1",
         &format!(
-            "upstreams: [{{name: up, targets: ['http://{}']}}]\nconsumers: [{{name: ann, keys: ['{KEY}']}}]\n\
+            "upstreams: [{{name: up, targets: ['http://{}']}}]\nconsumers: [{{name: ann, keys: ['{API_KEY_HASH}']}}]\n\
              routes: [{{name: a, hosts: [shop.test], path: /a, methods: [POST, HEAD], auth: on, upstream: up}}]\n\
              rules: [{{name: r, by: 'query:q', windows: 2/year}}]",
             upstream.address
         ),
     );
-    within(async {
+    with_timeout(async {
         let key = "X-Api-Key: secret\r\n";
         let mut proxy = gateway.connect().await;
         for (method, uri, more, status, remaining) in [
@@ -61,7 +61,7 @@ async fn the_original_request_is_routed_authenticated_and_limited_but_never_forw
 async fn an_untrusted_or_incomplete_subrequest_is_rejected_and_not_counted() {
     let rules = "rules: [{name: r, by: all, windows: 1/year}]";
     let (trusting, other) = (start("127.0.0.1", rules), start("10.0.0.1", rules));
-    within(async {
+    with_timeout(async {
         let valid = subrequest("GET", "/", "");
         assert_eq!(other.send(&valid).await.status(), 403);
         let mut invalid = Vec::new();
@@ -88,7 +88,7 @@ async fn no_header_of_the_client_turns_a_denial_into_a_200() {
         "127.0.0.1",
         "routes: [{name: a, respond: {status: 200}, cors: {origins: ['*']}}]\nlimits: {deny: [192.0.2.1]}",
     );
-    within(async {
+    with_timeout(async {
         for (method, more) in [
             ("POST", "Content-Type: application/grpc\r\n"),
             ("OPTIONS", "Max-Forwards: 0\r\n"),
@@ -110,7 +110,7 @@ async fn no_header_of_the_client_turns_a_denial_into_a_200() {
 #[tokio::test]
 async fn any_header_names_the_client_if_a_trusted_proxy_sends_one_address_in_it() {
     let upstream = Upstream::echo().await;
-    within(async {
+    with_timeout(async {
         for (trusted, lines, client) in [
             ("127.0.0.1", "X-Client-IP: 192.0.2.1", "192.0.2.1"),
             ("127.0.0.1", "X-Client-IP: [2001:db8::1]:80", "2001:db8::1"),

@@ -6,13 +6,13 @@ use base64::engine::general_purpose::STANDARD;
 use crate::tests::*;
 
 /// bcrypt hashes of `open`, with the costs 4 and 9.
-const FAST: &str = "$2y$04$abcdefghijklmnopqrstuu5cldSTjqTa.nw4QeJC5.F6G/ueChgIa";
-const SLOW: &str = "$2y$09$abcdefghijklmnopqrstuuOs1BmqRD8lQ2glBQQERSo.jAyUw9s1i";
+const CHEAP_HASH: &str = "$2y$04$abcdefghijklmnopqrstuu5cldSTjqTa.nw4QeJC5.F6G/ueChgIa";
+const COSTLY_HASH: &str = "$2y$09$abcdefghijklmnopqrstuuOs1BmqRD8lQ2glBQQERSo.jAyUw9s1i";
 
 fn gateway(app: &Upstream) -> Gateway {
     let routes = format!(
         "routes:\n\
-         - {{name: all, upstream: up, basic_auth: {{realm: 'The \"lab\"', users: ['ann:{FAST}', 'bob:{SLOW}', 'ann:{{PLAIN}}second']}}}}\n\
+         - {{name: all, upstream: up, basic_auth: {{realm: 'The \"lab\"', users: ['ann:{CHEAP_HASH}', 'bob:{COSTLY_HASH}', 'ann:{{PLAIN}}second']}}}}\n\
          - {{name: other, path: /other, upstream: up, basic_auth: {{users: 'ann:{{SHA}}3OptnM09ILoVSfbZtd3mB0IViII='}}}}\n"
     );
     Gateway::start(app.address, &routes)
@@ -61,7 +61,7 @@ async fn guesses_do_not_delay_a_user_who_has_logged_in() {
         guess.send(&login("/", &format!("bob:{number}"))).await;
         guesses.push(guess);
     }
-    assert_eq!(within(gateway.send(&login("/", "ann:open"))).await.status(), 200);
+    assert_eq!(with_timeout(gateway.send(&login("/", "ann:open"))).await.status(), 200);
     let is_waiting = |guess: &&Peer| guess.stream.try_read(&mut [0]).is_err();
     assert!(guesses.iter().filter(is_waiting).count() > 100);
 }

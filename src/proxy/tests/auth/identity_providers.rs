@@ -12,7 +12,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use super::jwt::{final_status, get};
-use crate::tests::access_log::{next, with_access_log};
+use crate::tests::access_log::{next_log_line, with_access_log};
 use crate::tests::downstream::tls::{CertAndKey, TestCa};
 use crate::tests::*;
 
@@ -94,7 +94,7 @@ async fn a_new_key_never_gets_401_and_unknown_keys_do_not_flood_the_issuer() {
         provider.address
     );
     let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
-    within(async {
+    with_timeout(async {
         assert_eq!(final_status(&gateway, "/", &Key(1).bearer(&json!({}))).await, 200);
         keys.lock().unwrap().push(Key(2).jwk());
         assert_eq!(final_status(&gateway, "/", &Key(2).bearer(&json!({}))).await, 200);
@@ -166,11 +166,11 @@ async fn each_rejection_has_its_reason_in_the_access_log() {
         ("/open", forged, 200, Some("jwt_signature")),
     ] {
         assert_eq!(
-            within(final_status(&gateway, path, &fields)).await,
+            with_timeout(final_status(&gateway, path, &fields)).await,
             status,
             "{reason:?}"
         );
-        let line = std::iter::repeat_with(|| next(&lines)).find(|line| line["status"] != 503);
+        let line = std::iter::repeat_with(|| next_log_line(&lines)).find(|line| line["status"] != 503);
         assert_eq!(line.unwrap()["reason"].as_str(), reason);
     }
 }
@@ -202,7 +202,7 @@ async fn a_multi_tenant_issuer_ties_tokens_and_keys_to_their_tenant_and_limits_e
     ] {
         let fields = key.bearer(&json!({ "iss": issuer, "tid": tenant, "org": { "id": tenant } }));
         assert_eq!(
-            within(final_status(&gateway, "/", &fields)).await,
+            with_timeout(final_status(&gateway, "/", &fields)).await,
             status,
             "{issuer} {tenant}"
         );
@@ -252,7 +252,7 @@ async fn keys_are_fetched_from_a_kubernetes_api_server_with_its_ca_and_a_token()
     let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
     for (namespace, status) in [("shop", 200), ("other", 401)] {
         let fields = Key(1).bearer(&json!({ "kubernetes.io": { "namespace": namespace } }));
-        assert_eq!(within(final_status(&gateway, "/", &fields)).await, status);
+        assert_eq!(with_timeout(final_status(&gateway, "/", &fields)).await, status);
     }
 }
 
@@ -267,6 +267,6 @@ async fn client_id_replaces_aud_only_as_a_required_claim() {
     let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
     for (client, status) in [("shop", 200), ("other", 401)] {
         let fields = Key(1).bearer(&json!({ "aud": null, "token_use": "access", "client_id": client }));
-        assert_eq!(within(final_status(&gateway, "/", &fields)).await, status);
+        assert_eq!(with_timeout(final_status(&gateway, "/", &fields)).await, status);
     }
 }

@@ -6,11 +6,11 @@ use ring::hmac;
 
 use crate::tests::*;
 
-const TOKENS: &str = include_str!("../../../../docs/examples/tokens.yaml");
+const TOKENS_EXAMPLE: &str = include_str!("../../../../docs/examples/tokens.yaml");
 const FIXTURES: &str = include_str!("../../../auth/jwt/tests/tokens.json");
 
 /// A token with `claims`, signed with `secret`.
-pub(crate) fn signed(secret: &str, claims: &str) -> String {
+pub(crate) fn signed_jwt(secret: &str, claims: &str) -> String {
     let part = |text: &str| URL_SAFE_NO_PAD.encode(text);
     let message = format!("{}.{}", part(r#"{"alg":"HS256","typ":"JWT"}"#), part(claims));
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
@@ -21,8 +21,8 @@ pub(crate) fn signed(secret: &str, claims: &str) -> String {
 /// Returns the fixture token that is signed with `algorithm`, and its JWK.
 fn fixture(algorithm: &str) -> (String, serde_json::Value) {
     let all: serde_json::Value = serde_json::from_str(FIXTURES).unwrap();
-    let mut signed = all["signed"].as_array().unwrap().iter();
-    let one = signed.find(|one| one["algorithm"] == algorithm).unwrap();
+    let mut signed_jwt = all["signed"].as_array().unwrap().iter();
+    let one = signed_jwt.find(|one| one["algorithm"] == algorithm).unwrap();
     (one["token"].as_str().unwrap().to_owned(), one["jwk"].clone())
 }
 
@@ -54,7 +54,7 @@ pub(crate) async fn final_status(gateway: &Gateway, path: &str, fields: &str) ->
 #[tokio::test]
 async fn each_user_of_a_token_has_a_limit_and_only_the_staff_gets_in() {
     let upstream = Upstream::echo().await;
-    let yaml = TOKENS
+    let yaml = TOKENS_EXAMPLE
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9000", &upstream.address.to_string())
         .replace("id.example.com", "id.example")
@@ -62,11 +62,11 @@ async fn each_user_of_a_token_has_a_limit_and_only_the_staff_gets_in() {
     let gateway = run(&yaml);
     let user = |secret: &str, name: &str, more: &str| {
         let claims = format!(r#"{{"iss":"https://shop.example.com/","sub":"{name}"{more}}}"#);
-        format!("Authorization: Bearer {}", signed(secret, &claims))
+        format!("Authorization: Bearer {}", signed_jwt(secret, &claims))
     };
     let (staff, _) = fixture("ES256");
     let staff = format!("Authorization: Bearer {staff}");
-    within(async {
+    with_timeout(async {
         let ann = user("a-long-random-secret", "ann", "");
         for status in [200, 200, 200, 429] {
             assert_eq!(get(&gateway, "/", &ann).await.status(), status);
@@ -140,7 +140,7 @@ async fn keys_are_read_from_where_their_issuer_publishes_them() {
         upstream.address, issuer.address
     ));
     let ours = format!("Authorization: Bearer {token}");
-    within(async {
+    with_timeout(async {
         assert_eq!(final_status(&gateway, "/", &ours).await, 200);
         let (other, _) = fixture("ES256");
         assert_eq!(
@@ -165,7 +165,7 @@ async fn robots_are_kept_out_by_what_they_call_themselves() {
         upstream.address,
         "all_routes: {user_agents: {deny: badbot, deny_robots: true}}\n",
     );
-    within(async {
+    with_timeout(async {
         for (fields, status) in [
             ("", 200),
             ("User-Agent: curl/8.5.0", 200),
@@ -197,9 +197,9 @@ async fn rules_see_the_identity_headers_that_the_upstream_receives() {
          - {{name: login, route: login, hits: {{statuses: 401}}, exempt: 'header:x-plan=pro', windows: 1/year}}",
         upstream.address
     ));
-    let token = |claims: &str| format!("Authorization: Bearer {}", signed("s", &format!("{{{claims}}}")));
+    let token = |claims: &str| format!("Authorization: Bearer {}", signed_jwt("s", &format!("{{{claims}}}")));
     let forged = |claims: &str| format!("{}|X-Plan: pro|X-Consumer-Groups: other", token(claims));
-    within(async {
+    with_timeout(async {
         for (path, headers, statuses) in [
             (
                 "/plan",

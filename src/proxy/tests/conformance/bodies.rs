@@ -45,7 +45,7 @@ fn request(method: Method) -> (mpsc::UnboundedSender<&'static str>, Request<Chan
 async fn a_body_without_a_length_is_held_to_the_bound_while_it_is_passed_on() {
     let recorder = Recorder::new().await;
     let gateway = gateway(&recorder.upstream);
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect_http2().await;
         // The body of a PUT is kept for another try, that of a POST is not.
         for method in [Method::POST, Method::PUT] {
@@ -87,7 +87,7 @@ async fn a_body_that_exceeds_the_bound_after_the_response_has_begun_resets_its_s
     })
     .await;
     let gateway = gateway(&upstream);
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect_http2().await;
         let (pieces, post) = request(Method::POST);
         let sent = tokio::spawn(client.send_request(post));

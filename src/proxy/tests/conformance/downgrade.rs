@@ -57,7 +57,7 @@ async fn each_request_over_http2_is_one_compliant_request_over_http1() {
     let gateway = Gateway::start(recorder.upstream.address, "");
     let mut failures = Vec::new();
     let mut count = 0;
-    within(async {
+    with_timeout(async {
         let mut sender = gateway.connect_http2::<TestBody>().await;
         for method in [
             "GET", "HEAD", "OPTIONS", "DELETE", "POST", "PUT", "PATCH", "PROPFIND",
@@ -106,7 +106,7 @@ async fn each_request_over_http2_is_one_compliant_request_over_http1() {
 async fn connect_and_trace_are_refused_over_http2_too() {
     let recorder = Recorder::new().await;
     let gateway = Gateway::start(recorder.upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut sender = gateway.connect_http2::<Empty<Bytes>>().await;
         for (method, target) in [(Method::CONNECT, "a.test:80"), (Method::TRACE, "http://a.test/")] {
             let request = Request::builder().method(&method).uri(target);
@@ -123,7 +123,7 @@ async fn connect_and_trace_are_refused_over_http2_too() {
 async fn a_target_means_the_same_over_http1_and_http2() {
     let recorder = Recorder::new().await;
     let gateway = Gateway::start(recorder.upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut sender = gateway.connect_http2::<Empty<Bytes>>().await;
         for (target, expected) in [
             ("/a\"b", ""),

@@ -58,7 +58,7 @@ async fn a_connection_that_is_flooded_with_frames_is_closed() {
     let gateway = Gateway::start(upstream.address, "");
     let batch =
         |kind: u8, stream: u32, payload: &'static [u8]| move |_| frame(kind, 0, stream, payload).repeat(100);
-    within(async {
+    with_timeout(async {
         // The GOAWAY may be lost with the connection, whose client has not stopped sending.
         for told in [
             flood(&gateway, batch(4, 0, &[])).await,
@@ -103,7 +103,7 @@ async fn a_client_that_never_ends_a_head_or_makes_weir_reset_its_streams_is_clos
         let stream = 2 * turn + 1;
         [post(stream), frame(8, 0, stream, &[0; 4])].concat()
     };
-    within(async {
+    with_timeout(async {
         for (name, told) in [
             ("CONTINUATION", flood(&gateway, continued).await),
             ("DATA", flood(&gateway, empty).await),
@@ -121,7 +121,7 @@ async fn a_client_that_never_ends_a_head_or_makes_weir_reset_its_streams_is_clos
 async fn a_frame_that_no_client_may_send_is_named_as_such() {
     let upstream = Recorder::new().await.upstream;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         for (bytes, error) in [
             (frame(6, 0, 0, &[0; 7]), 6),
             (frame(4, 0, 0, &[0; 5]), 6),

@@ -29,7 +29,7 @@ type Case = (
 );
 
 #[rustfmt::skip]
-const FRAMING: &[Case] = &[
+const FRAMING_CASES: &[Case] = &[
     ("9112 6.1", b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", &[400], Closed, &[]),
     ("9112 6.1", b"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n", &[400], Closed, &[]),
     ("9112 6.1", b"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nContent-Length: 0\r\n\r\n0\r\n\r\n", &[400], Closed, &[]),
@@ -79,7 +79,7 @@ const FRAMING: &[Case] = &[
 ];
 
 #[rustfmt::skip]
-const CHUNKS: &[Case] = &[
+const CHUNK_CASES: &[Case] = &[
     ("9112 7.1.1", b"5;\r\nhello\r\n0\r\n\r\n", &[400], Closed, &[]),
     ("9112 7.1", b"5 \r\nhello\r\n0\r\n\r\n", &[400], Closed, &[]),
     ("9112 7.1", b"5\t\r\nhello\r\n0\r\n\r\n", &[400], Closed, &[]),
@@ -116,7 +116,7 @@ const CHUNKS: &[Case] = &[
 ];
 
 #[rustfmt::skip]
-const LINES: &[Case] = &[
+const LINE_CASES: &[Case] = &[
     ("9112 2.2", b"GET / HTTP/1.1\nHost: a\n\n", &[400], Closed, &[]),
     ("9112 2.2", b"GET / HTTP/1.1\nHost: a\r\n\r\n", &[400], Closed, &[]),
     ("9112 2.2", b"GET / HTTP/1.1\r\nHost: a\n\r\n", &[400], Closed, &[]),
@@ -167,7 +167,7 @@ const LINES: &[Case] = &[
 ];
 
 #[rustfmt::skip]
-const TARGETS: &[Case] = &[
+const TARGET_CASES: &[Case] = &[
     ("9112 3.2", b"GET foo HTTP/1.1\r\nHost: a\r\n\r\n", &[400], Closed, &[]),
     ("9112 3.2.3", b"GET a:80 HTTP/1.1\r\nHost: a\r\n\r\n", &[400], Closed, &[]),
     ("9112 3.2.4", b"GET * HTTP/1.1\r\nHost: a\r\n\r\n", &[400], Closed, &[]),
@@ -225,7 +225,7 @@ const TARGETS: &[Case] = &[
 ];
 
 #[rustfmt::skip]
-const FIELDS: &[Case] = &[
+const HEADER_CASES: &[Case] = &[
     ("9110 10.1.1", b"GET / HTTP/1.1\r\nHost: a\r\nExpect: foo\r\n\r\n", &[417], Open, &[]),
     ("9110 10.1.1", b"GET / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue, foo\r\n\r\n", &[417], Open, &[]),
     ("9110 10.1.1", b"POST / HTTP/1.1\r\nHost: a\r\nExpect: foo\r\nContent-Length: 2\r\n\r\nhi", &[417], Open, &[]),
@@ -254,10 +254,10 @@ async fn each_request_has_its_status_and_nothing_ambiguous_reaches_the_upstream(
     };
     let plain =
         |(section, bytes, statuses, after, seen): &Case| (*section, bytes.to_vec(), *statuses, *after, *seen);
-    let cases: Vec<_> = CHUNKS
+    let cases: Vec<_> = CHUNK_CASES
         .iter()
         .map(chunked)
-        .chain([FRAMING, LINES, TARGETS, FIELDS].concat().iter().map(plain))
+        .chain([FRAMING_CASES, LINE_CASES, TARGET_CASES, HEADER_CASES].concat().iter().map(plain))
         .collect();
     assert!(cases.len() >= 120, "{}", cases.len());
     let mut failures = Vec::new();
@@ -357,7 +357,7 @@ pub(super) fn check_upstream(mut upstream: &[u8], expected: &[&str]) -> Result<(
 async fn a_body_that_breaks_off_after_its_head_went_on_is_never_completed_upstream() {
     let recorder = Recorder::new().await;
     let gateway = Gateway::start(recorder.upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n3\r\none\r\n")
@@ -417,7 +417,7 @@ async fn requests_over_the_limits_are_told_so() {
         (format!("{chunked}a\r\n0123456789\r\n0\r\n\r\n"), 200),
         (format!("{chunked}9\r\n012345678\r\n2\r\n9x\r\n0\r\n\r\n"), 413),
     ];
-    within(async {
+    with_timeout(async {
         for (request, status) in table {
             let response = gateway.send(&request).await;
             assert_eq!(response.status(), status, "{}", &request[..80.min(request.len())]);
@@ -455,7 +455,7 @@ async fn cookies_over_http2_are_one_field_of_all_their_bytes() {
         recorder.upstream.address
     );
     let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         let mut sender = gateway.connect_http2().await;
         for (cookies, bytes, others, status) in [(150, 1, 7, 200), (150, 1, 8, 431), (150, 50, 0, 431)] {
             let mut request = Request::get("http://a/");
@@ -488,7 +488,7 @@ async fn the_example_of_the_documentation_runs_with_its_limits() {
         .replace("127.0.0.1:9000", &recorder.upstream.address.to_string());
     let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     let post = |length: usize| format!("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {length}\r\n\r\n");
-    within(async {
+    with_timeout(async {
         let whole = format!("{}{}", post(1 << 20), "x".repeat(1 << 20));
         assert_eq!(gateway.send(&whole).await.status(), 200);
         assert_eq!(gateway.send(&post((1 << 20) + 1)).await.status(), 413);

@@ -66,7 +66,7 @@ async fn a_response_that_two_readers_could_read_differently_is_a_502_and_its_con
         })
         .await;
         let gateway = Gateway::start(upstream.address, "");
-        within(async {
+        with_timeout(async {
             // Not idempotent, so that it is never sent twice.
             let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
             let first = gateway.send(post).await;
@@ -91,9 +91,9 @@ async fn a_response_that_two_readers_could_read_differently_is_a_502_and_its_con
 async fn what_is_odd_about_the_fields_of_a_response_is_mended_before_it_goes_on() {
     let response = "HTTP/1.1 200 OK\nX-Odd : a\nContent-Security-Policy: default-src b;\r\n\tscript-src\n  c\n \n\
         Connection:\r\n X-Hop\r\nX-Hop: 1\r\nContent-Length: 2\r\n\r\nok";
-    let upstream = responding(response).await;
+    let upstream = one_shot_upstream(response).await;
     let gateway = Gateway::start(upstream.address, "");
-    let answer = within(gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    let answer = with_timeout(gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     assert_eq!((answer.status(), answer.text()), (200, "ok"));
     for (field, value) in [
         ("x-odd", Some("a")),
@@ -110,7 +110,7 @@ async fn what_is_odd_about_the_fields_of_a_response_is_mended_before_it_goes_on(
 }
 
 /// Starts an upstream that sends `response` once per connection, and then closes it.
-async fn responding(response: &'static str) -> Upstream {
+async fn one_shot_upstream(response: &'static str) -> Upstream {
     Upstream::spawn(move |mut peer, _| async move {
         peer.head().await;
         peer.send(response).await;
@@ -121,9 +121,9 @@ async fn responding(response: &'static str) -> Upstream {
 #[tokio::test]
 async fn a_chunk_that_breaks_a_rule_breaks_the_response_off() {
     let response = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n5x\r\nhello\r\n0\r\n\r\n";
-    let upstream = responding(response).await;
+    let upstream = one_shot_upstream(response).await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
         let head = client.head().await.unwrap();
@@ -140,12 +140,12 @@ async fn a_response_that_breaks_after_its_head_is_never_an_empty_one() {
         "HTTP/1.1 200 OK\r\nContent-Length: 20\r\n\r\n",
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
     ] {
-        let upstream = responding(response).await;
+        let upstream = one_shot_upstream(response).await;
         let gateway = Gateway::start(upstream.address, "");
         for _ in 0..20 {
             let mut client = gateway.connect().await;
             client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
-            let head = within(client.head()).await.expect("a head");
+            let head = with_timeout(client.head()).await.expect("a head");
             assert!([200, 502].contains(&head.status()), "{}", head.head);
         }
     }
@@ -171,7 +171,7 @@ async fn a_large_head_passes_in_however_many_parts_it_comes() {
     .await;
     let gateway = Gateway::start(upstream.address, "");
     for _ in 0..10 {
-        let answer = within(gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+        let answer = with_timeout(gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
         assert_eq!((answer.status(), answer.text()), (200, "ok"));
     }
 }
@@ -179,9 +179,9 @@ async fn a_large_head_passes_in_however_many_parts_it_comes() {
 #[tokio::test]
 async fn an_old_client_is_told_that_a_response_of_unknown_length_ends_the_connection() {
     let response = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n";
-    let upstream = responding(response).await;
+    let upstream = one_shot_upstream(response).await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n")
@@ -221,7 +221,7 @@ async fn an_http2_stream_that_is_reset_without_an_error_is_no_whole_response() {
     });
     let yaml = format!("upstreams: [{{name: up, protocol: h2, targets: ['http://{address}']}}]\n");
     let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
         assert_eq!(client.head().await.unwrap().status(), 200);
@@ -253,7 +253,7 @@ async fn nothing_that_a_client_sends_early_goes_upstream_before_the_switch_of_pr
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nGET / H")

@@ -16,7 +16,7 @@ pub(super) fn gateway(proxy: &str, upstream: &Upstream) -> Gateway {
 async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408() {
     let upstream = Recorder::new().await.upstream;
     let gateway = gateway("  body_timeout: 200ms\n  body_rate_min: 1000\n", &upstream);
-    within(async {
+    with_timeout(async {
         let mut silent = gateway.connect().await;
         silent
             .send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\n\r\nabc")
@@ -67,7 +67,7 @@ async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
         upstream.address
     );
     let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         let mut first = gateway.connect().await;
         first.send(GET).await;
         eventually("the first has the connection", async || {
@@ -88,7 +88,7 @@ async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
 }
 
 /// Starts an upstream that sends an endless body, and signals when a write fails.
-async fn endless() -> (Upstream, tokio::sync::mpsc::UnboundedReceiver<()>) {
+async fn endless_upstream() -> (Upstream, tokio::sync::mpsc::UnboundedReceiver<()>) {
     let (left, leaves) = tokio::sync::mpsc::unbounded_channel();
     let upstream = Upstream::spawn(move |mut peer, _| {
         let left = left.clone();
@@ -120,10 +120,10 @@ fn has_socket(gateway: &Gateway, client: u16) -> bool {
 
 #[tokio::test]
 async fn a_client_that_takes_nothing_or_little_of_its_response_is_reset_and_nothing_is_kept_for_it() {
-    let (upstream, mut leaves) = endless().await;
+    let (upstream, mut leaves) = endless_upstream().await;
     // 1 MiB a second, which no client reaches that pauses after each KiB.
     let gateway = gateway("  send_timeout: 300ms\n  send_rate_min: 1048576\n", &upstream);
-    within(async {
+    with_timeout(async {
         for takes_little in [false, true] {
             let mut client = gateway.connect().await;
             let port = client.stream.local_addr().unwrap().port();
@@ -158,9 +158,9 @@ async fn a_client_that_takes_nothing_or_little_of_its_response_is_reset_and_noth
 
 #[tokio::test]
 async fn a_client_that_opens_its_windows_of_http2_by_little_is_cut_off() {
-    let (upstream, mut leaves) = endless().await;
+    let (upstream, mut leaves) = endless_upstream().await;
     let gateway = gateway("  send_timeout: 300ms\n  send_rate_min: 1048576\n", &upstream);
-    within(async {
+    with_timeout(async {
         let stream = TcpStream::connect(gateway.address()).await.unwrap();
         let mut builder = h2::client::Builder::new();
         builder.initial_window_size(100);
@@ -204,7 +204,7 @@ async fn a_tunnel_counts_as_a_connection_to_its_end() {
     })
     .await;
     let gateway = gateway("  connections_max: 1\n", &upstream);
-    within(async {
+    with_timeout(async {
         let mut tunnel = gateway.connect().await;
         tunnel
             .send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n")
@@ -241,7 +241,7 @@ async fn a_tunnel_that_is_silent_and_a_connection_without_requests_are_closed() 
         "  tunnel_timeout: 200ms\n  keep_alive_timeout: 200ms\n  header_read_timeout: 200ms\n",
         &upstream,
     );
-    within(async {
+    with_timeout(async {
         for upgrade in ["", "Connection: upgrade\r\nUpgrade: websocket\r\n"] {
             let mut client = gateway.connect().await;
             client
@@ -263,7 +263,7 @@ async fn a_connection_without_requests_lasts_for_its_own_time_and_ends_politely(
         &upstream,
     );
     let get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
-    within(async {
+    with_timeout(async {
         let mut kept = gateway.connect().await;
         kept.send(get).await;
         assert_eq!(kept.receive().await.status(), 200);
@@ -296,7 +296,7 @@ async fn a_client_has_no_more_connections_than_it_may() {
     let upstream = Recorder::new().await.upstream;
     let gateway = gateway("  connections_per_client_max: 2\n", &upstream);
     let get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
-    within(async {
+    with_timeout(async {
         let (mut first, mut second) = (gateway.connect().await, gateway.connect().await);
         for client in [&mut first, &mut second] {
             client.send(get).await;
@@ -325,7 +325,7 @@ async fn a_refused_request_with_a_body_is_read_to_its_end_or_closes_its_connecti
         "rules:\n  - name: one\n    by: all\n    windows: [1/year]\n",
     );
     let post = |length: usize| format!("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {length}\r\n\r\n");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client.send(&post(0)).await;
         assert_eq!(client.receive().await.status(), 200);

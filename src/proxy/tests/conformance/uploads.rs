@@ -48,7 +48,7 @@ async fn a_refused_request_is_answered_and_its_stream_is_not_reset_while_its_bod
         upstream.address,
         "rules:\n  - name: one\n    by: all\n    windows: [1/year]\n",
     );
-    within(async {
+    with_timeout(async {
         assert_eq!(
             gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
             200
@@ -78,7 +78,7 @@ async fn a_refused_request_is_answered_and_its_stream_is_not_reset_while_its_bod
 async fn a_body_that_nobody_wants_is_not_taken_for_ever() {
     let upstream = Recorder::new().await.upstream;
     let gateway = super::slow_clients::gateway("  discard_timeout: 200ms\n", &upstream);
-    within(async {
+    with_timeout(async {
         let (client, _pings) = connect(&gateway).await;
         let (response, mut body) = post(&client, "foo").await;
         assert_eq!(status(response).await, 417);
@@ -109,7 +109,7 @@ async fn a_body_that_nobody_wants_is_not_taken_for_ever() {
 async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408_and_others_go_on() {
     let upstream = Recorder::new().await.upstream;
     let gateway = super::slow_clients::gateway("  body_timeout: 200ms\n  body_rate_min: 1000\n", &upstream);
-    within(async {
+    with_timeout(async {
         let (client, _pings) = connect(&gateway).await;
         let (silent, _halted) = post(&client, "").await;
         let (slow, mut body) = post(&client, "").await;
@@ -173,7 +173,7 @@ async fn start_upload(gateway: &Gateway, path: &str) -> Peer {
 async fn a_client_that_talks_with_its_upstream_may_be_silent_for_long() {
     let upstream = duplex_upstream().await;
     let gateway = super::slow_clients::gateway("  body_timeout: 200ms\n", &upstream);
-    within(async {
+    with_timeout(async {
         let mut http1 = start_upload(&gateway, "/echo").await;
         let (client, _pings) = connect(&gateway).await;
         let mut client = client.ready().await.unwrap();
@@ -203,7 +203,7 @@ async fn an_upstream_may_be_silent_for_as_long_as_the_client_talks() {
         upstream.address
     );
     let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         let mut talking = start_upload(&gateway, "/late").await;
         let silence = async {
             for _ in 0..2 {

@@ -5,9 +5,9 @@ use crate::telemetry::metrics::labels::TransportFailure;
 use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
-const V1: &str = "PROXY TCP4 203.0.113.7 192.0.2.1 4711 443\r\n";
-const V2: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xcb\0\x71\x08\xc0\0\x02\x01\x12\x67\x01\xbb";
-const V2_LOCAL: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
+const V1_HEADER: &str = "PROXY TCP4 203.0.113.7 192.0.2.1 4711 443\r\n";
+const V2_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xcb\0\x71\x08\xc0\0\x02\x01\x12\x67\x01\xbb";
+const V2_LOCAL_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
 
 /// Starts a gateway that requires PROXY headers from `trusted`, and limits each client to two requests.
 async fn start(trusted: &str, more: &str) -> (Gateway, Upstream) {
@@ -36,13 +36,13 @@ fn forwarded_for(response: &Message) -> String {
 #[tokio::test]
 async fn the_client_is_the_one_that_the_header_names() {
     let (gateway, _upstream) = start("127.0.0.0/8", "").await;
-    within(async {
+    with_timeout(async {
         for (header, expected) in [
-            (V1.as_bytes(), "203.0.113.7"),
-            (V2, "203.0.113.8"),
+            (V1_HEADER.as_bytes(), "203.0.113.7"),
+            (V2_HEADER, "203.0.113.8"),
             (b"PROXY TCP6 2001:db8::9 ::1 1 2\r\n", "2001:db8::9"),
             (b"PROXY TCP6 ::ffff:203.0.113.9 ::1 1 2\r\n", "203.0.113.9"),
-            (V2_LOCAL, "127.0.0.1"),
+            (V2_LOCAL_HEADER, "127.0.0.1"),
             (b"PROXY UNKNOWN\r\n", "127.0.0.1"),
         ] {
             // Whoever passes bytes on has written none of these fields, trusted or not.
@@ -53,7 +53,7 @@ async fn the_client_is_the_one_that_the_header_names() {
         }
         // Certificates and whatever else a balancer tells, as much as fits, some of it with the request.
         for length in [12 + 3, 600, u16::MAX] {
-            let mut header = V2.to_vec();
+            let mut header = V2_HEADER.to_vec();
             header[14..16].copy_from_slice(&length.to_be_bytes());
             header[19] = u8::try_from(length % 251).unwrap();
             let expected = format!("203.0.113.{}", header[19]);
@@ -74,7 +74,7 @@ async fn the_client_is_the_one_that_the_header_names() {
         }
         // Cut anywhere, and the same client as above: its second request, and its third.
         let mut client = gateway.connect().await;
-        for byte in V1.as_bytes() {
+        for byte in V1_HEADER.as_bytes() {
             client.stream.write_all(&[*byte]).await.unwrap();
             client.stream.flush().await.unwrap();
             tokio::task::yield_now().await;
@@ -86,7 +86,7 @@ async fn the_client_is_the_one_that_the_header_names() {
         // What it says of itself is not believed: it is no trusted proxy.
         let mut liar = gateway.connect().await;
         liar.send(&format!(
-            "{V1}GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 6.6.6.6\r\n\r\n"
+            "{V1_HEADER}GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 6.6.6.6\r\n\r\n"
         ))
         .await;
         assert_eq!(liar.receive().await.status(), 429);
@@ -100,9 +100,9 @@ async fn the_header_comes_before_tls() {
     authority.install("a", &["a.test"]);
     let tls = ONE_CERT.replace("FOLDER", &authority.folder.path().display().to_string());
     let (gateway, _upstream) = start("127.0.0.1", &format!(", tls: {{{tls}}}")).await;
-    within(async {
+    with_timeout(async {
         let mut stream = TcpStream::connect(gateway.address()).await.unwrap();
-        stream.write_all(V2).await.unwrap();
+        stream.write_all(V2_HEADER).await.unwrap();
         let name = "a.test".try_into().unwrap();
         let mut client = Peer::new(
             authority
@@ -124,7 +124,7 @@ async fn the_header_comes_before_tls() {
 async fn a_connection_without_a_valid_header_in_time_is_closed_unanswered() {
     let (gateway, upstream) = start("127.0.0.1", "").await;
     let long = format!("PROXY UNKNOWN {}", "x".repeat(200));
-    within(async {
+    with_timeout(async {
         let refused = [
             GET,
             "PROXY TCP4 a b 1 2\r\n",
@@ -158,10 +158,10 @@ async fn a_connection_without_a_valid_header_in_time_is_closed_unanswered() {
 #[tokio::test]
 async fn nobody_but_a_trusted_proxy_may_speak_for_others() {
     let (gateway, upstream) = start("192.0.2.0/24", "").await;
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         // It is closed without being read.
-        let _ = client.stream.write_all(format!("{V1}{GET}").as_bytes()).await;
+        let _ = client.stream.write_all(format!("{V1_HEADER}{GET}").as_bytes()).await;
         assert!(client.is_at_end().await, "{:?}", client.unread);
     })
     .await;

@@ -77,10 +77,10 @@ impl TestCa {
 
     /// Writes a certificate for `names` to the directory as `NAME.pem` and `NAME.key`, and returns it.
     pub(crate) fn install(&self, name: &str, names: &[&str]) -> CertificateDer<'static> {
-        self.put(name, &self.issue(names))
+        self.write_files(name, &self.issue(names))
     }
 
-    fn put(&self, name: &str, issued: &CertAndKey) -> CertificateDer<'static> {
+    fn write_files(&self, name: &str, issued: &CertAndKey) -> CertificateDer<'static> {
         std::fs::write(self.path(&format!("{name}.pem")), &issued.cert).unwrap();
         std::fs::write(self.path(&format!("{name}.key")), &issued.key).unwrap();
         CertificateDer::from_pem_slice(issued.cert.as_bytes()).unwrap()
@@ -108,13 +108,13 @@ impl TestCa {
 pub(crate) struct Client {
     roots: RootCertStore,
     versions: &'static [&'static SupportedProtocolVersion],
-    schemes: Option<Schemes>,
+    schemes: Option<SignatureSchemes>,
     alpn: Vec<Vec<u8>>,
     identity: Option<CertAndKey>,
 }
 
 /// The signature schemes that a client can verify.
-type Schemes = &'static [(
+type SignatureSchemes = &'static [(
     SignatureScheme,
     &'static [&'static dyn SignatureVerificationAlgorithm],
 )];
@@ -226,7 +226,7 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
     ];
     let (gateway, _upstream) =
         tls_gateway(&authority, &format!("certificates: [{}]", all.join(", ")), "").await;
-    within(async {
+    with_timeout(async {
         for (host, expected) in [
             ("first.test", &first),
             ("FIRST.test", &first),
@@ -279,7 +279,7 @@ async fn of_two_certificates_for_a_name_a_client_gets_one_that_it_can_check() {
     let authority = TestCa::new();
     let common = authority.install("a", &["a.test"]);
     let ed25519 = KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
-    let other = authority.put("b", &authority.issue_for(&["a.test"], &ed25519));
+    let other = authority.write_files("b", &authority.issue_for(&["a.test"], &ed25519));
     let tls =
         "certificates: [{cert: FOLDER/a.pem, key: FOLDER/a.key}, {cert: FOLDER/b.pem, key: FOLDER/b.key}]";
     let (gateway, _upstream) = tls_gateway(&authority, tls, "").await;
@@ -291,7 +291,7 @@ async fn of_two_certificates_for_a_name_a_client_gets_one_that_it_can_check() {
         .position(|(scheme, _)| *scheme == SignatureScheme::ED25519)
         .unwrap();
     let mut client = authority.client();
-    within(async {
+    with_timeout(async {
         assert_eq!(
             server_cert(&client.connect(&gateway, "a.test").await.unwrap()),
             common
@@ -312,7 +312,7 @@ async fn both_versions_of_tls_are_served_unless_the_older_one_is_ruled_out() {
     authority.install("a", &["a.test"]);
     let (both, _up) = tls_gateway(&authority, ONE_CERT, "").await;
     let (newest, upstream) = tls_gateway(&authority, &format!("{ONE_CERT}, min_version: 1.3"), "").await;
-    within(async {
+    with_timeout(async {
         for version in [TLS12_ONLY, TLS13_ONLY] {
             let client = authority.client().with_version(version);
             let mut client = client.connect(&both, "a.test").await.unwrap();
@@ -344,7 +344,7 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     let old = authority.install("a", &["a.test"]);
     let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, "").await;
     let client = authority.client();
-    let mut running = within(client.connect(&gateway, "a.test")).await.unwrap();
+    let mut running = with_timeout(client.connect(&gateway, "a.test")).await.unwrap();
     assert_eq!(server_cert(&running), old);
     running.send(GET).await;
     running.receive().await;
@@ -360,7 +360,7 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     .await;
     assert_eq!(gateway.metrics().certificates_refused, 1);
     assert_eq!(
-        server_cert(&within(client.connect(&gateway, "a.test")).await.unwrap()),
+        server_cert(&with_timeout(client.connect(&gateway, "a.test")).await.unwrap()),
         old
     );
 
@@ -370,7 +370,7 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     })
     .await;
     assert_eq!(gateway.metrics().certificates_refused, 0);
-    let fresh = within(client.connect(&gateway, "a.test")).await.unwrap();
+    let fresh = with_timeout(client.connect(&gateway, "a.test")).await.unwrap();
     assert_ne!(server_cert(&fresh), old);
 
     replace(&authority.path("a.pem"), "-----BEGIN CERTIFICATE-----\n");
@@ -379,11 +379,11 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     })
     .await;
     assert_eq!(
-        server_cert(&within(client.connect(&gateway, "a.test")).await.unwrap()),
+        server_cert(&with_timeout(client.connect(&gateway, "a.test")).await.unwrap()),
         server_cert(&fresh)
     );
 
-    within(async {
+    with_timeout(async {
         running.send(GET).await;
         assert_eq!(running.receive().await.status(), 200);
     })
@@ -411,7 +411,7 @@ async fn tls_that_comes_with_a_reload_holds_for_new_connections_and_open_ones_go
         format!(", tls: {{certificates: [{{cert: FOLDER/{name}.pem, key: FOLDER/{name}.key}}]}}")
     };
     let client = authority.client();
-    within(async {
+    with_timeout(async {
         let first = client.connect(&gateway, "a.test").await.unwrap();
         assert_eq!(server_cert(&first), a);
 
@@ -462,7 +462,7 @@ async fn what_is_no_tls_is_answered_with_an_alert_and_closed() {
         oversized,
         ancient,
     ];
-    within(async {
+    with_timeout(async {
         for bytes in &garbage {
             let mut client = gateway.connect().await;
             client.stream.write_all(bytes).await.unwrap();
@@ -486,7 +486,7 @@ async fn a_handshake_that_never_ends_is_cut_off_and_frees_its_slot() {
     authority.install("a", &["a.test"]);
     let bounds = "header_read_timeout: 300ms, connections_max: 1";
     let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, bounds).await;
-    within(async {
+    with_timeout(async {
         for (turn, begun) in ["", "\x16\x03\x01\x02\x00\x01\x00"].into_iter().enumerate() {
             let mut stalled = gateway.connect().await;
             stalled.send(begun).await;
@@ -516,7 +516,7 @@ async fn a_stop_does_not_wait_for_handshakes_that_never_end() {
         gateway.metrics().connections == 1
     })
     .await;
-    within(async {
+    with_timeout(async {
         assert_eq!(gateway.proxy.stop(TEST_TIMEOUT * 10).await, 0);
         assert!(stalled.is_at_end().await);
     })
@@ -528,7 +528,7 @@ async fn sessions_are_resumed() {
     let authority = TestCa::new();
     authority.install("a", &["a.test"]);
     let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, "").await;
-    within(async {
+    with_timeout(async {
         for version in [TLS12_ONLY, TLS13_ONLY] {
             let connector = authority.client().with_version(version).connector();
             let mut kinds = Vec::new();
@@ -579,7 +579,7 @@ async fn a_proxy_whose_certificates_cannot_be_used_does_not_start() {
             IdentityHasher::new([7; 16]),
             on_due,
         );
-        let error = Proxy::start(&Arc::new(shared), &open_gate())
+        let error = Proxy::start(&Arc::new(shared), &ready_signal())
             .err()
             .unwrap()
             .to_string();

@@ -16,7 +16,7 @@ async fn http2_is_spoken_by_those_who_agreed_on_it() {
     let authority = TestCa::new();
     authority.install("a", &["a.test"]);
     let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, "request_via: true").await;
-    within(async {
+    with_timeout(async {
         let client = authority.client().with_alpn(&["h2", "http/1.1"]);
         let client = client.connect(&gateway, "a.test").await.unwrap();
         assert_eq!(client.stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
@@ -48,7 +48,7 @@ async fn a_client_that_speaks_what_was_not_agreed_on_is_closed_unanswered() {
     let authority = TestCa::new();
     authority.install("a", &["a.test"]);
     let (gateway, upstream) = tls_gateway(&authority, ONE_CERT, "").await;
-    within(async {
+    with_timeout(async {
         for (agreed, spoken) in [
             ("h2", GET),
             ("http/1.1", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0"),
@@ -91,7 +91,7 @@ async fn a_required_certificate_is_checked_and_told_of() {
     let tls = format!("{ONE_CERT}, client_ca: FOLDER/ca.pem, forward_client_cert: true");
     let (gateway, upstream) = tls_gateway(&authority, &tls, "").await;
     let stranger = TestCa::new();
-    within(async {
+    with_timeout(async {
         let client = authority.issue(&["client.test", "spiffe://weir.test/client"]);
         let connector = authority.client().with_identity(client).connector();
         for _ in 0..2 {
@@ -133,7 +133,7 @@ async fn an_optional_certificate_may_be_missing_but_not_wrong_and_nobody_can_cla
     let (telling, _up) = tls_gateway(&authority, &format!("{tls}, forward_client_cert: true"), "").await;
     let (silent, _up) = tls_gateway(&authority, &tls, "").await;
     let stranger = TestCa::new();
-    within(async {
+    with_timeout(async {
         for (gateway, with_certificate, expected) in [
             (&telling, false, false),
             (&telling, true, true),
@@ -168,9 +168,9 @@ async fn a_changed_authority_decides_about_new_connections() {
     let next = TestCa::new();
     let before = authority.client().with_identity(authority.issue(&["before"]));
     let after = authority.client().with_identity(next.issue(&["after"]));
-    let mut running = within(before.connect(&gateway, "a.test")).await.unwrap();
-    within(running.send(GET)).await;
-    within(running.receive()).await;
+    let mut running = with_timeout(before.connect(&gateway, "a.test")).await.unwrap();
+    with_timeout(running.send(GET)).await;
+    with_timeout(running.receive()).await;
 
     replace(
         &authority.path("ca.pem"),
@@ -180,7 +180,7 @@ async fn a_changed_authority_decides_about_new_connections() {
         gateway.metrics().certificate_reloads[ReloadOutcome::Changed as usize] == 1
     })
     .await;
-    within(async {
+    with_timeout(async {
         let mut client = after.connect(&gateway, "a.test").await.unwrap();
         client.send(GET).await;
         assert!(

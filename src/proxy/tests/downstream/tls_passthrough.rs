@@ -3,7 +3,7 @@
 use super::tls::{GET, TestCa, connect_tls, connect_tls_at, server_cert, tls_gateway};
 use crate::tests::*;
 
-const OWN: &str = "certificates: [{cert: FOLDER/own.pem, key: FOLDER/own.key}]";
+const GATEWAY_CERT: &str = "certificates: [{cert: FOLDER/own.pem, key: FOLDER/own.key}]";
 
 /// A gateway that relays `a.test` to `backend`, denies `denied.test`, and serves other hosts from `app`.
 fn gateway(listener: &str, backend: SocketAddr, app: SocketAddr, more: &str) -> Gateway {
@@ -26,9 +26,9 @@ async fn the_server_name_decides_who_terminates_tls() {
     let authority = TestCa::new();
     let backend_certificate = authority.install("own", &["a.test", "denied.test"]);
     let front_certificate = authority.install("front", &["b.test", "denied.test"]);
-    let (backend, app) = tls_gateway(&authority, OWN, "").await;
+    let (backend, app) = tls_gateway(&authority, GATEWAY_CERT, "").await;
     let folder = authority.folder.path().display().to_string();
-    let tls = OWN.replace("own", "front").replace("FOLDER", &folder);
+    let tls = GATEWAY_CERT.replace("own", "front").replace("FOLDER", &folder);
     let front = gateway(&format!("tls: {{{tls}}}"), backend.address(), app.address, "");
     let connector = authority.client().connector();
     // Twice, so that one connection starts at the endpoint that refuses it.
@@ -37,13 +37,13 @@ async fn the_server_name_decides_who_terminates_tls() {
         ("a.test", &backend_certificate),
         ("b.test", &front_certificate),
     ] {
-        let mut client = within(connect_tls(&connector, &front, host)).await.unwrap();
+        let mut client = with_timeout(connect_tls(&connector, &front, host)).await.unwrap();
         assert_eq!(server_cert(&client), *expected, "{host}");
         client.send(&GET.replace("a.test", host)).await;
-        assert_eq!(within(client.receive()).await.status(), 200, "{host}");
+        assert_eq!(with_timeout(client.receive()).await.status(), 200, "{host}");
     }
     assert!(
-        within(connect_tls(&connector, &front, "denied.test"))
+        with_timeout(connect_tls(&connector, &front, "denied.test"))
             .await
             .is_err()
     );
@@ -53,7 +53,7 @@ async fn the_server_name_decides_who_terminates_tls() {
 async fn a_listener_without_certificates_relays_a_fragmented_hello_and_ends_idle_connections() {
     let authority = TestCa::new();
     authority.install("own", &["a.test", "b.test"]);
-    let (backend, app) = tls_gateway(&authority, OWN, "").await;
+    let (backend, app) = tls_gateway(&authority, GATEWAY_CERT, "").await;
     let front = gateway("", backend.address(), app.address, "proxy: {tunnel_timeout: 1s}");
     let address = front.address();
     let dribbler = Upstream::spawn(move |mut client, _| async move {
@@ -68,12 +68,12 @@ async fn a_listener_without_certificates_relays_a_fragmented_hello_and_ends_idle
     })
     .await;
     let connector = authority.client().connector();
-    let mut client = within(connect_tls_at(&connector, dribbler.address, "a.test"))
+    let mut client = with_timeout(connect_tls_at(&connector, dribbler.address, "a.test"))
         .await
         .unwrap();
     client.send(GET).await;
-    assert_eq!(within(client.receive()).await.status(), 200);
-    assert!(within(client.is_at_end()).await);
-    assert!(within(connect_tls(&connector, &front, "b.test")).await.is_err());
+    assert_eq!(with_timeout(client.receive()).await.status(), 200);
+    assert!(with_timeout(client.is_at_end()).await);
+    assert!(with_timeout(connect_tls(&connector, &front, "b.test")).await.is_err());
     assert_eq!(front.send(&GET.replace("a.test", "b.test")).await.status(), 200);
 }

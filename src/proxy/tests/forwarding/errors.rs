@@ -60,7 +60,7 @@ async fn malformed_and_unwanted_requests_are_refused_before_the_upstream() {
             "unsupported Transfer-Encoding: only chunked is supported",
         ),
     ];
-    within(async {
+    with_timeout(async {
         for (request, status, message) in table {
             let response = gateway.send(request).await;
             assert_eq!(response.status(), *status, "{request}");
@@ -87,7 +87,7 @@ async fn malformed_and_unwanted_requests_are_refused_before_the_upstream() {
 async fn a_request_with_two_lengths_cannot_smuggle_another() {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         let smuggled = "0\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n";
         let head = "GET /outer HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n";
@@ -115,7 +115,7 @@ async fn heads_over_the_bounds_are_refused() {
     let gateway = Gateway::start(upstream.address, "");
     let many: String = (0..101).map(|n| format!("X-{n}: 1\r\n")).collect();
     let large = "x".repeat(70 * 1024);
-    within(async {
+    with_timeout(async {
         for fields in [many, format!("X-Large: {large}\r\n")] {
             let mut client = gateway.connect().await;
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\n{fields}\r\n");
@@ -138,7 +138,7 @@ async fn a_client_that_never_finishes_its_head_is_closed() {
         ),
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
-    within(async {
+    with_timeout(async {
         let mut silent = gateway.connect().await;
         let mut slow = gateway.connect().await;
         slow.send("GET / HTTP/1.1\r\n").await;
@@ -193,7 +193,7 @@ async fn each_failure_of_an_upstream_has_its_status() {
             "upstreams:\n  - name: up\n    targets: [http://{target}]\n    response_timeout: 300ms\n"
         );
         let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-        let response = within(gateway.send("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/plain\r\n\r\n")).await;
+        let response = with_timeout(gateway.send("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/plain\r\n\r\n")).await;
         assert_eq!(
             (response.status(), response.text().lines().next()),
             (status, Some(message)),
@@ -215,7 +215,7 @@ async fn a_target_that_refuses_is_passed_over() {
     let targets = format!("[http://{refusing}, http://{}]", upstream.address);
     let yaml = format!("upstreams:\n  - name: up\n    targets: {targets}\n");
     let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         for _ in 0..4 {
             assert_eq!(gateway.send(GET).await.status(), 200);
         }
@@ -232,7 +232,7 @@ async fn a_response_that_breaks_off_breaks_off_for_the_client_too() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client.send(GET).await;
         client.head().await.unwrap();
@@ -262,7 +262,7 @@ async fn closes_at_the_second_request() -> Upstream {
 async fn a_pooled_connection_that_dies_under_a_get_is_replaced_unseen() {
     let upstream = closes_at_the_second_request().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         for _ in 0..5 {
             client.send(GET).await;
@@ -278,7 +278,7 @@ async fn a_pooled_connection_that_dies_under_a_get_is_replaced_unseen() {
 async fn a_post_is_never_sent_twice() {
     let upstream = closes_at_the_second_request().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
         client.send(post).await;
@@ -304,7 +304,7 @@ async fn a_client_that_leaves_frees_its_upstream_connection() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client.send(GET).await;
         assert_eq!(leaves.recv().await, Some("asked"));
@@ -330,7 +330,7 @@ async fn a_request_whose_client_goes_away_is_counted_with_its_route() {
 #[tokio::test]
 async fn a_request_with_a_body_that_finds_no_server_closes_its_connection_and_says_so() {
     let gateway = Gateway::start(closed_address().await, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello")

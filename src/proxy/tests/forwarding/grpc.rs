@@ -5,7 +5,7 @@ use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full};
 
 use crate::telemetry::metrics::labels::RefusalReason;
-use crate::tests::access_log::{next, with_access_log};
+use crate::tests::access_log::{next_log_line, with_access_log};
 use crate::tests::*;
 
 /// Makes a call, and returns the HTTP status, the headers, and whether they ended the stream.
@@ -27,7 +27,7 @@ async fn a_grpc_client_is_refused_by_a_grpc_status_and_counted_by_what_that_stan
     let more =
         "routes: [{name: api, path_prefix: /a, upstream: up}]\nrules: [{name: few, windows: [1/year]}]\n";
     let (gateway, lines) = with_access_log(upstream.address, more);
-    within(async {
+    with_timeout(async {
         let (status, headers, is_all) = call(&gateway, "/a", "application/grpc").await;
         assert_eq!(
             (status, headers.get("grpc-status"), is_all),
@@ -67,7 +67,7 @@ async fn a_grpc_client_is_refused_by_a_grpc_status_and_counted_by_what_that_stan
         assert_eq!((status, headers.get("grpc-status"), is_all), (429, None, false));
     })
     .await;
-    let statuses: Vec<_> = (0..5).map(|_| next(&lines)["status"].clone()).collect();
+    let statuses: Vec<_> = (0..5).map(|_| next_log_line(&lines)["status"].clone()).collect();
     assert_eq!(statuses, [200, 429, 404, 400, 429]);
     let metrics = gateway.metrics();
     assert_eq!(metrics.responses, [0, 1, 0, 4, 0]);
@@ -90,14 +90,14 @@ async fn a_denial_tells_client_libraries_whether_and_when_to_retry() {
         ("rate: 1/30d, headers: none".to_owned(), None, None),
     ] {
         let gateway = Gateway::start(upstream.address, &format!("rules: [{{name: r, {rule}}}]"));
-        let ask = || within(gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
+        let ask = || with_timeout(gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
         assert_eq!(ask().await.field("x-should-retry"), None);
         assert_eq!(
             ask().await.field("x-should-retry").as_deref(),
             should_retry,
             "{rule}"
         );
-        let (_, headers, _) = within(call(&gateway, "/", "application/grpc")).await;
+        let (_, headers, _) = with_timeout(call(&gateway, "/", "application/grpc")).await;
         let millis = headers
             .get("grpc-retry-pushback-ms")
             .map(|value| value.to_str().unwrap().parse::<i64>().unwrap());

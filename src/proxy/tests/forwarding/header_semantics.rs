@@ -36,7 +36,7 @@ async fn content_that_is_not_sent_keeps_its_length() {
         ("GET", "/unchanged", 304),
         ("HEAD", "/unchanged", 304),
     ];
-    within(async {
+    with_timeout(async {
         let mut http1 = gateway.connect().await;
         let mut http2 = gateway.connect_http2::<Empty<Bytes>>().await;
         for (method, path, status) in cases {
@@ -70,7 +70,7 @@ async fn every_response_has_a_date_and_one_that_has_it_keeps_it() {
         upstream().await.address,
         "routes:\n- {name: own, path_prefix: /own, respond: {status: 204}}\n- {name: all, upstream: up}\n",
     );
-    within(async {
+    with_timeout(async {
         for (path, kept) in [
             ("/dated", true),
             ("/unchanged", false),
@@ -101,7 +101,7 @@ async fn an_options_goes_no_further_than_it_may() {
         let request = format!("{method} /a HTTP/1.1\r\nHost: a\r\nMax-Forwards: {hops}\r\n\r\n");
         gateway.send(&request).await
     };
-    within(async {
+    with_timeout(async {
         let last = ask("OPTIONS", 0).await;
         assert!(last.field("allow").is_some() && last.status() == 200);
         assert_eq!(upstream.connections(), 0);
@@ -117,7 +117,7 @@ async fn an_options_goes_no_further_than_it_may() {
 #[tokio::test]
 async fn a_length_that_an_upstream_says_several_times_is_said_once() {
     let gateway = Gateway::start(upstream().await.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect_http2::<Empty<Bytes>>().await;
         let request = Request::get("http://a/twice").body(Empty::new()).unwrap();
         let response = client.send_request(request).await.unwrap();

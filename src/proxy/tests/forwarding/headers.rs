@@ -17,7 +17,7 @@ fn echoed_head(response: &Message) -> Message {
 #[tokio::test]
 async fn an_upstream_compresses_as_it_would_without_a_gateway_unless_it_is_to_know_of_one() {
     let upstream = Upstream::echo().await;
-    within(async {
+    with_timeout(async {
         for (proxy, sent, expected) in [
             ("", "", None),
             ("", "Via: 1.1 cdn\r\n", Some("1.1 cdn")),
@@ -49,7 +49,7 @@ async fn an_upstream_compresses_as_it_would_without_a_gateway_unless_it_is_to_kn
 async fn a_request_without_content_says_so_where_its_method_wants_some() {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut sender = gateway.connect_http2::<Empty<Bytes>>().await;
         for (method, length) in [
             (Method::POST, Some("0")),
@@ -94,7 +94,7 @@ async fn a_response_ends_with_all_of_its_trailers_that_may_be_some() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut sender = gateway.connect_http2::<Empty<Bytes>>().await;
         for (path, expected) in [
             ("/", None),
@@ -126,7 +126,7 @@ async fn a_path_goes_upstream_as_it_was_written_and_dodges_no_limit() {
     let upstream = Upstream::echo().await;
     let rules = "rules:\n  - {name: r, by: path, windows: 3/year}\n";
     let gateway = Gateway::start(upstream.address, rules);
-    within(async {
+    with_timeout(async {
         for (path, status) in [
             ("/ocsp/MEIw//BgUr+A==", 200),
             ("/ocsp/MEIw/BgUr+A==", 200),
@@ -156,7 +156,7 @@ async fn a_websocket_that_a_trusted_proxy_took_by_tls_came_by_https() {
         upstream.address
     );
     let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         for (proto, status) in [("wss", 200), ("https", 200), ("ws", 302)] {
             let fields =
                 format!("X-Forwarded-Proto: {proto}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n");
@@ -179,7 +179,7 @@ async fn a_websocket_that_a_trusted_proxy_took_by_tls_came_by_https() {
 async fn an_options_request_goes_no_further_than_it_may() {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let ask = |hops: u32| format!("OPTIONS /a HTTP/1.1\r\nHost: a\r\nMax-Forwards: {hops}\r\n\r\n");
         let last = gateway.send(&ask(0)).await;
         assert!(last.status() == 200 && last.field("allow").is_some());
@@ -205,7 +205,7 @@ async fn a_client_is_told_to_which_protocol_a_server_wants_it_to_switch() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         for (path, expected) in [("/", Some("websocket")), ("/tls", None)] {
             let response = gateway
                 .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
@@ -233,6 +233,6 @@ async fn a_response_that_never_has_content_has_no_length() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    let response = within(gateway.send("DELETE / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    let response = with_timeout(gateway.send("DELETE / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     assert_eq!((response.status(), response.field("content-length")), (204, None));
 }

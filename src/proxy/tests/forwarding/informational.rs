@@ -39,7 +39,7 @@ async fn a_client_is_told_to_go_on_once_its_upstream_takes_the_body_and_only_the
         ),
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
-    within(async {
+    with_timeout(async {
         let (mut response, mut body) = start_post(&gateway, "/").await;
         assert_eq!(interim(&mut response).await, Some(100));
         body.send_data(Bytes::from_static(b"hello"), true).unwrap();
@@ -66,7 +66,7 @@ async fn hints_of_an_upstream_reach_the_client_before_the_response_and_not_witho
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let (mut response, mut body) = start_post(&gateway, "/").await;
         body.send_data(Bytes::from_static(b"hello"), true).unwrap();
         let hint = poll_fn(|cx| response.poll_informational(cx))
@@ -95,7 +95,7 @@ async fn an_empty_http1_upload_gets_its_100_whether_it_is_admitted_or_denied() {
         client
             .send("PUT /b/k HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 0\r\n\r\n")
             .await;
-        assert_eq!(within(client.receive()).await.status(), 100);
-        assert_eq!(within(client.receive()).await.status(), status);
+        assert_eq!(with_timeout(client.receive()).await.status(), 100);
+        assert_eq!(with_timeout(client.receive()).await.status(), status);
     }
 }

@@ -16,7 +16,7 @@ async fn a_request_and_its_response_pass_without_what_concerns_one_connection() 
     let request = "POST /a/b?c=d HTTP/1.1\r\nHost: shop.test:8080\r\nConnection: X-Drop, keep-alive\r\n\
         X-Drop: 1\r\nTE: gzip\r\nKeep-Alive: 5\r\nX-Forwarded-For: 203.0.113.1\r\nX-Request-Id: forged\r\n\
         X-Keep: 2\r\nContent-Length: 5\r\n\r\nhello";
-    let response = within(gateway.send(request)).await;
+    let response = with_timeout(gateway.send(request)).await;
 
     let (head, body) = response.text().split_once("\r\n\r\n").unwrap();
     let seen = Message {
@@ -57,7 +57,7 @@ async fn a_request_and_its_response_pass_without_what_concerns_one_connection() 
 async fn requests_one_after_the_other_share_both_connections() {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         for turn in 0..20 {
             client
@@ -107,7 +107,7 @@ async fn routes_choose_by_host_and_prefix_and_may_strip_it() {
             .unwrap()
             .to_owned()
     };
-    within(async {
+    with_timeout(async {
         assert_eq!(
             asked("api.test", "/api/users?q=%2F").await,
             "GET /v1/users?q=%2F HTTP/1.1"
@@ -146,7 +146,7 @@ async fn a_request_body_streams_before_it_ends_and_a_response_body_too() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n")
@@ -186,7 +186,7 @@ async fn a_client_that_does_not_read_stops_the_upstream_from_sending() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
         client.head().await.unwrap();
@@ -211,7 +211,7 @@ async fn a_client_that_does_not_read_stops_the_upstream_from_sending() {
 
 /// Asserts that a client that accepts trailers receives the body `hi` and the trailer `x-sum: 42`.
 pub(crate) async fn assert_trailers(gateway: &Gateway) {
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("GET / HTTP/1.1\r\nHost: a\r\nTE: trailers\r\nConnection: TE\r\n\r\n")
@@ -241,7 +241,7 @@ async fn trailers_pass_when_the_client_takes_them() {
 async fn http2_with_prior_knowledge_carries_many_requests_at_once() {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let sender = gateway.connect_http2().await;
         let ask = |turn: usize| {
             let mut sender = sender.clone();
@@ -307,7 +307,7 @@ async fn an_upgrade_becomes_a_tunnel_unless_it_would_carry_requests_past_the_lim
         let length = format!("HTTP2-Settings: AAMAAABk\r\nContent-Length: {}\r\n", body.len());
         format!("{head}{length}Upgrade: {protocol}\r\n\r\n{body}")
     };
-    within(async {
+    with_timeout(async {
         for tunnel in tunnels {
             let mut client = gateway.connect().await;
             client.send(&ask(tunnel)).await;
@@ -359,7 +359,7 @@ async fn a_body_of_unknown_length_arrives_whatever_its_method_and_whatever_came_
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         for method in ["GET", "POST", "DELETE"] {
             for before in ["/", "/old"] {
@@ -387,7 +387,7 @@ async fn a_response_with_trailers_gives_its_connection_back() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         for _ in 0..5 {
             assert_eq!(
                 gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.text(),
@@ -408,7 +408,7 @@ async fn http_1_0_is_spoken_on_both_sides() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         for version in ["1.0", "1.1"] {
             let mut client = gateway.connect().await;
             client
@@ -439,7 +439,7 @@ async fn http_1_0_is_spoken_on_both_sides() {
 async fn a_body_is_asked_for_with_100_continue() {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("PUT / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
@@ -467,7 +467,7 @@ async fn the_response_of_a_real_server_keeps_its_date_and_its_length() {
         let _ = tokio::select! { ended = connection => ended, _ = waits => Ok(()) };
     });
     let gateway = Gateway::start(address, "");
-    let head = within(async {
+    let head = with_timeout(async {
         let mut client = gateway.connect().await;
         client.send("HEAD / HTTP/1.1\r\nHost: a\r\n\r\n").await;
         let head = client.head().await.unwrap();
@@ -490,7 +490,7 @@ async fn the_response_of_a_real_server_keeps_its_date_and_its_length() {
 async fn the_last_response_of_a_connection_arrives_together_with_its_end() {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         for _ in 0..20 {
             let mut client = gateway.connect().await;
             client
@@ -520,7 +520,7 @@ async fn the_request_id_of_an_upstream_reaches_the_client_unless_it_is_an_echo()
     .await;
     let gateway = Gateway::start(upstream.address, "");
     for (path, expected) in [("/", Some("req_1")), ("/echo", None)] {
-        let response = within(gateway.send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))).await;
+        let response = with_timeout(gateway.send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))).await;
         assert_eq!(response.field("x-weir-upstream-request-id").as_deref(), expected);
         assert!(!response.field("x-request-id").unwrap().contains("req_1"));
     }

@@ -46,7 +46,7 @@ async fn whoever_reads_only_after_a_large_upload_gets_the_answer() {
          - {name: all, upstream: up}\n",
     );
     let length = format!("Content-Length: {UPLOAD_BYTES}");
-    within(async {
+    with_timeout(async {
         for (path, framing, status) in [
             ("/", &*length, 403),
             ("/", &length, 429),
@@ -70,7 +70,7 @@ async fn whoever_uploads_for_ever_is_cut_off() {
         upstream.address
     );
     let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("POST / HTTP/1.1\r\nHost: a\r\nExpect: other\r\nContent-Length: 999999999999\r\n\r\n")
@@ -84,7 +84,7 @@ async fn whoever_uploads_for_ever_is_cut_off() {
 async fn a_stop_does_not_wait_for_clients_that_were_refused() {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut http1 = gateway.connect().await;
         http1
             .send("POST / HTTP/1.1\r\nHost: a\r\nExpect: other\r\nContent-Length: 999999999999\r\n\r\n")
@@ -132,7 +132,7 @@ async fn a_client_that_truncates_a_rejected_upload_gets_the_whole_response() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let stream = TcpStream::connect(gateway.address()).await.unwrap();
         let (client, connection) = h2::client::handshake(stream).await.unwrap();
         tokio::spawn(connection);

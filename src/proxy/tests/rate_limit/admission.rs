@@ -36,7 +36,7 @@ async fn the_request_over_the_limit_is_denied_in_kongs_words_and_never_goes_upst
         &format!("{proxy}{up}{}", two_per_year("ip")),
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
-    within(async {
+    with_timeout(async {
         for remaining in ["1", "0"] {
             let response = gateway.send(GET).await;
             assert_eq!(response.status(), 200);
@@ -69,13 +69,13 @@ async fn the_request_over_the_limit_is_denied_in_kongs_words_and_never_goes_upst
 #[tokio::test]
 async fn a_failed_upstream_does_not_hide_the_limits_and_hidden_limits_stay_hidden() {
     let refusing = closed_address().await;
-    let response = within(Gateway::start(refusing, &two_per_year("all")).send(GET)).await;
+    let response = with_timeout(Gateway::start(refusing, &two_per_year("all")).send(GET)).await;
     assert_eq!(response.status(), 502);
     assert_eq!(response.field("ratelimit-remaining").as_deref(), Some("1"));
 
     let hidden = format!("limits:\n  hide_headers: true\n{}", two_per_year("all"));
     let gateway = Gateway::start(refusing, &hidden);
-    within(async {
+    with_timeout(async {
         for status in [502, 502, 429] {
             let response = gateway.send(GET).await;
             assert_eq!(response.status(), status);
@@ -101,7 +101,7 @@ async fn each_rule_counts_by_what_it_names() {
         }
         statuses
     };
-    within(async {
+    with_timeout(async {
         // A missing header counts by address; the header's own values each for themselves.
         let gateway = Gateway::start(upstream.address, &two_per_year("header:x-key"));
         let (a, b) = (ask("X-Key: a\r\n", "/"), ask("X-Key: b\r\n", "/"));
@@ -161,7 +161,7 @@ async fn clients_methods_routes_and_upstreams_are_counted_apart_only_by_the_rule
         let ask = async |(method, path, client): (&str, &str, u8)| {
             let head = format!("{method} {path} HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n");
             let client = format!("X-Forwarded-For: 203.0.113.{client}\r\n\r\n");
-            within(gateway.send(&format!("{head}{client}"))).await.status()
+            with_timeout(gateway.send(&format!("{head}{client}"))).await.status()
         };
         assert_eq!(ask(("GET", "/a", 1)).await, 200, "{by}");
         for (other, expected) in others.into_iter().zip(expected) {
@@ -179,7 +179,7 @@ async fn a_rule_of_one_route_leaves_the_others_alone() {
         upstream.address,
         &format!("{routes}{}    route: p\n", two_per_year("route")),
     );
-    within(async {
+    with_timeout(async {
         for (path, status) in [("/p/1", 200), ("/p/2", 200), ("/p/3", 429), ("/q", 200)] {
             let response = gateway
                 .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
@@ -215,7 +215,7 @@ async fn peers_are_told_before_the_upstream_is_asked() {
         Box::pin(std::future::ready(()))
     });
     let gateway = Gateway::start_with(&format!("{up}{}", two_per_year("ip")), on_due);
-    assert_eq!(within(gateway.send(GET)).await.status(), 200);
+    assert_eq!(with_timeout(gateway.send(GET)).await.status(), 200);
     assert_eq!(*order.lock().unwrap(), ["announced", "asked"]);
 }
 
@@ -228,7 +228,7 @@ async fn names_of_header_fields_are_written_as_kong_writes_them_if_asked() {
         let upstream = format!("upstreams: [{{name: up, targets: ['http://{refusing}']}}]\n");
         let yaml = format!("proxy:\n  header_case: {case}\n{upstream}{rule}");
         let asked = "GET /p HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
-        within(Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(())))).send(asked))
+        with_timeout(Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(())))).send(asked))
             .await
             .head
     };
@@ -279,7 +279,7 @@ async fn a_path_that_kong_counts_together_is_counted_so_over_all_that_its_plugin
     let yaml = conversion.yaml.replace("proxy: {", proxy);
     let yaml = format!("node_id: n1\nlisten: [127.0.0.1:0]\n{yaml}");
     let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         for (path, requests, expected) in [
             // For everything: one count for all services. The path is the same however it is written.
             (
@@ -328,7 +328,7 @@ async fn clients_get_kongs_headers_and_those_of_the_ietf_where_they_are_to_have_
     let upstream = Upstream::echo().await;
     let both = format!("limits: {{headers: both}}\n{}", two_per_year("ip"));
     let gateway = Gateway::start(upstream.address, &both);
-    within(async {
+    with_timeout(async {
         for (status, left) in [(200, "1"), (200, "0"), (429, "0")] {
             let response = gateway.send(GET).await;
             let field = |name: &str| {

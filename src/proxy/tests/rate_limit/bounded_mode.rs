@@ -83,7 +83,7 @@ impl Future for PanicOnPoll {
 
 #[tokio::test]
 async fn a_request_without_tokens_waits_and_passes_when_they_arrive() {
-    within(async {
+    with_timeout(async {
         let mut node = BoundedNode::start("10s", "5/year").await;
         let mut clients = Vec::new();
         let mut row = None;
@@ -123,7 +123,7 @@ async fn a_request_without_tokens_waits_and_passes_when_they_arrive() {
 
 #[tokio::test]
 async fn a_wait_ends_with_the_last_tokens_or_at_its_timeout() {
-    within(async {
+    with_timeout(async {
         let mut node = BoundedNode::start("10s", "5/year").await;
         let mut client = node.gateway.connect().await;
         client.send(GET).await;
@@ -159,7 +159,7 @@ async fn a_wait_ends_with_the_last_tokens_or_at_its_timeout() {
 
 #[tokio::test]
 async fn a_client_that_disconnects_leaves_the_queue_and_spends_no_token() {
-    within(async {
+    with_timeout(async {
         let mut node = BoundedNode::start("10s", "5/month, 5/year").await;
         let mut clients = Vec::new();
         for _ in 0..2 {
@@ -197,7 +197,7 @@ async fn a_client_that_disconnects_leaves_the_queue_and_spends_no_token() {
 
 #[tokio::test]
 async fn a_request_is_denied_at_once_if_the_queue_is_full() {
-    within(async {
+    with_timeout(async {
         let mut node = BoundedNode::start("10s", "5/year").await;
         let mut client = node.gateway.connect().await;
         client.send(GET).await;

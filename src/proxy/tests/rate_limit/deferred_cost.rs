@@ -26,7 +26,7 @@ async fn requests_in_flight_hold_nothing_and_every_error_counts_afterwards() {
         })
         .await;
         let gateway = Gateway::start(app.address, &rule(more));
-        within(async {
+        with_timeout(async {
             for (round, status) in [(1, 200), (2, 404)] {
                 release.send_replace(false);
                 let mut clients = Vec::new();
@@ -78,7 +78,7 @@ async fn failed_logins_count_without_a_hold() {
         &format!("{consumers}all_routes: {{auth: on}}\n{}", rule("")),
     );
     for (status, remaining) in [(401, "1"), (401, "0"), (429, "0")] {
-        let response = within(get(&gateway, "/", "")).await;
+        let response = with_timeout(get(&gateway, "/", "")).await;
         assert_eq!(
             (
                 response.status(),

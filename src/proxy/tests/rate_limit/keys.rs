@@ -6,8 +6,8 @@ use crate::tests::*;
 const COUNT_BY: &str = include_str!("../../../../docs/examples/count-by.yaml");
 const CONSUMERS: &str = include_str!("../../../../docs/examples/consumers.yaml");
 const EXEMPTIONS: &str = include_str!("../../../../docs/examples/exemptions.yaml");
-const ONE_OF: &str = include_str!("../../../../docs/examples/one-of.yaml");
-const SHARED: &str = include_str!("../../../../docs/examples/shared.yaml");
+const ONE_OF_EXAMPLE: &str = include_str!("../../../../docs/examples/one-of.yaml");
+const SHARED_EXAMPLE: &str = include_str!("../../../../docs/examples/shared.yaml");
 
 /// Runs `example` in front of `upstream`, with windows that do not end during the test.
 fn run(example: &str, upstream: &Upstream) -> Gateway {
@@ -30,7 +30,7 @@ async fn get(gateway: &Gateway, path: &str, fields: &str) -> Message {
 }
 
 /// Sends each request once, and asserts its status.
-async fn expect(gateway: &Gateway, cases: &[(&str, &str, u16)]) {
+async fn assert_statuses(gateway: &Gateway, cases: &[(&str, &str, u16)]) {
     for (number, (path, fields, status)) in cases.iter().enumerate() {
         let response = get(gateway, path, fields).await;
         assert_eq!(
@@ -45,9 +45,9 @@ async fn expect(gateway: &Gateway, cases: &[(&str, &str, u16)]) {
 async fn each_request_attribute_can_be_a_key_and_the_rule_handles_its_absence() {
     let upstream = Upstream::echo().await;
     let gateway = run(COUNT_BY, &upstream);
-    within(async {
+    with_timeout(async {
         let (one, two) = ("Cookie: x=1; session=one", "Cookie: session=two");
-        expect(
+        assert_statuses(
             &gateway,
             &[
                 // Three for each session on each path.
@@ -85,13 +85,13 @@ async fn each_request_attribute_can_be_a_key_and_the_rule_handles_its_absence() 
 #[tokio::test]
 async fn routes_upstreams_and_methods_are_counted_for_everybody_together() {
     let upstream = Upstream::echo().await;
-    let example = SHARED.replace("127.0.0.1:9001", &upstream.address.to_string());
+    let example = SHARED_EXAMPLE.replace("127.0.0.1:9001", &upstream.address.to_string());
     let gateway = run(&example, &upstream);
     let ask = async |method: &str, path: &str| {
         let request = format!("{method} {path} HTTP/1.1\r\nHost: a\r\n\r\n");
         gateway.send(&request).await.status()
     };
-    within(async {
+    with_timeout(async {
         // Five for each route, eight for the upstream of two.
         for (path, passing) in [("/search", 5), ("/orders", 3)] {
             for number in 0..=passing {
@@ -114,7 +114,7 @@ async fn each_key_of_a_consumer_has_a_limit_of_its_own_beside_that_of_the_consum
     let upstream = Upstream::echo().await;
     let gateway = run(&CONSUMERS.replace("50_000/day", "2/day"), &upstream);
     let (one, other) = ("X-Api-Key: alice-paid-key", "X-Api-Key: alice-other-key");
-    within(expect(
+    with_timeout(assert_statuses(
         &gateway,
         &[
             ("/", one, 200),
@@ -130,7 +130,7 @@ async fn each_key_of_a_consumer_has_a_limit_of_its_own_beside_that_of_the_consum
 async fn consumers_have_the_limits_of_their_tier_and_upstreams_learn_who_they_are() {
     let upstream = Upstream::echo().await;
     let gateway = run(CONSUMERS, &upstream);
-    within(async {
+    with_timeout(async {
         let limit = async |fields: &str| {
             let response = get(&gateway, "/", fields).await;
             let limit = response.field("ratelimit-limit").unwrap();
@@ -152,7 +152,7 @@ async fn consumers_have_the_limits_of_their_tier_and_upstreams_learn_who_they_ar
         let (guest, seen) = limit("X-Api-Key: wrong").await;
         assert_eq!(guest, "2");
         assert!(seen.contains("x-anonymous-consumer: true\r\n"), "{seen}");
-        expect(
+        assert_statuses(
             &gateway,
             &[
                 ("/", "", 200),
@@ -199,8 +199,8 @@ async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
     ] {
         let rule = format!("rules: [{{name: r, by: '{by}', missing: skip, windows: 2/year}}]\n");
         let gateway = Gateway::start(upstream.address, &rule);
-        within(async {
-            expect(
+        with_timeout(async {
+            assert_statuses(
                 &gateway,
                 &[(path, fields, 200), (path, same, 200), (path, fields, 429)],
             )
@@ -209,7 +209,7 @@ async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
             for (number, status) in [200, 200, 429, 429].into_iter().enumerate() {
                 let [path, fields] =
                     [ambiguous.0, ambiguous.1].map(|text| text.replace('N', &number.to_string()));
-                expect(&gateway, &[(&path, &fields, status)]).await;
+                assert_statuses(&gateway, &[(&path, &fields, status)]).await;
             }
         })
         .await;
@@ -218,7 +218,7 @@ async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
         upstream.address,
         "rules: [{name: r, by: 'header:host', windows: 3/year}]\n",
     );
-    within(async {
+    with_timeout(async {
         for (host, status) in [
             ("a.test", 200),
             ("A.Test:80", 200),
@@ -253,8 +253,8 @@ async fn lists_hold_together_and_a_shadow_refuses_nobody() {
         &format!("{yaml}{upstreams}"),
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
-    within(async {
-        expect(
+    with_timeout(async {
+        assert_statuses(
             &gateway,
             &[
                 // Who is spared by one list and refused by another is refused.
@@ -282,9 +282,9 @@ async fn some_are_spared_some_refused_and_some_have_other_limits() {
     let upstream = Upstream::echo().await;
     let gateway = run(EXEMPTIONS, &upstream);
     let client = |address: &str| format!("X-Forwarded-For: {address}");
-    within(async {
+    with_timeout(async {
         let probe = format!("{}|X-Probe: 7Gv0mHq2XxJk", client("192.0.2.1"));
-        expect(
+        assert_statuses(
             &gateway,
             &[
                 ("/", &client("192.0.2.1"), 200),
@@ -314,9 +314,9 @@ async fn some_are_spared_some_refused_and_some_have_other_limits() {
 #[tokio::test]
 async fn of_rules_that_exclude_one_another_the_first_that_applies_counts() {
     let upstream = Upstream::echo().await;
-    let gateway = run(ONE_OF, &upstream);
-    within(async {
-        expect(
+    let gateway = run(ONE_OF_EXAMPLE, &upstream);
+    with_timeout(async {
+        assert_statuses(
             &gateway,
             &[
                 ("/search", "X-Partner: acme", 200),
@@ -340,7 +340,7 @@ async fn an_unauthenticated_request_gets_a_challenge_and_uses_no_quota() {
     let upstream = Upstream::echo().await;
     let guest = "    anonymous: guest\n";
     let gateway = run(&CONSUMERS.replace(guest, ""), &upstream);
-    within(async {
+    with_timeout(async {
         let response = get(&gateway, "/", "").await;
         assert_eq!(response.status(), 401);
         assert_eq!(response.json()["message"], "No API key found in request");
@@ -375,7 +375,7 @@ async fn a_key_in_the_query_reaches_neither_the_upstream_nor_the_rest_of_the_que
     let from = "from: [header:x-api-key, bearer, basic]";
     let yaml = CONSUMERS.replace(from, "from: query:key");
     let gateway = run(&yaml, &upstream);
-    within(async {
+    with_timeout(async {
         let response = get(&gateway, "/p?a=1&k%65y=alice-paid-key&b=%20", "").await;
         assert!(
             response.text().starts_with("GET /p?a=1&b=%20 HTTP/1.1\r\n"),

@@ -13,7 +13,7 @@ fn start(upstream: &Upstream, keys: &str) -> Gateway {
 }
 
 /// Starts an upstream whose behavior depends on the request path.
-async fn scripted() -> Upstream {
+async fn scripted_upstream() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let reply = match request.head.split(' ').nth(1).unwrap() {
@@ -50,9 +50,9 @@ async fn open(gateway: &Gateway, path: &str, fields: &str) -> Peer {
 
 #[tokio::test]
 async fn a_bucket_reports_its_tokens_and_when_the_next_one_is_there() {
-    let gateway = start(&scripted().await, "rate: 1/hour, burst: 4, hits: 2");
+    let gateway = start(&scripted_upstream().await, "rate: 1/hour, burst: 4, hits: 2");
     for (status, remaining, retry_after) in [(200, "2", 0), (200, "0", 0), (429, "0", 7_200)] {
-        let response = within(get(&gateway, "/", "")).await;
+        let response = with_timeout(get(&gateway, "/", "")).await;
         assert_eq!(response.status(), status);
         assert_eq!(response.field("ratelimit-remaining").unwrap(), remaining);
         assert_eq!(
@@ -73,7 +73,7 @@ async fn a_bucket_reports_its_tokens_and_when_the_next_one_is_there() {
 
 #[tokio::test]
 async fn a_slot_is_held_until_the_exchange_ends_in_any_way() {
-    let gateway = start(&scripted().await, "concurrent: 1");
+    let gateway = start(&scripted_upstream().await, "concurrent: 1");
     let upgrade = "Connection: Upgrade\r\nUpgrade: websocket\r\n";
     for (path, fields, head) in [
         ("/hang", "", None),
@@ -82,21 +82,21 @@ async fn a_slot_is_held_until_the_exchange_ends_in_any_way() {
     ] {
         let mut client = open(&gateway, path, fields).await;
         if head.is_some() {
-            assert_eq!(within(client.head()).await.map(|head| head.status()), head);
+            assert_eq!(with_timeout(client.head()).await.map(|head| head.status()), head);
         }
         wait_for_load(&gateway, (1, 0)).await;
-        let denied = within(get(&gateway, "/", "")).await;
+        let denied = with_timeout(get(&gateway, "/", "")).await;
         let why = denied.field("x-weir-denied").unwrap();
         assert_eq!(why, r#""r";window="concurrent";reason="in-flight""#, "{path}");
         drop(client);
         wait_for_load(&gateway, (0, 0)).await;
     }
-    assert_eq!(within(get(&gateway, "/reset", "")).await.status(), 502);
+    assert_eq!(with_timeout(get(&gateway, "/reset", "")).await.status(), 502);
     wait_for_load(&gateway, (0, 0)).await;
     // An HTTP/2 stream is reset while its connection stays.
     let mut sender = gateway.connect_http2::<Empty<Bytes>>().await;
     let request = http::Request::get("http://a/stream").body(Empty::new()).unwrap();
-    let response = within(sender.send_request(request)).await.unwrap();
+    let response = with_timeout(sender.send_request(request)).await.unwrap();
     wait_for_load(&gateway, (1, 0)).await;
     drop(response);
     wait_for_load(&gateway, (0, 0)).await;
@@ -104,16 +104,16 @@ async fn a_slot_is_held_until_the_exchange_ends_in_any_way() {
 
 #[tokio::test]
 async fn a_sequential_client_never_finds_its_own_slot_taken() {
-    let gateway = start(&scripted().await, "concurrent: 1");
+    let gateway = start(&scripted_upstream().await, "concurrent: 1");
     for _ in 0..200 {
-        assert_eq!(within(get(&gateway, "/", "")).await.status(), 200);
+        assert_eq!(with_timeout(get(&gateway, "/", "")).await.status(), 200);
     }
 }
 
 #[tokio::test]
 async fn a_queue_is_first_in_first_out_bounded_and_forgets_clients_that_disconnect() {
     let gateway = start(
-        &scripted().await,
+        &scripted_upstream().await,
         "concurrent: 1, queue: {wait: 5m, requests_max: 3}",
     );
     let mut clients = Vec::new();
@@ -121,23 +121,23 @@ async fn a_queue_is_first_in_first_out_bounded_and_forgets_clients_that_disconne
         clients.push(open(&gateway, "/stream", "").await);
         wait_for_load(&gateway, (1, queued)).await;
     }
-    assert_eq!(within(get(&gateway, "/", "")).await.status(), 429);
+    assert_eq!(with_timeout(get(&gateway, "/", "")).await.status(), 429);
     drop(clients.remove(1));
     wait_for_load(&gateway, (1, 2)).await;
     for mut client in clients {
-        assert_eq!(within(client.head()).await.unwrap().status(), 200);
+        assert_eq!(with_timeout(client.head()).await.unwrap().status(), 200);
     }
     wait_for_load(&gateway, (0, 0)).await;
 }
 
 #[tokio::test]
 async fn a_queued_upload_leaves_the_queue_when_its_client_disconnects() {
-    let gateway = start(&scripted().await, "concurrent: 1, queue: {wait: 5m}");
+    let gateway = start(&scripted_upstream().await, "concurrent: 1, queue: {wait: 5m}");
     let _first = open(&gateway, "/hang", "").await;
     wait_for_load(&gateway, (1, 0)).await;
     for (declared, sent) in [(100, 100), (500_000, 500_000), (500_000, 20_000)] {
         let mut client = open(&gateway, "/", &format!("Content-Length: {declared}\r\n")).await;
-        within(client.send(&"a".repeat(sent))).await;
+        with_timeout(client.send(&"a".repeat(sent))).await;
         wait_for_load(&gateway, (1, 1)).await;
         drop(client);
         wait_for_load(&gateway, (1, 0)).await;
@@ -146,23 +146,23 @@ async fn a_queued_upload_leaves_the_queue_when_its_client_disconnects() {
 
 #[tokio::test]
 async fn a_queued_request_is_denied_when_its_wait_is_over() {
-    let gateway = start(&scripted().await, "concurrent: 1, queue: {wait: 100ms}");
+    let gateway = start(&scripted_upstream().await, "concurrent: 1, queue: {wait: 100ms}");
     let _first = open(&gateway, "/hang", "").await;
     wait_for_load(&gateway, (1, 0)).await;
-    assert_eq!(within(get(&gateway, "/", "")).await.status(), 429);
+    assert_eq!(with_timeout(get(&gateway, "/", "")).await.status(), 429);
     wait_for_load(&gateway, (1, 0)).await;
 }
 
 #[tokio::test]
 async fn a_queue_delays_requests_to_the_rate_of_a_bucket_or_a_window() {
     for limit in ["rate: 10/second, burst: 1", "windows: 1/100ms"] {
-        let gateway = start(&scripted().await, &format!("{limit}, queue: {{wait: 15s}}"));
+        let gateway = start(&scripted_upstream().await, &format!("{limit}, queue: {{wait: 15s}}"));
         let (started, mut clients) = (wall_clock(), Vec::new());
         for _ in 0..5 {
             clients.push(open(&gateway, "/", "").await);
         }
         for mut client in clients {
-            assert_eq!(within(client.receive()).await.status(), 200, "{limit}");
+            assert_eq!(with_timeout(client.receive()).await.status(), 200, "{limit}");
         }
         assert!(
             wall_clock().since(started) >= Duration::from_millis(300),
@@ -174,38 +174,38 @@ async fn a_queue_delays_requests_to_the_rate_of_a_bucket_or_a_window() {
 #[tokio::test]
 async fn repeated_denials_ban_a_key_until_the_ban_is_lifted() {
     let keys = "by: 'header:x-key', concurrent: 1, ban: {after: 2/year, for: 10m}";
-    let gateway = start(&scripted().await, keys);
+    let gateway = start(&scripted_upstream().await, keys);
     let first = open(&gateway, "/hang", "X-Key: a\r\n").await;
     wait_for_load(&gateway, (1, 0)).await;
     for retry_after in ["1", "600"] {
-        let denied = within(get(&gateway, "/", "X-Key: a")).await;
+        let denied = with_timeout(get(&gateway, "/", "X-Key: a")).await;
         assert_eq!(denied.field("retry-after").unwrap(), retry_after);
     }
     drop(first);
     wait_for_load(&gateway, (0, 0)).await;
-    let banned = within(get(&gateway, "/", "X-Key: a")).await;
+    let banned = with_timeout(get(&gateway, "/", "X-Key: a")).await;
     assert_eq!(
         banned.field("x-weir-denied").unwrap(),
         r#""r";window="ban";reason="deny-list""#
     );
-    assert_eq!(within(get(&gateway, "/", "X-Key: b")).await.status(), 200);
+    assert_eq!(with_timeout(get(&gateway, "/", "X-Key: b")).await.status(), 200);
     let limiter = gateway.shared.limiter();
     let [ban] = limiter.bans(wall_clock())[..] else {
         panic!("one ban")
     };
     assert!(limiter.lift_ban(ban.rule, ban.key, wall_clock()));
-    assert_eq!(within(get(&gateway, "/", "X-Key: a")).await.status(), 200);
+    assert_eq!(with_timeout(get(&gateway, "/", "X-Key: a")).await.status(), 200);
 }
 
 #[tokio::test]
 async fn a_shadow_rule_counts_slots_but_neither_denies_nor_delays() {
     let gateway = start(
-        &scripted().await,
+        &scripted_upstream().await,
         "concurrent: 1, shadow: true, queue: {wait: 5m}",
     );
     let _first = open(&gateway, "/hang", "").await;
     wait_for_load(&gateway, (1, 0)).await;
-    assert_eq!(within(get(&gateway, "/", "")).await.status(), 200);
+    assert_eq!(with_timeout(get(&gateway, "/", "")).await.status(), 200);
     let counts = gateway.metrics().denials;
     assert_eq!((counts[0].reason, counts[0].count), (None, 1));
 }

@@ -6,17 +6,17 @@ use hyper::body::Frame;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use crate::tests::access_log::{next, with_access_log};
+use crate::tests::access_log::{next_log_line, with_access_log};
 use crate::tests::*;
 
-const CHAT: &str = "/v1/chat/completions";
-const STREAM: &str = r#"{"model":"m","stream":true}"#;
-const TEXT: &str = "data: {\"model\":\"m\",\"choices\":[{\"delta\":{\"content\":\"1234\"}}]}\n\n";
-const STOP: &str = "data: {\"choices\":[{\"delta\":{},\"finish_reason\":\"stop\"}]}\n\n";
+const CHAT_PATH: &str = "/v1/chat/completions";
+const STREAM_REQUEST: &str = r#"{"model":"m","stream":true}"#;
+const TEXT_EVENT: &str = "data: {\"model\":\"m\",\"choices\":[{\"delta\":{\"content\":\"1234\"}}]}\n\n";
+const STOP_EVENT: &str = "data: {\"choices\":[{\"delta\":{},\"finish_reason\":\"stop\"}]}\n\n";
 /// A usage event that costs 3,020 hits.
-const USAGE: &str = "data: {\"choices\":[],\"usage\":{\"prompt_tokens\":10,\"completion_tokens\":300}}\n\n";
-const DONE: &str = "data: [DONE]\n\n";
-const BUDGET: &str = "rules: [{name: budget, windows: $1/year, \
+const USAGE_EVENT: &str = "data: {\"choices\":[],\"usage\":{\"prompt_tokens\":10,\"completion_tokens\":300}}\n\n";
+const DONE_EVENT: &str = "data: [DONE]\n\n";
+const BUDGET_RULE: &str = "rules: [{name: budget, windows: $1/year, \
     hits: {usage: cost, all: $0.00005, prices: {m: {input: 2, output: 10}, a: {input: 100, output: 100}}}}]\n";
 
 pub(crate) fn post(path: &str, body: &str) -> String {
@@ -45,9 +45,9 @@ async fn provider() -> (Upstream, Arc<Semaphore>) {
             while !peer.is_at_end().await {
                 let request = peer.receive().await.json();
                 let has_usage = request["stream_options"]["include_usage"] == true;
-                let chat = [TEXT, STOP, USAGE, DONE]
+                let chat = [TEXT_EVENT, STOP_EVENT, USAGE_EVENT, DONE_EVENT]
                     .into_iter()
-                    .filter(|event| has_usage || *event != USAGE);
+                    .filter(|event| has_usage || *event != USAGE_EVENT);
                 let events: Vec<String> = serde_json::from_value(request["events"].clone())
                     .unwrap_or_else(|_| chat.map(str::to_owned).collect());
                 if request["has_length"] == true {
@@ -82,41 +82,41 @@ fn charge(line: &Value) -> (Option<u64>, Option<&str>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_chat_stream_is_charged_its_usage_and_has_only_the_events_that_its_client_asked_for() {
     let (upstream, _) = provider().await;
-    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET));
+    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
     let (mut http1, mut http2) = (
         gateway.connect().await,
         gateway.connect_http2::<Full<Bytes>>().await,
     );
     let prompt = "word ".repeat(120_000);
     for (more, expected) in [
-        (json!({}), vec![TEXT, STOP, DONE]),
+        (json!({}), vec![TEXT_EVENT, STOP_EVENT, DONE_EVENT]),
         (
             json!({"has_length": true, "input": prompt}),
-            vec![TEXT, STOP, DONE],
+            vec![TEXT_EVENT, STOP_EVENT, DONE_EVENT],
         ),
         (
             json!({"stream_options": {"include_usage": false}}),
-            vec![TEXT, STOP, DONE],
+            vec![TEXT_EVENT, STOP_EVENT, DONE_EVENT],
         ),
         (
             json!({"stream_options": {"include_usage": true}}),
-            vec![TEXT, STOP, USAGE, DONE],
+            vec![TEXT_EVENT, STOP_EVENT, USAGE_EVENT, DONE_EVENT],
         ),
-        (json!({"events": [TEXT, USAGE], "has_length": true}), vec![TEXT]),
-        (json!({"events": [TEXT, USAGE, ": cut"]}), vec![TEXT, ": cut"]),
+        (json!({"events": [TEXT_EVENT, USAGE_EVENT], "has_length": true}), vec![TEXT_EVENT]),
+        (json!({"events": [TEXT_EVENT, USAGE_EVENT, ": cut"]}), vec![TEXT_EVENT, ": cut"]),
     ] {
         let mut body = more;
         (body["model"], body["stream"]) = ("m".into(), true.into());
-        http1.send(&post(CHAT, &body.to_string())).await;
-        assert_eq!(within(http1.receive()).await.text(), expected.concat());
+        http1.send(&post(CHAT_PATH, &body.to_string())).await;
+        assert_eq!(with_timeout(http1.receive()).await.text(), expected.concat());
         assert_eq!(http1.read_exact(2).await, b"\r\n");
-        let request = http::Request::post(format!("http://a{CHAT}")).body(Full::from(body.to_string()));
-        let response = within(http2.send_request(request.unwrap())).await.unwrap();
+        let request = http::Request::post(format!("http://a{CHAT_PATH}")).body(Full::from(body.to_string()));
+        let response = with_timeout(http2.send_request(request.unwrap())).await.unwrap();
         assert_eq!(
-            within(response.collect()).await.unwrap().to_bytes(),
+            with_timeout(response.collect()).await.unwrap().to_bytes(),
             expected.concat()
         );
-        for line in [next(&lines), next(&lines)] {
+        for line in [next_log_line(&lines), next_log_line(&lines)] {
             assert_eq!(charge(&line), (Some(3020), None), "{expected:?}");
         }
     }
@@ -128,45 +128,45 @@ async fn only_metered_chat_streams_are_changed() {
     let upstream = Upstream::echo().await;
     let changed = r#"{"stream_options":{"include_usage":true},"model":"m","stream":true}"#;
     for (config, path, expected) in [
-        (route("on") + BUDGET, CHAT, changed),
-        (route("on") + BUDGET, "/v1/chat/%43ompletions/?a=b", changed),
+        (route("on") + BUDGET_RULE, CHAT_PATH, changed),
+        (route("on") + BUDGET_RULE, "/v1/chat/%43ompletions/?a=b", changed),
         (
-            route("on, rewrite: {path: /v1/completions}") + BUDGET,
+            route("on, rewrite: {path: /v1/completions}") + BUDGET_RULE,
             "/ask",
             changed,
         ),
-        (route("on") + BUDGET, "/v1/messages", STREAM),
-        (route("on") + BUDGET, "/v1/responses", STREAM),
-        (route("{include_usage: false}") + BUDGET, CHAT, STREAM),
-        (route("off") + BUDGET, CHAT, STREAM),
-        (route("on"), CHAT, STREAM),
+        (route("on") + BUDGET_RULE, "/v1/messages", STREAM_REQUEST),
+        (route("on") + BUDGET_RULE, "/v1/responses", STREAM_REQUEST),
+        (route("{include_usage: false}") + BUDGET_RULE, CHAT_PATH, STREAM_REQUEST),
+        (route("off") + BUDGET_RULE, CHAT_PATH, STREAM_REQUEST),
+        (route("on"), CHAT_PATH, STREAM_REQUEST),
     ] {
         let gateway = Gateway::start(upstream.address, &config);
-        let response = within(gateway.send(&post(path, STREAM))).await;
+        let response = with_timeout(gateway.send(&post(path, STREAM_REQUEST))).await;
         assert!(
             response.text().ends_with(&format!("\r\n\r\n{expected}")),
             "{config} {path}"
         );
     }
-    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET));
+    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
     let mut client = gateway.connect().await;
     let head = "Host: a\r\nContent-Type: application/x-www-form-urlencoded\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked";
     client
-        .send(&format!("POST {CHAT} HTTP/1.1\r\n{head}\r\n\r\n"))
+        .send(&format!("POST {CHAT_PATH} HTTP/1.1\r\n{head}\r\n\r\n"))
         .await;
-    assert_eq!(within(client.receive()).await.status(), 100);
+    assert_eq!(with_timeout(client.receive()).await.status(), 100);
     client
         .send(&format!(
             "{}{}0\r\n\r\n",
-            chunk(&STREAM[..5]),
-            chunk(&STREAM[5..])
+            chunk(&STREAM_REQUEST[..5]),
+            chunk(&STREAM_REQUEST[5..])
         ))
         .await;
-    let response = within(client.receive()).await;
+    let response = with_timeout(client.receive()).await;
     assert!(response.text().ends_with(changed) && response.text().contains("content-type: application/json"));
-    next(&lines);
-    let listed = within(gateway.send("GET /v1/models HTTP/1.1\r\nHost: a\r\n\r\n")).await;
-    assert_eq!((listed.status(), charge(&next(&lines))), (200, (Some(0), None)));
+    next_log_line(&lines);
+    let listed = with_timeout(gateway.send("GET /v1/models HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    assert_eq!((listed.status(), charge(&next_log_line(&lines))), (200, (Some(0), None)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -174,8 +174,8 @@ async fn a_rejected_request_gets_the_error_of_a_provider_and_reaches_no_upstream
     let upstream = Upstream::echo().await;
     let routes = "consumers: [{name: c}]\nroutes:\n- {name: a, path: /private, upstream: up, llm: on, auth: on}\n\
                   - {name: b, llm: {models: {m: up}}, body_bytes_max: 100}\n";
-    let gateway = Gateway::start(upstream.address, &format!("{routes}{BUDGET}"));
-    let with = |header: &str| post(CHAT, STREAM).replace("Host: a", &format!("Host: a\r\n{header}"));
+    let gateway = Gateway::start(upstream.address, &format!("{routes}{BUDGET_RULE}"));
+    let with = |header: &str| post(CHAT_PATH, STREAM_REQUEST).replace("Host: a", &format!("Host: a\r\n{header}"));
     let long = format!(
         "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n{}0\r\n\r\n",
         chunk(&"x".repeat(101))
@@ -183,23 +183,23 @@ async fn a_rejected_request_gets_the_error_of_a_provider_and_reaches_no_upstream
     let websocket = "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
     for (request, status, message) in [
         (
-            post(CHAT, r#"{"model":"m","background":true}"#),
+            post(CHAT_PATH, r#"{"model":"m","background":true}"#),
             400,
             "`background: true`",
         ),
-        (post(CHAT, r#"{"model":"m","model":"a"}"#), 400, "at most once"),
+        (post(CHAT_PATH, r#"{"model":"m","model":"a"}"#), 400, "at most once"),
         (
-            post(CHAT, r#"{"model":"m","fallbacks":[{"model":"a"}]}"#),
+            post(CHAT_PATH, r#"{"model":"m","fallbacks":[{"model":"a"}]}"#),
             400,
             "`fallbacks`",
         ),
-        (post(CHAT, r#"{"messages":[]}"#), 400, "`model` is required"),
-        (post(CHAT, ""), 400, "`model` is required"),
-        (post(CHAT, "model=m"), 400, "JSON object"),
+        (post(CHAT_PATH, r#"{"messages":[]}"#), 400, "`model` is required"),
+        (post(CHAT_PATH, ""), 400, "`model` is required"),
+        (post(CHAT_PATH, "model=m"), 400, "JSON object"),
         (with("Content-Encoding: br"), 400, "uncompressed"),
         (websocket.to_owned(), 400, "WebSockets"),
         (
-            post(CHAT, r#"{"model":"M"}"#),
+            post(CHAT_PATH, r#"{"model":"M"}"#),
             403,
             "the model `M` is not allowed",
         ),
@@ -213,7 +213,7 @@ async fn a_rejected_request_gets_the_error_of_a_provider_and_reaches_no_upstream
             "No API key",
         ),
     ] {
-        let response = within(gateway.send(&request)).await;
+        let response = with_timeout(gateway.send(&request)).await;
         let json = response.json();
         assert_eq!(
             (response.status(), &json["type"]),
@@ -237,13 +237,13 @@ async fn a_denial_names_its_budget_unless_the_rule_has_its_own_message() {
         ("headers: none, ", "API rate limit exceeded for `budget` (year)"),
         ("denied: {message: Ask Finance}, ", "Ask Finance"),
     ] {
-        let rules = BUDGET.replace("windows: $1", &format!("{more}windows: $0.003"));
+        let rules = BUDGET_RULE.replace("windows: $1", &format!("{more}windows: $0.003"));
         let gateway = Gateway::start(upstream.address, &(route("on") + &rules));
-        assert_eq!(within(gateway.send(&post(CHAT, STREAM))).await.status(), 200);
+        assert_eq!(with_timeout(gateway.send(&post(CHAT_PATH, STREAM_REQUEST))).await.status(), 200);
         let mut client = gateway.connect().await;
         for _ in 0..2 {
-            client.send(&post(CHAT, STREAM)).await;
-            let error = within(client.receive()).await.json()["error"].take();
+            client.send(&post(CHAT_PATH, STREAM_REQUEST)).await;
+            let error = with_timeout(client.receive()).await.json()["error"].take();
             let expected = json!({"type": "rate_limit_error", "code": "insufficient_quota", "message": message, "param": null});
             assert_eq!(error, expected);
         }
@@ -285,7 +285,7 @@ rules:
         ("BIG-PRO-1", 403, false),
         ("small", 403, false),
     ] {
-        let response = within(gateway.send(&post(CHAT, &json!({"model": model}).to_string()))).await;
+        let response = with_timeout(gateway.send(&post(CHAT_PATH, &json!({"model": model}).to_string()))).await;
         let found = (response.status(), response.text().starts_with("POST /local/"));
         assert_eq!(found, (status, is_local), "{model}");
         assert_eq!(
@@ -299,13 +299,13 @@ rules:
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
     let (upstream, gate) = provider().await;
-    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET));
+    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
     for (events, awaited, estimated) in [
-        (vec![TEXT, STOP, "", USAGE, DONE], "stop", None),
-        (vec![TEXT, "", STOP, USAGE, DONE], "1234", None),
+        (vec![TEXT_EVENT, STOP_EVENT, "", USAGE_EVENT, DONE_EVENT], "stop", None),
+        (vec![TEXT_EVENT, "", STOP_EVENT, USAGE_EVENT, DONE_EVENT], "1234", None),
         // The model is still running, and is canceled.
         (
-            vec![TEXT, "", TEXT, STOP.split_at(9).0, "", USAGE],
+            vec![TEXT_EVENT, "", TEXT_EVENT, STOP_EVENT.split_at(9).0, "", USAGE_EVENT],
             "1234",
             Some("disconnect"),
         ),
@@ -313,15 +313,15 @@ async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
         let mut client = gateway.connect().await;
         client
             .send(&post(
-                CHAT,
+                CHAT_PATH,
                 &json!({"model": "m", "stream": true, "events": events}).to_string(),
             ))
             .await;
-        within(client.read_until(awaited)).await;
+        with_timeout(client.read_until(awaited)).await;
         drop(client);
         eventually("the client has left", async || gateway.metrics().in_flight == 0).await;
         gate.add_permits(1);
-        let line = next(&lines);
+        let line = next_log_line(&lines);
         assert_eq!(charge(&line).1, estimated, "{events:?}");
         assert_eq!(charge(&line).0 == Some(3020), estimated.is_none(), "{events:?}");
     }
@@ -330,7 +330,7 @@ async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price() {
     let (upstream, _) = provider().await;
-    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET));
+    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
     let event = |data: Value| format!("data: {data}\n\n");
     let error = || event(json!({"type": "error", "error": {"type": "overloaded_error"}}));
     let start = || event(json!({"type": "message_start", "message": {"usage": {"input_tokens": 100}}}));
@@ -343,7 +343,7 @@ async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price
         (vec![error()], (0, None), None),
         (vec![start(), error()], (0, None), None),
         (
-            vec![event(json!({"error": {"code": 500}})), DONE.to_owned()],
+            vec![event(json!({"error": {"code": 500}})), DONE_EVENT.to_owned()],
             (0, None),
             None,
         ),
@@ -356,20 +356,20 @@ async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price
         ),
         (vec![json!({"error": "busy"}).to_string()], (0, None), None),
         (
-            vec![start(), TEXT.to_owned(), error()],
+            vec![start(), TEXT_EVENT.to_owned(), error()],
             (210, Some("aborted")),
             None,
         ),
         (vec![usage("a")], (320, None), None),
         (vec![usage("m-pro")], (42, None), Some("m-pro")),
     ] {
-        within(gateway.send(&post(
+        with_timeout(gateway.send(&post(
             "/v1/messages",
             &json!({"model": "m", "events": events}).to_string(),
         )))
         .await;
         assert_eq!(
-            charge(&next(&lines)),
+            charge(&next_log_line(&lines)),
             (Some(expected.0), expected.1),
             "{events:?}"
         );
@@ -386,19 +386,19 @@ async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn counting_tokens_is_free_unless_the_response_has_usage_or_text() {
     let (upstream, _) = provider().await;
-    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET));
+    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET_RULE));
     let count = r#"{"input_tokens":9}"#;
     for (path, event, is_free) in [
         ("/v1/messages/count_tokens?beta=true", count, true),
         ("/v1/responses/input_tokens", count, true),
         ("/v1/messages", count, false),
-        ("/v1/messages/count_tokens", TEXT, false),
-        ("/v1/messages/count_tokens", USAGE, false),
+        ("/v1/messages/count_tokens", TEXT_EVENT, false),
+        ("/v1/messages/count_tokens", USAGE_EVENT, false),
     ] {
         let body = json!({"model": "m", "events": [event]}).to_string();
-        within(gateway.send(&post(path, &body))).await;
+        with_timeout(gateway.send(&post(path, &body))).await;
         assert_eq!(
-            charge(&next(&lines)) == (Some(0), None),
+            charge(&next_log_line(&lines)) == (Some(0), None),
             is_free,
             "{path} {event}"
         );
@@ -410,11 +410,11 @@ async fn buffered_bodies_stay_within_an_eighth_of_the_memory_budget() {
     let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, &route("on"));
     let memory = gateway.shared.metrics().memory();
-    let request = |bytes: usize| post(CHAT, &(STREAM.to_owned() + &" ".repeat(bytes - STREAM.len())));
-    assert_eq!(within(gateway.send(&request(100))).await.status(), 200);
+    let request = |bytes: usize| post(CHAT_PATH, &(STREAM_REQUEST.to_owned() + &" ".repeat(bytes - STREAM_REQUEST.len())));
+    assert_eq!(with_timeout(gateway.send(&request(100))).await.status(), 200);
     memory.simulated_bytes.store(1, SeqCst);
     memory.configure(Some(8 * 400_000));
-    let status = async |request: &str| within(gateway.send(request)).await.status();
+    let status = async |request: &str| with_timeout(gateway.send(request)).await.status();
     assert_eq!(status(&request(400_000)).await, 200);
     assert_eq!(status(request(400_001).trim_end_matches(' ')).await, 413);
 
@@ -445,8 +445,8 @@ async fn a_stalled_upload_times_out_in_both_protocols() {
     let request = http::Request::post("http://a/")
         .body(StreamBody::new(pending))
         .unwrap();
-    let (mut client, cut) = (gateway.connect_http2().await, post(CHAT, STREAM).replace('}', ""));
+    let (mut client, cut) = (gateway.connect_http2().await, post(CHAT_PATH, STREAM_REQUEST).replace('}', ""));
     let (http1, http2) =
-        within(async { tokio::join!(gateway.send(&cut), client.send_request(request)) }).await;
+        with_timeout(async { tokio::join!(gateway.send(&cut), client.send_request(request)) }).await;
     assert_eq!((http1.status(), http2.unwrap().status().as_u16()), (408, 408));
 }

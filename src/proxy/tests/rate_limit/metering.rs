@@ -6,12 +6,12 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 
-use crate::tests::access_log::{next, with_access_log};
+use crate::tests::access_log::{next_log_line, with_access_log};
 use crate::tests::*;
 
 const LIMIT: u64 = 1_000_000;
-const TEXT: &str = "data: {\"model\":\"m-1\",\"choices\":[{\"delta\":{\"content\":\"12345678\"}}]}\n\n";
-const USAGE: &str = r#"{"model":"m-1","usage":{"prompt_tokens":30,"completion_tokens":4,"prompt_tokens_details":{"cached_tokens":10}}}"#;
+const TEXT_EVENT: &str = "data: {\"model\":\"m-1\",\"choices\":[{\"delta\":{\"content\":\"12345678\"}}]}\n\n";
+const USAGE_JSON: &str = r#"{"model":"m-1","usage":{"prompt_tokens":30,"completion_tokens":4,"prompt_tokens_details":{"cached_tokens":10}}}"#;
 
 fn chunked(text: &str) -> String {
     format!(
@@ -28,7 +28,7 @@ fn response_with_length(status: u16, headers: &str, body: &str) -> String {
 }
 
 /// Starts an upstream whose behavior depends on the request path. Also returns the number of requests that it has read.
-async fn model() -> (Upstream, Arc<AtomicUsize>) {
+async fn llm_upstream() -> (Upstream, Arc<AtomicUsize>) {
     let requests = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&requests);
     let upstream = Upstream::spawn(move |mut peer, _| {
@@ -42,16 +42,16 @@ async fn model() -> (Upstream, Arc<AtomicUsize>) {
                 let reply = match path {
                     "/hang" => continue,
                     "/reset" => return,
-                    "/stall" | "/abort" => chunked(TEXT),
-                    "/done" => chunked(&format!("{TEXT}data: {USAGE}\n\ndata: [DONE]\n\n")),
-                    "/uncounted" => chunked(&format!("{TEXT}data: [DONE]\n\n")),
+                    "/stall" | "/abort" => chunked(TEXT_EVENT),
+                    "/done" => chunked(&format!("{TEXT_EVENT}data: {USAGE_JSON}\n\ndata: [DONE]\n\n")),
+                    "/uncounted" => chunked(&format!("{TEXT_EVENT}data: [DONE]\n\n")),
                     "/encoding" => response_with_length(400, "", &request.field("accept-encoding").unwrap()),
-                    "/gzip" => response_with_length(200, "Content-Encoding: gzip\r\n", USAGE),
+                    "/gzip" => response_with_length(200, "Content-Encoding: gzip\r\n", USAGE_JSON),
                     "/empty" => response_with_length(200, "", ""),
-                    "/billed-error" => response_with_length(500, "", USAGE),
+                    "/billed-error" => response_with_length(500, "", USAGE_JSON),
                     "/307" | "/429" | "/504" => response_with_length(path[1..].parse().unwrap(), "", "{}"),
                     "/7" | "/0.5" => response_with_length(200, &format!("X-Cost: {}\r\n", &path[1..]), ""),
-                    _ => response_with_length(200, "", USAGE),
+                    _ => response_with_length(200, "", USAGE_JSON),
                 };
                 peer.send(&reply).await;
                 if path == "/abort" {
@@ -77,9 +77,9 @@ fn rule(hits: &str) -> String {
 async fn exchange(gateway: &Gateway, lines: &Receiver<Vec<u8>>, path: &str, awaited: &str) -> Value {
     let mut client = gateway.connect().await;
     client.send(&post(path)).await;
-    within(client.read_until(awaited)).await;
+    with_timeout(client.read_until(awaited)).await;
     drop(client);
-    next(lines)
+    next_log_line(lines)
 }
 
 fn estimates(gateway: &Gateway, reason: &str) -> u64 {
@@ -91,7 +91,7 @@ fn estimates(gateway: &Gateway, reason: &str) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
-    let (upstream, _) = model().await;
+    let (upstream, _) = llm_upstream().await;
     let prices = "{m: {input: 2, cache_read: 0.1, output: 10}, n: {input: 3, output: 1}}";
     let config = rule(&format!("{{usage: cost, all: 50, prices: {prices}}}"));
     let (gateway, lines) = with_access_log(upstream.address, &config);
@@ -123,14 +123,14 @@ async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
             "{path}"
         );
         total += cost;
-        let probe = within(gateway.send(&post("/encoding"))).await;
+        let probe = with_timeout(gateway.send(&post("/encoding"))).await;
         assert_eq!(probe.text(), "identity");
         assert_eq!(
             probe.field("x-ratelimit-remaining-year"),
             Some((LIMIT - total - 50).to_string()),
             "{path}"
         );
-        next(&lines);
+        next_log_line(&lines);
         let is_reported = gateway.shared.metrics().rules_with_unreadable_costs() == ["r"];
         assert_eq!(
             is_reported,
@@ -143,7 +143,7 @@ async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_timeout_costs_at_least_the_hold() {
-    let (upstream, _) = model().await;
+    let (upstream, _) = llm_upstream().await;
     let timeouts = "    response_timeout: 200ms\n    idle_timeout: 200ms\n";
     let (gateway, lines) = with_access_log(
         upstream.address,
@@ -161,7 +161,7 @@ async fn a_timeout_costs_at_least_the_hold() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_client_that_leaves_before_the_response_pays_under_each_rule() {
-    let (upstream, requests) = model().await;
+    let (upstream, requests) = llm_upstream().await;
     let rules = "rules:\n- {name: a, rate: 1000/day, hits: {usage: tokens, all: 5}}\n\
                  - {name: b, windows: 1000/year, hits: {response_header: x-cost, all: 3}}\n";
     let (gateway, lines) = with_access_log(upstream.address, rules);
@@ -172,7 +172,7 @@ async fn a_client_that_leaves_before_the_response_pays_under_each_rule() {
     })
     .await;
     drop(client);
-    let line = next(&lines);
+    let line = next_log_line(&lines);
     assert_eq!(
         (&line["status"], &line["cost"]),
         (&json!(499), &json!({"a": 100, "b": 3}))
@@ -182,7 +182,7 @@ async fn a_client_that_leaves_before_the_response_pays_under_each_rule() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn tiers_shadow_rules_and_fixed_costs_are_charged_together_over_http2() {
-    let (upstream, _) = model().await;
+    let (upstream, _) = llm_upstream().await;
     let rules = "rules:\n- {name: plain, windows: 9/year, hits: 2}\n\
                  - {name: dry, shadow: true, windows: 30/year, hits: {usage: tokens, all: 10}}\n\
                  - {name: r, windows: 9/year, hits: {usage: tokens, all: 5}, \
@@ -197,13 +197,13 @@ async fn tiers_shadow_rules_and_fixed_costs_are_charged_together_over_http2() {
         let request = http::Request::post("http://a/whole")
             .body(Full::from("{}"))
             .unwrap();
-        let response = within(client.send_request(request)).await.unwrap();
+        let response = with_timeout(client.send_request(request)).await.unwrap();
         assert_eq!(response.status(), status);
-        let body = within(response.collect()).await.unwrap().to_bytes();
-        let line = next(&lines);
+        let body = with_timeout(response.collect()).await.unwrap().to_bytes();
+        let line = next_log_line(&lines);
         assert_eq!((&line["cost"], &line["shadowed"]), (&cost, &shadowed));
         if status == 200 {
-            assert_eq!((&body[..], &line["model"]), (USAGE.as_bytes(), &json!("m-1")));
+            assert_eq!((&body[..], &line["model"]), (USAGE_JSON.as_bytes(), &json!("m-1")));
             assert_eq!(
                 line["tokens"],
                 json!({"input": 20, "cache_read": 10, "cache_write": 0, "output": 4})
@@ -214,7 +214,7 @@ async fn tiers_shadow_rules_and_fixed_costs_are_charged_together_over_http2() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_cost_header_that_cannot_be_read_is_reported() {
-    let (upstream, _) = model().await;
+    let (upstream, _) = llm_upstream().await;
     let (gateway, lines) = with_access_log(upstream.address, &rule("{response_header: x-cost, all: 3}"));
     for (path, cost, is_reported) in [
         ("/429", 3, false),
@@ -238,7 +238,7 @@ async fn a_cost_header_that_cannot_be_read_is_reported() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_access_log_has_a_fixed_cost_and_that_of_a_failed_login() {
-    let (upstream, _) = model().await;
+    let (upstream, _) = llm_upstream().await;
     let (gateway, lines) = with_access_log(upstream.address, &rule("4"));
     let line = exchange(&gateway, &lines, "/whole", "}}}").await;
     assert_eq!((&line["cost"], line.get("tokens")), (&json!({"r": 4}), None));
@@ -271,9 +271,9 @@ async fn the_example_replaces_the_key_and_charges_the_team() {
     ] {
         let request =
             super::llm::post(path, r#"{"model":"large"}"#).replace("Host: a", &format!("Host: a\r\n{key}"));
-        let response = within(gateway.send(&request)).await;
+        let response = with_timeout(gateway.send(&request)).await;
         assert_eq!(response.field("x-ratelimit-remaining-month").unwrap(), remaining);
         assert!(response.text().contains("replace-me") && !response.text().contains("team-key"));
     }
-    assert_eq!(within(gateway.send(&post("/v1/batches"))).await.status(), 404);
+    assert_eq!(with_timeout(gateway.send(&post("/v1/batches"))).await.status(), 404);
 }

@@ -1,6 +1,6 @@
 //! Plans from claims and groups, costs per route, and the quota route.
 
-use crate::tests::auth::jwt::{get, signed};
+use crate::tests::auth::jwt::{get, signed_jwt};
 use crate::tests::*;
 
 pub(crate) const SECRET: &str = "0123456789abcdef0123456789abcdef";
@@ -21,10 +21,10 @@ fn run(rules: &str) -> Gateway {
 
 pub(crate) fn bearer(issuer: &str, claims: &str) -> String {
     let claims = format!(r#"{{"iss":"{issuer}","aud":"api","exp":4102444800,{claims}}}"#);
-    format!("Authorization: Bearer {}", signed(SECRET, &claims))
+    format!("Authorization: Bearer {}", signed_jwt(SECRET, &claims))
 }
 
-async fn admitted(gateway: &Gateway, path: &str, fields: &str) -> usize {
+async fn count_admitted(gateway: &Gateway, path: &str, fields: &str) -> usize {
     let mut count = 0;
     while count < 20 && get(gateway, path, fields).await.status() == 200 {
         count += 1;
@@ -49,7 +49,7 @@ async fn nested_list_and_scope_claims_select_tiers() {
         (r#""sub":"g","locked":"today""#, 0),
     ] {
         assert_eq!(
-            admitted(&gateway, "/", &bearer("one", claims)).await,
+            count_admitted(&gateway, "/", &bearer("one", claims)).await,
             expected,
             "{claims}"
         );
@@ -62,7 +62,7 @@ async fn a_consumer_counts_as_its_first_group_that_the_rule_lists() {
         let gateway = run(&format!("{{name: team, {keys} by: group, windows: 3/year}}"));
         for (issuer, expected) in ["one", "two"].into_iter().zip(expected) {
             let fields = bearer(issuer, r#""sub":"a""#) + "|X-Consumer-Groups: other";
-            assert_eq!(admitted(&gateway, "/", &fields).await, expected, "{keys}");
+            assert_eq!(count_admitted(&gateway, "/", &fields).await, expected, "{keys}");
         }
     }
 }
@@ -75,8 +75,8 @@ async fn the_quota_route_reports_the_cost_of_other_routes_and_charges_nothing() 
          {name: trial, by: 'claim:sub', windows: 1/year, shadow: true}, {name: service, by: all, windows: 7/year}",
     );
     let fields = bearer("one", r#""sub":"a","plan":"pro""#);
-    assert_eq!(admitted(&gateway, "/reports", &fields).await, 2);
-    assert_eq!(admitted(&gateway, "/quota", &fields).await, 20);
+    assert_eq!(count_admitted(&gateway, "/reports", &fields).await, 2);
+    assert_eq!(count_admitted(&gateway, "/quota", &fields).await, 20);
     let response = get(&gateway, "/quota", &fields).await;
     assert_eq!(response.field("cache-control").as_deref(), Some("no-store"));
     let quota: serde_json::Value = serde_json::from_str(response.text()).unwrap();
@@ -85,6 +85,6 @@ async fn the_quota_route_reports_the_cost_of_other_routes_and_charges_nothing() 
     };
     let values = ["rule", "tier", "period", "limit", "used", "remaining"].map(|key| limit[key].to_string());
     assert_eq!(values.join(" "), r#""plan" "pro" "year" 25 20 5"#);
-    assert_eq!(admitted(&gateway, "/", &fields).await, 5);
+    assert_eq!(count_admitted(&gateway, "/", &fields).await, 5);
     assert_eq!(get(&gateway, "/quota", "").await.status(), 401);
 }

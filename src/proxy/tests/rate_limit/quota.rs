@@ -9,8 +9,8 @@ use crate::tests::auth::external::service;
 use crate::tests::auth::jwt::get;
 use crate::tests::*;
 
-const KEY: &str = "X-Api-Key: acme-key";
-const FROM_CLAIM: &str = "auth: {from: jwt}, request_headers: {set: {X-Tenant: '$(claims.tenant)'}}";
+const API_KEY_HEADER: &str = "X-Api-Key: acme-key";
+const TENANT_FROM_CLAIM: &str = "auth: {from: jwt}, request_headers: {set: {X-Tenant: '$(claims.tenant)'}}";
 
 fn config(routes: &str, rules: &str) -> String {
     format!(
@@ -41,8 +41,8 @@ fn entries(response: &Message) -> Vec<String> {
         .collect()
 }
 
-async fn listed(gateway: &Gateway, fields: &str) -> Vec<String> {
-    entries(&within(get(gateway, "/quota", fields)).await)
+async fn fetch_quota(gateway: &Gateway, fields: &str) -> Vec<String> {
+    entries(&with_timeout(get(gateway, "/quota", fields)).await)
 }
 
 #[tokio::test]
@@ -58,8 +58,8 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
         "auth: on, ip_restriction: {deny: 127.0.0.1}",
         "auth: on, user_agents: {deny: bot}",
         "auth: on, headers: {X-Version: '2'}",
-        FROM_CLAIM,
-        FROM_CLAIM,
+        TENANT_FROM_CLAIM,
+        TENANT_FROM_CLAIM,
     ];
     let keys = [
         "ip",
@@ -72,7 +72,7 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
     ];
     let tiers = ["header:x-tenant=a", "header:x-consumer-groups=paid", "private"];
     let callers = [
-        KEY.to_owned(),
+        API_KEY_HEADER.to_owned(),
         bearer("one", r#""tenant":"a""#),
         bearer("two", r#""tenant":"b""#),
     ];
@@ -119,7 +119,7 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
                 } else {
                     completion
                 };
-                let response = within(get(
+                let response = with_timeout(get(
                     &gateway,
                     &format!("/{index}"),
                     &format!("{fields}{completion}"),
@@ -131,7 +131,7 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
                     expected.push(format!("r{index} {limit} {remaining}"));
                 }
             }
-            assert_eq!(listed(&gateway, &fields).await, expected, "seed {seed}: {fields}");
+            assert_eq!(fetch_quota(&gateway, &fields).await, expected, "seed {seed}: {fields}");
             (shown, omitted) = (shown + expected.len(), omitted + 5 - expected.len());
         }
     }
@@ -142,17 +142,17 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
 async fn a_route_that_trusts_a_header_does_not_reveal_the_counters_of_one_that_sets_it() {
     let upstream = Upstream::echo().await;
     let routes = format!(
-        "{{name: open, path: /open, upstream: up}}, {{name: api, path: /api, upstream: up, {FROM_CLAIM}}}, \
+        "{{name: open, path: /open, upstream: up}}, {{name: api, path: /api, upstream: up, {TENANT_FROM_CLAIM}}}, \
          {{name: quota, path: /quota, respond: {{quota: true}}, auth: {{from: [jwt, 'header:x-api-key']}}}}"
     );
     let rules = "{name: plan, by: 'header:x-tenant', windows: 9/year}, {name: own, by: consumer, windows: 5/year, exempt: 'consumer:two'}";
     let gateway = Gateway::start(upstream.address, &config(&routes, rules));
     let owner = bearer("one", r#""tenant":"a""#);
     get(&gateway, "/api", &owner).await;
-    assert_eq!(listed(&gateway, &owner).await, ["plan 9 8", "own 5 4"]);
+    assert_eq!(fetch_quota(&gateway, &owner).await, ["plan 9 8", "own 5 4"]);
     let other = bearer("two", r#""tenant":"b""#) + "|X-Tenant: a";
-    assert_eq!(listed(&gateway, &other).await, ["plan 9 9"]);
-    assert_eq!(listed(&gateway, &format!("{KEY}|X-Tenant: a")).await, ["own 5 5"]);
+    assert_eq!(fetch_quota(&gateway, &other).await, ["plan 9 9"]);
+    assert_eq!(fetch_quota(&gateway, &format!("{API_KEY_HEADER}|X-Tenant: a")).await, ["own 5 5"]);
 }
 
 #[tokio::test]
@@ -175,7 +175,7 @@ async fn a_header_from_external_authentication_needs_the_same_service() {
             get(&gateway, "/", &format!("X-Reply: 200 OK^X-User: {user}")).await;
         }
         assert_eq!(
-            listed(&gateway, "X-Reply: 200 OK^X-User: bob|X-User: ann").await,
+            fetch_quota(&gateway, "X-Reply: 200 OK^X-User: bob|X-User: ann").await,
             expected,
             "{quota}"
         );
@@ -192,10 +192,10 @@ async fn a_key_that_selects_the_route_needs_access_to_all_routes() {
         &config(routes, "{name: site, by: 'header:host', windows: 9/year}"),
     );
     assert_eq!(
-        listed(&gateway, &bearer("one", r#""sub":"a""#)).await,
+        fetch_quota(&gateway, &bearer("one", r#""sub":"a""#)).await,
         ["site 9 9"]
     );
-    assert_eq!(listed(&gateway, &bearer("two", r#""sub":"a""#)).await, [""; 0]);
+    assert_eq!(fetch_quota(&gateway, &bearer("two", r#""sub":"a""#)).await, [""; 0]);
 }
 
 #[tokio::test]
@@ -207,8 +207,8 @@ async fn a_second_credential_is_not_verified_and_a_replaced_rule_is_found_on_ano
     let rules = "{name: keys, route: keys, by: consumer, windows: 7/year}, \
          {name: special, route: a, by: consumer, windows: 8/year, one_of: plan}, {name: usual, by: consumer, windows: 9/year, one_of: plan}";
     let gateway = Gateway::start(upstream.address, &config(routes, rules));
-    let fields = format!("{}|{KEY}", bearer("one", r#""sub":"a""#));
-    assert_eq!(listed(&gateway, &fields).await, ["special 8 8", "usual 9 9"]);
+    let fields = format!("{}|{API_KEY_HEADER}", bearer("one", r#""sub":"a""#));
+    assert_eq!(fetch_quota(&gateway, &fields).await, ["special 8 8", "usual 9 9"]);
 }
 
 #[tokio::test]
@@ -226,6 +226,6 @@ async fn the_rules_of_another_listener_are_omitted() {
         client
             .send("GET /quota HTTP/1.1\r\nHost: a\r\nX-Tenant: a\r\n\r\n")
             .await;
-        assert_eq!(entries(&within(client.receive()).await), expected);
+        assert_eq!(entries(&with_timeout(client.receive()).await), expected);
     }
 }

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use weir_core::decide::DenialReason;
 
 use crate::DenialStats;
-use crate::tests::access_log::{next, run_logged};
+use crate::tests::access_log::{next_log_line, run_logged};
 use crate::tests::*;
 
 /// Starts an upstream that responds with the status and the cost given in the request's headers.
@@ -56,7 +56,7 @@ async fn send(
 async fn a_sliding_minute_admits_its_limit_whether_or_not_the_minute_turns() {
     let upstream = scripted_upstream().await;
     let gateway = run(include_str!("../../../../docs/examples/sliding.yaml"), &upstream);
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         let begun = std::time::Instant::now();
         let mut admitted = 0;
@@ -83,7 +83,7 @@ async fn a_sliding_minute_admits_its_limit_whether_or_not_the_minute_turns() {
 async fn requests_cost_what_their_method_their_header_and_their_response_say() {
     let upstream = scripted_upstream().await;
     let gateway = run(include_str!("../../../../docs/examples/hits.yaml"), &upstream);
-    within(async {
+    with_timeout(async {
         let left = async |method: &str, fields: &str| {
             send(&gateway, method, "/", fields, "x-ratelimit-remaining-year").await
         };
@@ -106,7 +106,7 @@ async fn requests_cost_what_their_method_their_header_and_their_response_say() {
     .await;
 
     let gateway = run(include_str!("../../../../docs/examples/hits.yaml"), &upstream);
-    within(async {
+    with_timeout(async {
         for (costs, status, remaining) in [
             ("250", 200, "750"),
             ("nonsense", 200, "749"),
@@ -145,7 +145,7 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
     let login =
         async |fields: &str| send(&gateway, "POST", "/login", fields, "x-ratelimit-remaining-year").await;
     let left = |status, remaining: &str| (status, Some(remaining.to_owned()));
-    within(async {
+    with_timeout(async {
         for _ in 0..7 {
             assert_eq!(login("").await, left(200, "5"));
         }
@@ -204,7 +204,7 @@ async fn a_rule_in_shadow_counts_and_reports_and_denies_nobody() {
     let upstream = scripted_upstream().await;
     let yaml = example(include_str!("../../../../docs/examples/shadow.yaml"), &upstream);
     let (gateway, written) = run_logged(&yaml);
-    within(async {
+    with_timeout(async {
         for remaining in (0..6).rev() {
             let told = send(&gateway, "GET", "/", "", "ratelimit-remaining").await;
             assert_eq!(told, (200, Some(remaining.to_string())));
@@ -225,7 +225,7 @@ async fn a_rule_in_shadow_counts_and_reports_and_denies_nobody() {
         gateway.metrics().denials,
         [reading("on-trial", None, 4), reading("per-client", limit, 1)]
     );
-    let lines: Vec<_> = (0..7).map(|_| next(&written)).collect();
+    let lines: Vec<_> = (0..7).map(|_| next_log_line(&written)).collect();
     let shadowed: Vec<_> = lines.iter().map(|line| line["shadowed"][0].as_str()).collect();
     let on_trial = Some("on-trial");
     assert_eq!(
@@ -243,7 +243,7 @@ async fn a_rule_in_shadow_counts_and_reports_and_denies_nobody() {
 async fn a_denied_client_is_told_what_the_rule_says_and_why() {
     let upstream = scripted_upstream().await;
     let gateway = run(include_str!("../../../../docs/examples/denied.yaml"), &upstream);
-    within(async {
+    with_timeout(async {
         let (status, available) = send(&gateway, "GET", "/", "", "ratelimit").await;
         let available = available.unwrap();
         assert!(
@@ -278,7 +278,7 @@ async fn bounded_rules_fail_as_each_of_them_says() {
         &format!("bounded: {{allow_long_windows: true}}\n{text}"),
         &upstream,
     );
-    within(async {
+    with_timeout(async {
         assert_eq!(
             send(&gateway, "GET", "/pay", "", "ratelimit-remaining").await,
             (429, Some("0".to_owned()))
@@ -312,7 +312,7 @@ async fn who_is_on_a_deny_list_is_told_so() {
         upstream.address,
         &format!("limits: {{deny: 'header:x-bad=1', explain_denials: true}}\nrules:\n{rule}"),
     );
-    within(async {
+    with_timeout(async {
         for (fields, why) in [
             ("X-Bad: 1\r\n", "\"*\";reason=\"deny-list\""),
             ("X-Bad: 2\r\n", "\"r\";reason=\"deny-list\""),

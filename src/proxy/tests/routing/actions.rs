@@ -5,7 +5,7 @@ use crate::tests::*;
 const EXAMPLE: &str = include_str!("../../../../docs/examples/routing.yaml");
 
 /// Starts an upstream that responds with its name and the request, and with headers that a route may remove.
-async fn named(name: &'static str) -> Upstream {
+async fn named_upstream(name: &'static str) -> Upstream {
     Upstream::spawn(move |mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let text = format!("{name} {}", request.head);
@@ -17,7 +17,7 @@ async fn named(name: &'static str) -> Upstream {
     .await
 }
 
-fn no_flush() -> GossipWaker {
+fn noop_waker() -> GossipWaker {
     Arc::new(|| Box::pin(std::future::ready(())))
 }
 
@@ -50,13 +50,13 @@ fn echoed_header(response: &Message, name: &str) -> Option<String> {
 
 #[tokio::test]
 async fn the_example_does_what_it_says() {
-    let (app, canary) = (named("app").await, named("canary").await);
+    let (app, canary) = (named_upstream("app").await, named_upstream("canary").await);
     let yaml = EXAMPLE
         .replace("node_id: a\nlisten: 127.0.0.1:8000\n", "")
         .replace("127.0.0.1:9000", &app.address.to_string())
         .replace("127.0.0.1:9001", &canary.address.to_string());
-    let gateway = Gateway::start_with(&yaml, no_flush());
-    within(async {
+    let gateway = Gateway::start_with(&yaml, noop_waker());
+    with_timeout(async {
         let moved = gateway.get("example.com", "/a?b=c", "").await;
         let location = moved.field("location");
         assert_eq!(
@@ -134,12 +134,12 @@ async fn the_example_does_what_it_says() {
 
 #[tokio::test]
 async fn routes_see_one_form_of_a_path_and_upstreams_what_was_written() {
-    let app = named("app").await;
+    let app = named_upstream("app").await;
     let gateway = Gateway::with_routes(
         app.address,
         "- {name: admin, path_prefix: /admin, respond: {status: 403}}\n- {name: all, upstream: up}",
     );
-    within(async {
+    with_timeout(async {
         for (target, forwarded) in [
             ("/a/./b/../%7e?q=/../%2F", "/a/./b/../%7e?q=/../%2F"),
             ("//x///y", "/x///y"),
@@ -179,7 +179,7 @@ async fn routes_see_one_form_of_a_path_and_upstreams_what_was_written() {
     .await;
     let yaml = "routing:\n  escaped_slashes: pass\n";
     let gateway = Gateway::start(app.address, yaml);
-    within(async {
+    with_timeout(async {
         let response = gateway.get("h", "/group%2fproject/a%5cb", "").await;
         assert_eq!(echoed_line(&response), "app GET /group%2fproject/a%5cb HTTP/1.1");
         assert_eq!(gateway.get("h", "/a%00", "").await.status(), 400);
@@ -189,7 +189,7 @@ async fn routes_see_one_form_of_a_path_and_upstreams_what_was_written() {
 
 #[tokio::test]
 async fn dot_segments_are_forwarded_unless_a_reading_could_bypass_a_route_or_a_rule() {
-    let app = named("app").await;
+    let app = named_upstream("app").await;
     let all = "{name: all, upstream: up}";
     let route = |conditions: &str| {
         format!("routes: [{{name: other, {conditions}, respond: {{status: 403}}}}, {all}]")
@@ -220,7 +220,7 @@ async fn dot_segments_are_forwarded_unless_a_reading_could_bypass_a_route_or_a_r
         let gateway = Gateway::start(app.address, &config);
         let expected = format!("app GET {} HTTP/1.1", if is_kept { sent } else { resolved });
         assert_eq!(
-            echoed_line(&within(gateway.get("h", sent, "")).await),
+            echoed_line(&with_timeout(gateway.get("h", sent, "")).await),
             expected,
             "{config}"
         );
@@ -229,9 +229,9 @@ async fn dot_segments_are_forwarded_unless_a_reading_could_bypass_a_route_or_a_r
 
 #[tokio::test]
 async fn every_spelling_of_a_path_is_one_to_its_limit() {
-    let app = named("app").await;
+    let app = named_upstream("app").await;
     let gateway = Gateway::start(app.address, "rules:\n  - {name: r, by: path, windows: 2/year}\n");
-    within(async {
+    with_timeout(async {
         let mut statuses = Vec::new();
         for target in ["/a/b", "/a//b", "/x/../%61/b", "/a/c"] {
             statuses.push(gateway.get("h", target, "").await.status());
@@ -243,7 +243,7 @@ async fn every_spelling_of_a_path_is_one_to_its_limit() {
 
 #[tokio::test]
 async fn a_route_without_an_upstream_is_limited_like_any_other() {
-    let app = named("app").await;
+    let app = named_upstream("app").await;
     let rules = "rules:\n  - {name: all, windows: 2/year}\n  - {name: up, by: upstream, windows: 1/year}\n";
     let gateway = Gateway::start(
         app.address,
@@ -251,7 +251,7 @@ async fn a_route_without_an_upstream_is_limited_like_any_other() {
             "{rules}routes:\n- {{name: f, respond: {{status: 503, body: closed}}, response_headers: {{set: {{retry-after: '60', X-A: b}}}}}}\n"
         ),
     );
-    within(async {
+    with_timeout(async {
         for (status, limited) in [(503, "1"), (503, "0"), (429, "0")] {
             let response = gateway.get("h", "/", "").await;
             assert_eq!(response.status(), status);
@@ -268,7 +268,7 @@ async fn a_route_without_an_upstream_is_limited_like_any_other() {
 
 #[tokio::test]
 async fn a_fixed_response_has_the_form_that_its_status_and_the_method_allow() {
-    let app = named("app").await;
+    let app = named_upstream("app").await;
     let gateway = Gateway::with_routes(
         app.address,
         "- {name: json, path: /json, respond: {status: 201, body: '{}', content_type: application/json}}\n\
@@ -276,7 +276,7 @@ async fn a_fixed_response_has_the_form_that_its_status_and_the_method_allow() {
          - {name: empty, path: /empty, respond: {}}\n\
          - {name: moved, path: /moved, redirect: {path: /new}}",
     );
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         // One connection: a wrong length would garble the next response.
         for (request, status, length, content_type) in [
@@ -310,14 +310,14 @@ async fn a_fixed_response_has_the_form_that_its_status_and_the_method_allow() {
 
 #[tokio::test]
 async fn header_changes_see_neither_what_the_client_nominates_nor_each_other() {
-    let app = named("app").await;
+    let app = named_upstream("app").await;
     let gateway = Gateway::with_routes(
         app.address,
         "- name: r\n  upstream: up\n  \
            request_headers: {set: {X-Set: ours}, add: {X-Add: [b, c]}, remove: X-Gone}\n  \
            response_headers: {set: {X-Two: c}, add: {Server: weir}, remove: [Date]}",
     );
-    within(async {
+    with_timeout(async {
         let fields = "Connection: X-Set, X-Add\r\nX-Set: forged\r\nX-Add: a\r\nX-Gone: 1\r\nX-Gone: 2\r\n";
         let request = format!("GET / HTTP/1.1\r\nHost: h\r\n{fields}\r\n");
         let response = gateway.send(&request).await;
@@ -332,11 +332,11 @@ async fn header_changes_see_neither_what_the_client_nominates_nor_each_other() {
 
 #[tokio::test]
 async fn a_gateway_that_only_redirects_has_no_upstream_and_keeps_the_scheme_that_a_trusted_proxy_reports() {
-    within(async {
+    with_timeout(async {
         for (trusted, location) in [("127.0.0.1", "https://h/new"), ("10.0.0.1", "http://h/new")] {
             let proxy = format!("proxy:\n  trusted_proxies: [{trusted}]\n");
             let yaml = format!("{proxy}routes: [{{name: r, redirect: {{path: /new}}}}]\n");
-            let gateway = Gateway::start_with(&yaml, no_flush());
+            let gateway = Gateway::start_with(&yaml, noop_waker());
             let response = gateway.get("h", "/", "X-Forwarded-Proto: https\r\n").await;
             assert_eq!(response.field("location").as_deref(), Some(location), "{trusted}");
         }
@@ -346,15 +346,15 @@ async fn a_gateway_that_only_redirects_has_no_upstream_and_keeps_the_scheme_that
 
 #[tokio::test]
 async fn no_field_that_weir_sends_of_its_own_accord_can_be_configured() {
-    let app = named("app").await;
+    let app = named_upstream("app").await;
     let proxy = "proxy:\n  debug_headers: true\n  trusted_proxies: [10.0.0.1]\n";
     let limit = "rules: [{name: r, windows: [8/minute, 9/hour]}]\n";
     let yaml = format!(
         "{proxy}{limit}upstreams: [{{name: up, targets: ['http://{}']}}]\n",
         app.address
     );
-    let gateway = Gateway::start_with(&yaml, no_flush());
-    let response = within(gateway.send("GET / HTTP/1.1\r\nHost: h\r\nTE: trailers\r\n\r\n")).await;
+    let gateway = Gateway::start_with(&yaml, noop_waker());
+    let response = with_timeout(gateway.send("GET / HTTP/1.1\r\nHost: h\r\nTE: trailers\r\n\r\n")).await;
     let of_upstream = ["server", "x-two", "date"];
     let mut own = 0;
     for head in [response.text(), &response.head] {
@@ -374,7 +374,7 @@ async fn no_field_that_weir_sends_of_its_own_accord_can_be_configured() {
 
 #[tokio::test]
 async fn kong_routes_send_the_stripped_prefix_unless_a_trusted_proxy_has_set_one() {
-    let upstream = named("app").await;
+    let upstream = named_upstream("app").await;
     let kong = format!(
         "_format_version: '3.0'\nservices:\n- url: http://{}\n  name: app\n  routes:\n\
          \x20 - {{name: strips, paths: [/storage, /storage/v1/, '~/v\\d+']}}\n\
@@ -383,7 +383,7 @@ async fn kong_routes_send_the_stripped_prefix_unless_a_trusted_proxy_has_set_one
     );
     let converted = weir_kong::convert("kong.yml", &kong, weir_kong::PolicyMapping::Followed);
     let yaml = format!("node_id: a\nlisten: 127.0.0.1:0\n{}", converted.unwrap().yaml);
-    let gateway = Gateway::run(&yaml, no_flush());
+    let gateway = Gateway::run(&yaml, noop_waker());
     let forged = "X-Forwarded-Prefix: /outer\r\n";
     for (path, expected) in [
         ("/storage/x", Some("/storage")),
@@ -392,7 +392,7 @@ async fn kong_routes_send_the_stripped_prefix_unless_a_trusted_proxy_has_set_one
         ("/keep/x", None),
         ("/x", None),
     ] {
-        let response = within(gateway.get("a", path, forged)).await;
+        let response = with_timeout(gateway.get("a", path, forged)).await;
         assert_eq!(
             echoed_header(&response, "x-forwarded-prefix").as_deref(),
             expected,
@@ -400,6 +400,6 @@ async fn kong_routes_send_the_stripped_prefix_unless_a_trusted_proxy_has_set_one
         );
     }
     let trusting = yaml.replace("header_case: title", "trusted_proxies: 127.0.0.1");
-    let response = within(Gateway::run(&trusting, no_flush()).get("a", "/storage/x", forged)).await;
+    let response = with_timeout(Gateway::run(&trusting, noop_waker()).get("a", "/storage/x", forged)).await;
     assert_eq!(echoed_header(&response, "x-forwarded-prefix").unwrap(), "/outer");
 }

@@ -2,11 +2,11 @@
 
 use crate::tests::*;
 
-const AMBIGUOUS: &str = "the request path is ambiguous because of encoded slashes or backslashes";
+const AMBIGUOUS_PATH_ERROR: &str = "the request path is ambiguous because of encoded slashes or backslashes";
 
 impl Gateway {
     /// Requests `path`, and returns the target that the upstream received, or the status and message of the rejection.
-    pub(crate) async fn outcome(&self, path: &str) -> Result<String, (u16, String)> {
+    pub(crate) async fn forwarded_target(&self, path: &str) -> Result<String, (u16, String)> {
         let request = format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
         let response = self.send(&request).await;
         if response.status() != 200 {
@@ -26,7 +26,7 @@ async fn paths_with_encoded_slashes_reach_their_server_as_they_were_written() {
          - {name: v1, path_prefix: /v1, upstream: up, rewrite: {prefix: /v2}}\n\
          - {name: all, upstream: up}\n";
     let gateway = Gateway::start(upstream.address, routes);
-    within(async {
+    with_timeout(async {
         for (path, expected) in [
             ("/@types%2fnode", "/@types%2fnode"),
             (
@@ -37,12 +37,12 @@ async fn paths_with_encoded_slashes_reach_their_server_as_they_were_written() {
             ("/files/a%5Cb", "/files/a%5Cb"),
             ("/v1/a%2Fb", "/v2/a%2Fb"),
         ] {
-            assert_eq!(gateway.outcome(path).await.as_deref(), Ok(expected), "{path}");
+            assert_eq!(gateway.forwarded_target(path).await.as_deref(), Ok(expected), "{path}");
         }
     })
     .await;
     let gateway = Gateway::start(upstream.address, "routing: {escaped_slashes: refuse}\n");
-    let refused = within(gateway.outcome("/@types%2fnode")).await;
+    let refused = with_timeout(gateway.forwarded_target("/@types%2fnode")).await;
     let message = "the request path contains an encoded slash or backslash".to_owned();
     assert_eq!(refused, Err((400, message)));
 }
@@ -60,7 +60,7 @@ async fn no_encoded_slash_gets_past_a_route_a_rule_or_a_rewrite() {
          - {name: all, path_prefix: /pages, upstream: up, rewrite: {regex: '/pages/admin/.*', replacement: /closed}}\n\
          - {name: rest, path_regex: '/[^/]*', upstream: up}\n";
     let gateway = Gateway::start(upstream.address, settings);
-    within(async {
+    with_timeout(async {
         for path in [
             "/limited%2Fx",
             "/limited%5cx",
@@ -73,10 +73,10 @@ async fn no_encoded_slash_gets_past_a_route_a_rule_or_a_rewrite() {
             // It leads nowhere then.
             "/x%2Fy",
         ] {
-            let refused = Err((400, AMBIGUOUS.to_owned()));
-            assert_eq!(gateway.outcome(path).await, refused, "{path}");
+            let refused = Err((400, AMBIGUOUS_PATH_ERROR.to_owned()));
+            assert_eq!(gateway.forwarded_target(path).await, refused, "{path}");
         }
-        let closed = gateway.outcome("/pages/admin/x").await;
+        let closed = gateway.forwarded_target("/pages/admin/x").await;
         assert_eq!(closed.as_deref(), Ok("/closed"));
     })
     .await;
@@ -87,10 +87,10 @@ async fn a_limit_by_path_counts_an_encoded_slash_as_a_slash() {
     let upstream = Upstream::echo().await;
     let rules = "rules:\n  - {name: r, by: path, windows: 2/year}\n";
     let gateway = Gateway::start(upstream.address, rules);
-    within(async {
+    with_timeout(async {
         let mut admitted = Vec::new();
         for path in ["/a%2Fb", "/a/b", "/a%5Cb", "/a%2fb", "/a%2Fc"] {
-            admitted.push(gateway.outcome(path).await.is_ok());
+            admitted.push(gateway.forwarded_target(path).await.is_ok());
         }
         assert_eq!(admitted, [true, true, false, false, true]);
     })

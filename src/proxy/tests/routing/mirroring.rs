@@ -30,7 +30,7 @@ async fn silent_recorder() -> (Upstream, Arc<Mutex<Vec<Message>>>) {
 }
 
 /// Starts a gateway whose route forwards to `app`, with the mirror settings `more` for `shadow`.
-fn mirroring(app: SocketAddr, shadow: SocketAddr, more: &str) -> Gateway {
+fn mirroring_gateway(app: SocketAddr, shadow: SocketAddr, more: &str) -> Gateway {
     start(&format!(
         "upstreams:\n  - {{name: app, targets: ['http://{app}']}}\n  \
          - {{name: shadow, targets: ['http://{shadow}'], retries: {{body_bytes_max: 5}}}}\n\
@@ -56,8 +56,8 @@ fn mirror_counts(gateway: &Gateway) -> [u64; 2] {
 async fn a_mirror_gets_what_the_upstream_gets_and_nobody_waits_for_it() {
     let (app, (shadow, heard)) = (Upstream::echo().await, silent_recorder().await);
     let more = "mirror: shadow, rewrite: {path: /new}, request_headers: {set: {X-A: b}}";
-    let gateway = mirroring(app.address, shadow.address, more);
-    within(async {
+    let gateway = mirroring_gateway(app.address, shadow.address, more);
+    with_timeout(async {
         let post = "POST /old?q HTTP/1.1\r\nHost: h.test\r\nContent-Length: 5\r\n\r\nhello";
         let response = gateway.send(post).await;
         assert_eq!(response.status(), 200);
@@ -87,9 +87,9 @@ async fn chunks_are_copied_as_a_whole_and_what_is_larger_than_is_kept_is_not_cop
         .await,
         silent_recorder().await,
     );
-    let gateway = mirroring(app.address, shadow.address, "mirror: [shadow]");
+    let gateway = mirroring_gateway(app.address, shadow.address, "mirror: [shadow]");
     let head = "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n";
-    within(async {
+    with_timeout(async {
         for chunks in [
             "3\r\nsix\r\n3\r\nsix\r\n0\r\n\r\n",
             "2\r\nhe\r\n3\r\nllo\r\n0\r\n\r\n",
@@ -110,8 +110,8 @@ async fn chunks_are_copied_as_a_whole_and_what_is_larger_than_is_kept_is_not_cop
 async fn a_mirror_that_hangs_or_is_gone_harms_no_request_and_gets_no_more_than_so_many() {
     let app = Upstream::echo().await;
     let (shadow, heard) = silent_recorder().await;
-    let gateway = mirroring(app.address, shadow.address, "mirror: {upstream: shadow}");
-    within(async {
+    let gateway = mirroring_gateway(app.address, shadow.address, "mirror: {upstream: shadow}");
+    with_timeout(async {
         let mut client = gateway.connect().await;
         for _ in 0..110 {
             client.send(GET).await;
@@ -124,8 +124,8 @@ async fn a_mirror_that_hangs_or_is_gone_harms_no_request_and_gets_no_more_than_s
         eventually("the mirror has them", async || heard.lock().unwrap().len() == 100).await;
     })
     .await;
-    let gateway = mirroring(app.address, closed_address().await, "mirror: shadow");
-    assert_eq!(within(gateway.send(GET)).await.status(), 200);
+    let gateway = mirroring_gateway(app.address, closed_address().await, "mirror: shadow");
+    assert_eq!(with_timeout(gateway.send(GET)).await.status(), 200);
 }
 
 #[tokio::test]
@@ -133,9 +133,9 @@ async fn a_mirror_gets_its_share_and_its_answers_are_read_so_that_connections_st
     let (app, shadow) = (Upstream::echo().await, Upstream::echo().await);
     for (share, least, most) in [("0", 0, 0), ("1", 20, 20), ("0.5", 1, 19)] {
         let more = format!("mirror: [{{upstream: shadow, share: {share}}}]");
-        let gateway = mirroring(app.address, shadow.address, &more);
+        let gateway = mirroring_gateway(app.address, shadow.address, &more);
         let before = shadow.connections();
-        within(async {
+        with_timeout(async {
             for asked in 1..=20 {
                 assert_eq!(gateway.send(GET).await.status(), 200);
                 if share == "1" {

@@ -9,21 +9,21 @@ use rand::{Rng, SeedableRng};
 use crate::tests::auth::jwt::get;
 use crate::tests::*;
 
-const CLOSED: &str = "ip_restriction: {allow: 192.0.2.1}";
+const IP_RESTRICTION: &str = "ip_restriction: {allow: 192.0.2.1}";
 
 /// Returns the upstream's request target, or Weir's status.
-async fn result(gateway: &Gateway, path: &str) -> String {
-    let outcome = within(gateway.outcome(path)).await;
+async fn target_or_status(gateway: &Gateway, path: &str) -> String {
+    let outcome = with_timeout(gateway.forwarded_target(path)).await;
     outcome.unwrap_or_else(|(status, _)| status.to_string())
 }
 
 /// Asserts the result for each path. The expectation `=` means the unchanged path.
 async fn assert_results(config: &str, expected: &[(&str, &str)]) {
     let upstream = Upstream::echo().await;
-    let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", CLOSED));
+    let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", IP_RESTRICTION));
     for (path, expected) in expected {
         let expected = if *expected == "=" { path } else { expected };
-        assert_eq!(result(&gateway, path).await, *expected, "{path} in {config}");
+        assert_eq!(target_or_status(&gateway, path).await, *expected, "{path} in {config}");
     }
 }
 
@@ -59,7 +59,7 @@ async fn parameters_skip_no_restriction_and_pass_on_open_paths() {
     ];
     assert_results(config, &expected).await;
     let upstream = Upstream::echo().await;
-    let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", CLOSED));
+    let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", IP_RESTRICTION));
     let response = get(&gateway, "/admin;jsessionid=1", "X-Api-Key: acme-key").await;
     assert!(response.text().starts_with("GET /admin;jsessionid=1 "));
     let response = get(&gateway, "/hide;x", "X-Admin: 1").await;
@@ -185,7 +185,7 @@ async fn encoded_punctuation_skips_no_restriction() {
             (format!("/c{encoded}d"), "="),
             (format!("/users/ann{encoded}example.org"), "="),
         ];
-        let expected: Vec<_> = expected.iter().map(|(path, result)| (&**path, *result)).collect();
+        let expected: Vec<_> = expected.iter().map(|(path, target_or_status)| (&**path, *target_or_status)).collect();
         assert_results(&config, &expected).await;
     }
     let selected = "rules: [{name: r, windows: 9/year, for: 'path:/a:b'}]";
@@ -196,7 +196,7 @@ async fn encoded_punctuation_skips_no_restriction() {
 }
 
 /// Returns the path that a server serves for `target`. It performs `steps` in order: `;` removes parameters, and the others decode.
-fn served(target: &str, steps: &[&str]) -> String {
+fn served_path(target: &str, steps: &[&str]) -> String {
     let mut path = target.to_owned();
     for step in steps {
         path = match *step {
@@ -220,7 +220,7 @@ fn served(target: &str, steps: &[&str]) -> String {
 static PARAMETER: LazyLock<regex::Regex> = LazyLock::new(|| regex::Regex::new(";[^/]*").unwrap());
 
 /// A plain server, one that decodes slashes, a servlet container, and those behind a decoding proxy.
-const SERVERS: [&[&str]; 7] = [
+const SERVER_DECODING_STEPS: [&[&str]; 7] = [
     &[],
     &["%2F"],
     &[";"],
@@ -250,24 +250,24 @@ const CONDITIONS: [Condition; 8] = [
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Policy {
     Open,
-    Closed,
-    Fixed,
+    IpRestricted,
+    FixedResponse,
     /// Rate limited by the rule whose window has this name.
-    Limited(&'static str),
+    RateLimited(&'static str),
 }
 
 fn generated_config(routes: &[(Condition, Policy)]) -> String {
     let (mut lines, mut rules) = (String::new(), Vec::new());
     for (index, ((condition, _), policy)) in routes.iter().enumerate() {
         let action = match policy {
-            Policy::Open | Policy::Limited(_) => "upstream: up".to_owned(),
-            Policy::Closed => format!("upstream: up, {CLOSED}"),
-            Policy::Fixed => "respond: {status: 410}".to_owned(),
+            Policy::Open | Policy::RateLimited(_) => "upstream: up".to_owned(),
+            Policy::IpRestricted => format!("upstream: up, {IP_RESTRICTION}"),
+            Policy::FixedResponse => "respond: {status: 410}".to_owned(),
         };
         lines += &format!("- {{name: r{index}, {condition}, {action}}}\n");
     }
     for period in ["month", "year"] {
-        let limited = (0..routes.len()).filter(|index| routes[*index].1 == Policy::Limited(period));
+        let limited = (0..routes.len()).filter(|index| routes[*index].1 == Policy::RateLimited(period));
         let names: Vec<_> = limited.map(|index| format!("r{index}")).collect();
         if !names.is_empty() {
             rules.push(format!(
@@ -281,12 +281,12 @@ fn generated_config(routes: &[(Condition, Policy)]) -> String {
 
 #[tokio::test]
 async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
-    use Policy::{Closed, Fixed, Limited, Open};
+    use Policy::{IpRestricted, FixedResponse, RateLimited, Open};
     let upstream = Upstream::echo().await;
     let (mut forwarded, mut rejected) = (0, 0);
     for seed in 0..60 {
         let rng = &mut StdRng::seed_from_u64(seed);
-        let policies = [Open, Open, Open, Closed, Fixed, Limited("month"), Limited("year")];
+        let policies = [Open, Open, Open, IpRestricted, FixedResponse, RateLimited("month"), RateLimited("year")];
         let mut routes = CONDITIONS
             .map(|condition| (condition, *policies.choose(rng).unwrap()))
             .to_vec();
@@ -307,16 +307,16 @@ async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
                 path += ["", "", "", ";", ";x", ";b", "%3Bb"].choose(rng).unwrap();
             }
             let policy_of = |target: &str, steps: &[&str]| {
-                let served = served(target, steps);
+                let served_path = served_path(target, steps);
                 routes
                     .iter()
-                    .find(|((_, matches), _)| matches(&served))
+                    .find(|((_, matches), _)| matches(&served_path))
                     .map(|(_, policy)| *policy)
             };
-            let response = within(get(&gateway, &path, "")).await;
+            let response = with_timeout(get(&gateway, &path, "")).await;
             if response.status() != 200 {
                 let has_other_ambiguity = path.contains("%2F") || path.contains("/.");
-                let is_open = SERVERS.iter().all(|steps| policy_of(&path, steps) == Some(Open));
+                let is_open = SERVER_DECODING_STEPS.iter().all(|steps| policy_of(&path, steps) == Some(Open));
                 assert!(
                     has_other_ambiguity || !is_open,
                     "seed {seed}: {path} is open to all servers"
@@ -329,13 +329,13 @@ async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
                 path.contains("/.") || target == weir_config::request::path::with_leading_slash(&path),
                 "seed {seed}: {path}"
             );
-            for steps in SERVERS {
+            for steps in SERVER_DECODING_STEPS {
                 let is_enforced = match policy_of(target, steps) {
                     Some(Open) => true,
-                    Some(Limited(period)) => response.field(&format!("x-ratelimit-limit-{period}")).is_some(),
-                    Some(Closed | Fixed) | None => false,
+                    Some(RateLimited(period)) => response.field(&format!("x-ratelimit-limit-{period}")).is_some(),
+                    Some(IpRestricted | FixedResponse) | None => false,
                 };
-                assert!(is_enforced, "seed {seed}: {path} as {}", served(target, steps));
+                assert!(is_enforced, "seed {seed}: {path} as {}", served_path(target, steps));
             }
             forwarded += usize::from(target.contains(';'));
         }

@@ -28,7 +28,7 @@ fn request(line: &str, fields: &str, body: &str) -> String {
 async fn a_page_of_a_named_site_may_call_and_read_even_what_the_limit_says() {
     let (gateway, _upstream) = example().await;
     let from = |origin: &str| format!("Origin: {origin}\r\n");
-    within(async {
+    with_timeout(async {
         let preflight = |origin: &str| {
             let fields =
                 "Access-Control-Request-Method: POST\r\nAccess-Control-Request-Headers: x-a, x-b\r\n";
@@ -72,7 +72,7 @@ async fn a_page_of_a_named_site_may_call_and_read_even_what_the_limit_says() {
 async fn only_addresses_that_may_call_do() {
     let (gateway, _upstream) = example().await;
     let by = |client: &str| request("GET /admin", &format!("X-Forwarded-For: {client}\r\n"), "");
-    within(async {
+    with_timeout(async {
         for (client, expected) in [
             ("10.1.2.3", 200),
             ("::ffff:10.1.2.3", 200),
@@ -98,7 +98,7 @@ async fn only_addresses_that_may_call_do() {
 #[tokio::test]
 async fn a_larger_body_is_refused_whether_or_not_its_length_is_told() {
     let (gateway, _upstream) = example().await;
-    within(async {
+    with_timeout(async {
         let fits = gateway.send(&request("POST /", "", &"x".repeat(1000))).await;
         assert_eq!(fits.status(), 200);
         let told = gateway.send(&request("POST /", "", &"x".repeat(1001))).await;
@@ -114,7 +114,7 @@ async fn a_larger_body_is_refused_whether_or_not_its_length_is_told() {
 #[tokio::test]
 async fn a_request_keeps_its_name_or_gets_one_and_its_query_and_fields_are_changed() {
     let (gateway, _upstream) = example().await;
-    within(async {
+    with_timeout(async {
         let line = "GET /search?q=a+b&debug=1&page=2";
         let fields = "X-Correlation-Id: mine\r\nX-Token: t\r\n";
         let named = gateway.send(&request(line, fields, "")).await;
@@ -155,7 +155,7 @@ async fn any_site_may_read_without_credentials_and_upstreams_do_not_overrule_it(
     let routes = "routes:\n- {name: open, path_prefix: /open, upstream: up, cors: {}}\n\
                   - {name: own, upstream: up, cors: {origins: 'https://a.test', preflight_continue: true}}\n";
     let gateway = Gateway::start(upstream.address, routes);
-    within(async {
+    with_timeout(async {
         let fields = "Origin: https://evil.test\r\n";
         let open = gateway.send(&request("GET /open", fields, "")).await;
         assert_eq!(open.field("access-control-allow-origin").as_deref(), Some("*"));
@@ -183,7 +183,7 @@ async fn a_route_for_one_label_below_a_host_overrides_the_forwarded_scheme() {
         upstream.address
     );
     let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         let answer = gateway.send(&request("GET /", "", "")).await;
         let seen = answer.text().to_ascii_lowercase();
         assert!(seen.contains("x-forwarded-proto: ftp"), "{seen}");
@@ -205,7 +205,7 @@ async fn a_cors_wildcard_allows_the_requested_method() {
         "Origin: https://b.test\r\nAccess-Control-Request-Method: PUT\r\n",
         "",
     );
-    within(async {
+    with_timeout(async {
         let answer = gateway.send(&preflight).await;
         assert_eq!(
             answer.field("access-control-allow-methods").as_deref(),

@@ -2,7 +2,7 @@
 
 use tokio::sync::Notify;
 
-use crate::tests::access_log::{next, run_logged};
+use crate::tests::access_log::{next_log_line, run_logged};
 use crate::tests::upstream::load_balancing::{Server, start};
 use crate::tests::*;
 
@@ -22,7 +22,7 @@ async fn requests_are_shared_by_weight_and_one_that_does_not_exist_answers_for_i
     let routes = format!("routes: [{{name: r, {parts}}}]\n");
     let gateway = start(&(upstreams(a.upstream.address, b.upstream.address) + &routes));
     let mut refused = 0;
-    within(async {
+    with_timeout(async {
         for _ in 0..20 {
             let response = gateway.send(GET).await;
             if response.status() == 500 {
@@ -46,7 +46,7 @@ async fn a_route_whose_upstreams_have_no_weight_answers_500() {
     ] {
         let routes = format!("routes: [{{name: r, upstreams: {parts}}}]\n");
         let gateway = start(&(upstreams(a.upstream.address, a.upstream.address) + &routes));
-        assert_eq!(within(gateway.send(GET)).await.status(), 500, "{parts}");
+        assert_eq!(with_timeout(gateway.send(GET)).await.status(), 500, "{parts}");
     }
     assert_eq!(a.requests(), 0);
 }
@@ -59,7 +59,7 @@ async fn one_of_several_upstreams_sees_changes_of_its_own_after_those_of_the_rou
         format!("routes: [{{name: r, {parts}, request_headers: {{set: {{X-To: all, X-Route: r}}}}}}]\n");
     let gateway = start(&(upstreams(a.address, b.address) + &routes));
     let mut seen = Vec::new();
-    within(async {
+    with_timeout(async {
         for _ in 0..2 {
             let response = gateway.send(GET).await;
             let head = response.text().to_owned();
@@ -87,10 +87,10 @@ async fn limits_metrics_and_the_log_go_by_the_upstream_that_was_chosen() {
     let yaml = upstreams(a.upstream.address, b.upstream.address) + rules + routes;
     let (gateway, lines) = run_logged(&with_defaults(&yaml));
     let mut served = Vec::new();
-    within(async {
+    with_timeout(async {
         for _ in 0..8 {
             let status = gateway.send(GET).await.status();
-            let line = next(&lines);
+            let line = next_log_line(&lines);
             served.push((line["upstream"].as_str().unwrap().to_owned(), status));
         }
     })
@@ -126,7 +126,7 @@ async fn what_is_refused_before_it_has_an_upstream_takes_nobodys_turn() {
     let (a, b) = (Server::start("a").await, Server::start("b").await);
     let routes = "routes: [{name: r, upstreams: [a, b], user_agents: {deny: bad}}]\n";
     let gateway = start(&(upstreams(a.upstream.address, b.upstream.address) + routes));
-    within(async {
+    with_timeout(async {
         for _ in 0..4 {
             let refused = "GET / HTTP/1.1\r\nHost: a\r\nUser-Agent: bad\r\n\r\n";
             assert_eq!(gateway.send(refused).await.status(), 403);
@@ -163,7 +163,7 @@ async fn a_route_may_give_its_upstream_less_time_or_all_that_it_takes() {
             .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
             .await
     };
-    within(async {
+    with_timeout(async {
         let mut patient = gateway.connect().await;
         patient.send("GET /patient HTTP/1.1\r\nHost: a\r\n\r\n").await;
         for (path, message) in [
@@ -217,7 +217,7 @@ async fn the_idle_timeout_of_a_route_overrides_that_of_its_upstream() {
         assert_eq!(client.read_exact(4).await, b"half");
         client
     };
-    within(async {
+    with_timeout(async {
         let patient = [begin("/long").await, begin("/never").await];
         // The upstream's own timeout has passed when this one ends.
         assert!(begin("/short").await.is_at_end().await);

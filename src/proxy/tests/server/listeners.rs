@@ -33,7 +33,7 @@ async fn a_listener_that_a_reload_adds_serves_and_one_that_it_removes_ends_as_at
     let proxy = "proxy: {workers: 2}\n";
     let mut gateway = run(&yaml("127.0.0.1:0", upstream.address, proxy));
     let first = gateway.address();
-    within(async {
+    with_timeout(async {
         let mut kept = connect(first).await;
         let both = yaml(TWO_LISTENERS, upstream.address, proxy);
         gateway.reload_raw(&both).await.unwrap();
@@ -89,7 +89,7 @@ async fn what_is_in_flight_on_a_removed_listener_is_cut_off_after_the_drain_time
     let proxy = "proxy: {workers: 1, drain_timeout: 50ms}\n";
     let mut gateway = run(&yaml(TWO_LISTENERS, upstream.address, proxy));
     let [first, second] = [0, 1].map(|place| gateway.proxy.addresses()[place]);
-    within(async {
+    with_timeout(async {
         let mut elsewhere = connect(first).await;
         elsewhere.send(GET).await;
         asked.notified().await;
@@ -136,7 +136,7 @@ async fn requests_go_by_the_routes_of_their_listener_whatever_it_is_called_by_th
     };
     let mut gateway = run(&named(["outer", "inner"]));
     let addresses = gateway.proxy.addresses().to_vec();
-    within(async {
+    with_timeout(async {
         let mut clients = [connect(addresses[0]).await, connect(addresses[1]).await];
         for (names, expected) in [
             (["outer", "inner"], [404, 200]),
@@ -169,7 +169,7 @@ async fn clients_waiting_at_a_removed_listener_are_served_by_its_last_routes() {
     let proxy = Proxy::start(&shared, &open).unwrap();
     let mut gateway = Gateway { proxy, shared };
     let second = gateway.proxy.addresses()[1];
-    within(async {
+    with_timeout(async {
         let mut client = connect(second).await;
         client.send(GET).await;
         let one = yaml("127.0.0.1:0", upstream.address, "");
@@ -188,7 +188,7 @@ async fn there_may_be_no_listener_for_a_while() {
     let mut none = Config::from_yaml("test", &text).unwrap();
     none.listen.clear();
     let former = gateway.address();
-    within(async {
+    with_timeout(async {
         gateway.proxy.reload(none).await.unwrap();
         assert!(gateway.proxy.addresses().is_empty());
         eventually("the listener is closed", async || {

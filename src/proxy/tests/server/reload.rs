@@ -51,7 +51,7 @@ impl Gateway {
 
     pub(crate) async fn reload_raw(&mut self, yaml: &str) -> Result<(), ReloadError> {
         let config = Config::from_yaml("test", yaml).unwrap_or_else(|errors| panic!("{errors}"));
-        within(self.proxy.reload(config)).await
+        with_timeout(self.proxy.reload(config)).await
     }
 }
 
@@ -118,17 +118,17 @@ async fn a_reload_opens_the_access_log_anew_so_that_it_can_be_rotated() {
         let text = std::fs::read_to_string(file).unwrap_or_default();
         text.lines().count() == 1 && text.contains(request)
     };
-    within(gateway.send("GET /before HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    with_timeout(gateway.send("GET /before HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     eventually("the first is written", async || has(&path, "/before").await).await;
     std::fs::rename(&path, &moved).unwrap();
     gateway.reload_raw(&yaml).await.unwrap();
-    within(gateway.send("GET /after HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    with_timeout(gateway.send("GET /after HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     eventually("the next is in a new file", async || has(&path, "/after").await).await;
     assert!(has(&moved, "/before").await);
 
     let off = yaml.replace("format: text", "format: off");
     gateway.reload_raw(&off).await.unwrap();
-    within(gateway.send("GET /unseen HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    with_timeout(gateway.send("GET /unseen HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     // Whatever is still to be written is written by then.
     gateway.proxy.stop(Duration::ZERO).await;
     assert!(has(&path, "/after").await, "it was switched off");
@@ -161,10 +161,10 @@ async fn no_request_fails_over_a_hundred_reloads_under_load() {
                 tokio::task::yield_now().await;
             }
         };
-        within(progress).await;
+        with_timeout(progress).await;
     }
     load.is_stopped.store(true, SeqCst);
-    while let Some(client) = within(clients.join_next()).await {
+    while let Some(client) = with_timeout(clients.join_next()).await {
         client.expect("no request failed");
     }
     let [by_a, by_b] = load.responses.each_ref().map(|count| count.load(SeqCst));
@@ -174,13 +174,13 @@ async fn no_request_fails_over_a_hundred_reloads_under_load() {
     assert!(by_a > RELOADS && by_b > RELOADS, "{by_a} and {by_b}");
     // The connection of the probe is still open.
     drop(gateway.shared);
-    within(async {
+    with_timeout(async {
         while first.upgrade().is_some() {
             tokio::task::yield_now().await;
         }
     })
     .await;
-    assert_eq!(within(gateway.proxy.stop(TEST_TIMEOUT)).await, 0);
+    assert_eq!(with_timeout(gateway.proxy.stop(TEST_TIMEOUT)).await, 0);
 }
 
 #[tokio::test]
@@ -259,14 +259,14 @@ async fn a_request_in_flight_goes_on_by_the_configuration_that_it_began_with() {
     let mut gateway = gateway(&route_all_to("slow", slow.address));
     let mut client = gateway.connect().await;
     client.send(GET).await;
-    within(arrived.notified()).await;
+    with_timeout(arrived.notified()).await;
     gateway.reload(&route_all_to("b", b.address)).await.unwrap();
     assert_eq!(gateway.send(GET).await.text(), "b");
     gate.notify_one();
-    assert_eq!(within(client.receive()).await.text(), "slow");
-    within(arrived.notified()).await;
+    assert_eq!(with_timeout(client.receive()).await.text(), "slow");
+    with_timeout(arrived.notified()).await;
     client.send(GET).await;
-    assert_eq!(within(client.receive()).await.text(), "b");
+    assert_eq!(with_timeout(client.receive()).await.text(), "b");
 }
 
 #[tokio::test]
@@ -308,7 +308,7 @@ async fn after_a_year_of_deployments_exactly_the_current_names_have_series_and_n
             client
                 .send(&format!("GET /{path} HTTP/1.1\r\nHost: a\r\n\r\n"))
                 .await;
-            within(client.receive()).await;
+            with_timeout(client.receive()).await;
         }
         let metrics = gateway.metrics();
         let series = metrics

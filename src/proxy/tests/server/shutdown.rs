@@ -55,7 +55,7 @@ async fn a_stop_finishes_what_is_in_flight_and_takes_nothing_new() {
     let (upstream, asked, go) = gated_upstream().await;
     let gateway = Gateway::start(upstream.address, "");
     let address = gateway.address();
-    within(async {
+    with_timeout(async {
         let mut idle = gateway.connect().await;
         idle.send(GET).await;
         asked.notified().await;
@@ -88,7 +88,7 @@ async fn a_proxy_that_winds_down_serves_on_and_sends_its_clients_elsewhere() {
     let (upstream, asked, go) = gated_upstream().await;
     let gateway = Gateway::start(upstream.address, "");
     let is_told = |answer: &Message| answer.field("connection").as_deref() == Some("close");
-    within(async {
+    with_timeout(async {
         let mut old = gateway.connect().await;
         old.send(GET).await;
         asked.notified().await;
@@ -142,7 +142,7 @@ async fn a_stop_waits_for_requests_over_http2_and_not_for_clients_that_do_not_li
         shaken.unwrap()
     };
     let request = || Request::get("http://a/").body(Empty::<Bytes>::new()).unwrap();
-    within(async {
+    with_timeout(async {
         let (mut idle, mut idle_connection) = connect().await;
         let answer = idle.send_request(request());
         go.notify_one();
@@ -179,7 +179,7 @@ async fn what_is_still_in_flight_after_the_drain_timeout_is_cut_off_and_counted(
     let (upstream, asked, _go) = gated_upstream().await;
     let gateway = Gateway::start(upstream.address, "");
     let shared = Arc::clone(&gateway.shared);
-    within(async {
+    with_timeout(async {
         let mut busy = gateway.connect().await;
         busy.send(GET).await;
         asked.notified().await;
@@ -198,7 +198,7 @@ async fn the_connection_cap_holds_further_clients_back_until_one_leaves() {
         upstream.address
     );
     let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         let mut first = gateway.connect().await;
         first.send(GET).await;
         first.receive().await;
@@ -235,10 +235,10 @@ async fn workers_share_a_port_among_themselves_but_not_with_strangers() {
             Arc::new(|| Box::pin(std::future::ready(()))),
         );
         let shared = Arc::new(shared);
-        Proxy::start(&shared, &open_gate()).map(|proxy| Gateway { proxy, shared })
+        Proxy::start(&shared, &ready_signal()).map(|proxy| Gateway { proxy, shared })
     };
     let gateway = start("127.0.0.1:0").unwrap();
-    within(async {
+    with_timeout(async {
         for _ in 0..20 {
             assert_eq!(gateway.send(GET).await.status(), 200);
         }

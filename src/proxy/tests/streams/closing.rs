@@ -4,15 +4,15 @@ use tokio::net::TcpSocket;
 
 use super::*;
 
-const BYTES: usize = 1 << 20;
+const BODY_BYTES: usize = 1 << 20;
 
-/// Answers one request with a body of [`BYTES`].
+/// Answers one request with a body of [`BODY_BYTES`].
 async fn download_upstream() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
-        peer.send(&format!("HTTP/1.1 200 OK\r\nContent-Length: {BYTES}\r\n\r\n"))
+        peer.send(&format!("HTTP/1.1 200 OK\r\nContent-Length: {BODY_BYTES}\r\n\r\n"))
             .await;
-        peer.write(&vec![0; BYTES]).await;
+        peer.write(&vec![0; BODY_BYTES]).await;
     })
     .await
 }
@@ -28,7 +28,7 @@ async fn connect_with_small_buffer(gateway: &Gateway) -> TcpStream {
 async fn a_connection_without_a_first_request_gets_a_goaway() {
     let upstream = Upstream::echo().await;
     let gateway = gateway(&upstream, "  header_read_timeout: 1s\n", "");
-    within(async {
+    with_timeout(async {
         let mut client = raw_client(&gateway, 65_535).await;
         assert_eq!(client.expect(GOAWAY, 0).await.payload[4..8], [0; 4]);
     })
@@ -39,7 +39,7 @@ async fn a_connection_without_a_first_request_gets_a_goaway() {
 async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
     let upstream = download_upstream().await;
     let gateway = gateway(&upstream, "", "");
-    within(async {
+    with_timeout(async {
         let mut client = Peer::http2_client(connect_with_small_buffer(&gateway).await, 1 << 30).await;
         client.write(&request("GET", 1, "/")).await;
         client.expect(HEADERS, 1).await;
@@ -60,7 +60,7 @@ async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
         };
         assert_eq!(
             tokio::join!(gateway.proxy.stop(TEST_TIMEOUT), download),
-            (0, BYTES)
+            (0, BODY_BYTES)
         );
     })
     .await;
@@ -70,14 +70,14 @@ async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
 async fn late_bytes_from_an_http1_client_do_not_destroy_the_last_response() {
     let upstream = download_upstream().await;
     let gateway = gateway(&upstream, "", "");
-    within(async {
+    with_timeout(async {
         let mut client = Peer::new(connect_with_small_buffer(&gateway).await);
         client
             .send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
             .await;
         client.head().await.unwrap();
         // Most of the rest is in the gateway's send buffer by now.
-        client.read_exact(BYTES - (128 << 10)).await;
+        client.read_exact(BODY_BYTES - (128 << 10)).await;
         client.send("\r\n").await;
         assert_eq!(client.read_exact(128 << 10).await.len(), 128 << 10);
     })
@@ -93,7 +93,7 @@ async fn an_http_1_0_client_gets_a_reset_if_a_body_without_length_breaks_off() {
     })
     .await;
     let gateway = gateway(&upstream, "", "");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client.send("GET / HTTP/1.0\r\nHost: a\r\n\r\n").await;
         let ended = tokio::io::copy(&mut client.stream, &mut tokio::io::sink()).await;

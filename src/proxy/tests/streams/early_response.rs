@@ -42,7 +42,7 @@ struct Case {
 }
 
 /// Request bodies consist of this byte, which no framing contains.
-const FILL: u8 = b'~';
+const FILL_BYTE: u8 = b'~';
 
 async fn serve_http1(mut peer: Peer, case: Case, received: UnboundedSender<usize>) {
     while let Some(request) = peer.head().await {
@@ -65,7 +65,7 @@ async fn serve_http1(mut peer: Peer, case: Case, received: UnboundedSender<usize
             // Gracefully, so that no reset overtakes the response.
             BodyHandling::Disconnects => {
                 let _ = peer.stream.shutdown().await;
-                while !peer.unread.contains(&FILL) && peer.fill().await {}
+                while !peer.unread.contains(&FILL_BYTE) && peer.fill().await {}
                 return;
             }
             BodyHandling::Stalls => std::future::pending().await,
@@ -73,9 +73,9 @@ async fn serve_http1(mut peer: Peer, case: Case, received: UnboundedSender<usize
         let mut bytes = 0;
         while bytes < case.bytes && (!peer.unread.is_empty() || peer.fill().await) {
             // The next request may follow in the same read.
-            let last = peer.unread.iter().rposition(|byte| *byte == FILL);
+            let last = peer.unread.iter().rposition(|byte| *byte == FILL_BYTE);
             let end = last.map_or(peer.unread.len(), |last| last + 1);
-            bytes += peer.unread.drain(..end).filter(|byte| *byte == FILL).count();
+            bytes += peer.unread.drain(..end).filter(|byte| *byte == FILL_BYTE).count();
         }
         if request.field("transfer-encoding").is_some() {
             peer.read_until("0\r\n\r\n").await;
@@ -131,7 +131,7 @@ async fn start(case: Case, proxy: &str) -> (Gateway, UnboundedReceiver<usize>) {
 
 /// A client that has its complete response and has sent none of its body.
 enum AnsweredClient {
-    Http1 { peer: Peer, is_kept: bool },
+    Http1 { peer: Peer, is_keep_alive: bool },
     Http2(SendRequest<Bytes>, SendStream<Bytes>),
 }
 
@@ -171,17 +171,17 @@ impl AnsweredClient {
         if response.field("transfer-encoding").is_some() {
             peer.read_exact(2).await;
         }
-        let is_kept = response.field("connection").is_none();
+        let is_keep_alive = response.field("connection").is_none();
         // Clients stop sending when a response announces the close (RFC 9112 §9.5).
-        assert!(is_kept || case.status >= 300, "{case:?}");
-        Self::Http1 { peer, is_kept }
+        assert!(is_keep_alive || case.status >= 300, "{case:?}");
+        Self::Http1 { peer, is_keep_alive }
     }
 
     /// Sends the body, and then another request if the connection was promised to stay open.
     async fn finish(self, case: Case) -> Self {
-        let body = vec![FILL; case.bytes];
+        let body = vec![FILL_BYTE; case.bytes];
         match self {
-            Self::Http1 { mut peer, is_kept } => {
+            Self::Http1 { mut peer, is_keep_alive } => {
                 let end = if case.client == Client::Chunked {
                     "\r\n0\r\n\r\n"
                 } else {
@@ -189,13 +189,13 @@ impl AnsweredClient {
                 };
                 let sent = peer.stream.write_all(&[&body, end.as_bytes()].concat()).await;
                 sent.unwrap_or_else(|error| panic!("{case:?}: {error}"));
-                if is_kept {
+                if is_keep_alive {
                     peer.send(GET).await;
                     assert_eq!(peer.head().await.map(|head| head.status()), Some(200), "{case:?}");
                 } else {
                     assert!(peer.is_at_end().await, "{case:?}");
                 }
-                Self::Http1 { peer, is_kept }
+                Self::Http1 { peer, is_keep_alive }
             }
             Self::Http2(client, mut stream) => {
                 stream.send_data(body.into(), true).unwrap();
@@ -257,7 +257,7 @@ async fn a_server_that_ignores_a_rejected_body_does_not_block_the_client() {
         body_handling: BodyHandling::Stalls,
         bytes: 24 << 20,
     };
-    within(async { tokio::join!(check(case(Server::KeepAlive)), check(case(Server::Http2))) }).await;
+    with_timeout(async { tokio::join!(check(case(Server::KeepAlive)), check(case(Server::Http2))) }).await;
 }
 
 #[tokio::test]
@@ -285,7 +285,7 @@ async fn an_upload_after_its_response_is_not_an_idle_connection() {
             outlast(Client::Http2, Server::KeepAlive)
         )
     };
-    within(both).await;
+    with_timeout(both).await;
 }
 
 #[tokio::test]
@@ -298,11 +298,11 @@ async fn an_abandoned_body_is_discarded_only_for_the_discard_timeout() {
         bytes: 1 << 40,
     };
     let (gateway, _) = start(case, "  discard_timeout: 200ms\n").await;
-    within(async {
+    with_timeout(async {
         let AnsweredClient::Http1 { mut peer, .. } = AnsweredClient::new(&gateway, case).await else {
             unreachable!()
         };
-        while peer.stream.write_all(&[FILL; 4096]).await.is_ok() {}
+        while peer.stream.write_all(&[FILL_BYTE; 4096]).await.is_ok() {}
     })
     .await;
 }
@@ -327,7 +327,7 @@ async fn a_response_that_is_complete_by_its_length_is_not_canceled_before_its_st
     })
     .await;
     let gateway = gateway(&upstream, "", "protocol: h2");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         for (method, body) in [("GET", "ok"), ("HEAD", ""), ("GET", "ok")] {
             client

@@ -77,7 +77,7 @@ async fn unread_small_messages_from_an_upstream_are_merged_and_its_connection_st
     })
     .await;
     let gateway = gateway(&upstream, "", "protocol: h2");
-    within(async {
+    with_timeout(async {
         let client = h2_client(&gateway, 2000).await;
         let mut unread = Vec::new();
         // Each response follows all messages of the previous one on the upstream connection.
@@ -106,7 +106,7 @@ async fn unread_small_messages_from_a_client_leave_its_connection_open() {
     })
     .await;
     let gateway = gateway(&upstream, "", "protocol: h2");
-    within(async {
+    with_timeout(async {
         let mut client = raw_client(&gateway, 65_535).await;
         for stream in [1, 3] {
             client.write(&request("POST", stream, "/")).await;
@@ -140,7 +140,7 @@ async fn late_frames_of_canceled_streams_leave_the_upstream_connection_open() {
     })
     .await;
     let gateway = gateway(&upstream, "", "protocol: h2");
-    within(async {
+    with_timeout(async {
         let mut leaving = raw_client(&gateway, 65_535).await;
         open_all(&mut leaving, &(1..200).step_by(2).collect::<Vec<_>>(), "/").await;
         let connections = upstream.connections();
@@ -159,7 +159,7 @@ async fn late_frames_of_canceled_streams_leave_the_upstream_connection_open() {
 async fn a_client_may_cancel_every_answered_stream_and_all_pending_streams_at_once() {
     let upstream = event_server().await;
     let gateway = gateway(&upstream, "", "");
-    within(async {
+    with_timeout(async {
         let mut client = client_with_echo(&gateway).await;
         let mut streams = (3..).step_by(2);
         for _ in 0..7 {
@@ -186,7 +186,7 @@ async fn a_client_may_cancel_every_answered_stream_and_all_pending_streams_at_on
 async fn a_client_that_cancels_too_fast_gets_a_graceful_goaway_and_keeps_its_streams() {
     let upstream = event_server().await;
     let gateway = gateway(&upstream, "", "");
-    within(async {
+    with_timeout(async {
         let mut client = client_with_echo(&gateway).await;
         let mut streams = (3..).step_by(2);
         let goaway = 'canceling: loop {
@@ -212,7 +212,7 @@ async fn a_client_that_cancels_too_fast_gets_a_graceful_goaway_and_keeps_its_str
 async fn a_client_may_answer_each_small_message_with_window_updates_and_a_ping() {
     let upstream = event_server().await;
     let gateway = gateway(&upstream, "", "");
-    within(async {
+    with_timeout(async {
         let mut client = client_with_echo(&gateway).await;
         client.write(&request("GET", 3, "/burst")).await;
         let (mut answers, mut bytes) = (Vec::new(), 0);
@@ -234,7 +234,7 @@ async fn a_client_may_answer_each_small_message_with_window_updates_and_a_ping()
 async fn a_client_may_ping_in_every_round_trip_of_small_messages() {
     let upstream = event_server().await;
     let gateway = gateway(&upstream, "", "");
-    within(async {
+    with_timeout(async {
         let mut client = client_with_echo(&gateway).await;
         let update = frame(WINDOW_UPDATE, 0, 0, &5_u32.to_be_bytes());
         let probe = [update, frame(PING, 0, 0, &[0; 8])].concat();
@@ -251,7 +251,7 @@ async fn a_client_may_ping_in_every_round_trip_of_small_messages() {
 async fn the_send_timeout_resets_only_the_paused_stream() {
     let upstream = event_server().await;
     let gateway = gateway(&upstream, "  send_timeout: 300ms\n", "");
-    within(async {
+    with_timeout(async {
         let mut client = client_with_echo(&gateway).await;
         for stream in [3, 5] {
             client.write(&request("GET", stream, "/file")).await;

@@ -3,17 +3,17 @@
 use super::*;
 use crate::runtime::memory_budget::Pressure;
 
-const BUDGET: u64 = 16 << 20;
+const BUDGET_BYTES: u64 = 16 << 20;
 
-fn budgeted(upstream: &Upstream, more: &str) -> Gateway {
-    let gateway = gateway(upstream, &format!("  memory_bytes_max: {BUDGET}\n"), more);
+fn budgeted_gateway(upstream: &Upstream, more: &str) -> Gateway {
+    let gateway = gateway(upstream, &format!("  memory_bytes_max: {BUDGET_BYTES}\n"), more);
     gateway.shared.metrics().memory().simulated_bytes.store(1, SeqCst);
     gateway
 }
 
-async fn simulate(gateway: &Gateway, percent: u64, expected: Pressure) {
+async fn simulate_usage(gateway: &Gateway, percent: u64, expected: Pressure) {
     let memory = gateway.shared.metrics().memory();
-    memory.simulated_bytes.store(BUDGET * percent / 100, SeqCst);
+    memory.simulated_bytes.store(BUDGET_BYTES * percent / 100, SeqCst);
     eventually("the pressure changes", async || memory.pressure() == expected).await;
 }
 
@@ -81,7 +81,7 @@ async fn stalled_uploads_do_not_block_another_on_their_connection() {
     let gateway = gateway(&upstream, "", "protocol: h2");
     let memory = gateway.shared.metrics().memory();
     memory.simulated_bytes.store(1, SeqCst);
-    within(async {
+    with_timeout(async {
         let (client, mut stalled) = (h2_client(&gateway, 65_535).await, Vec::new());
         for _ in 0..28 {
             stalled.push(upload(&client, "/stall", 400_000).await);
@@ -103,7 +103,7 @@ async fn one_connection_buffers_at_most_8_mib() {
     let gateway = gateway(&upstream, "", "protocol: h2");
     let memory = gateway.shared.metrics().memory();
     memory.simulated_bytes.store(1, SeqCst);
-    within(async {
+    with_timeout(async {
         let mut client = raw_client(&gateway, 65_535).await;
         stall_uploads(&mut client, 90).await;
         client.round_trip().await;
@@ -116,9 +116,9 @@ async fn one_connection_buffers_at_most_8_mib() {
 #[tokio::test]
 async fn beyond_the_upload_allowance_new_clients_get_1_mib_unless_memory_is_short() {
     let upstream = selective_server().await;
-    let gateway = budgeted(&upstream, "protocol: h2");
+    let gateway = budgeted_gateway(&upstream, "protocol: h2");
     let memory = gateway.shared.metrics().memory();
-    within(async {
+    with_timeout(async {
         let mut clients = Vec::new();
         // The first client fills the quarter and its headroom. The windows of the others do not grow.
         for (percent, pressure, expected) in [
@@ -127,7 +127,7 @@ async fn beyond_the_upload_allowance_new_clients_get_1_mib_unless_memory_is_shor
             (1, Pressure::Normal, 1_000_000..2 << 20),
             (75, Pressure::High, 60_000..256 << 10),
         ] {
-            simulate(&gateway, percent, pressure).await;
+            simulate_usage(&gateway, percent, pressure).await;
             let mut client = raw_client(&gateway, 65_535).await;
             let sent = stall_uploads(&mut client, 90).await;
             assert!(expected.contains(&sent), "{sent}");
@@ -154,10 +154,10 @@ async fn near_the_budget_new_requests_get_503_until_usage_drops() {
         }
     })
     .await;
-    let gateway = budgeted(&upstream, "");
-    within(async {
+    let gateway = budgeted_gateway(&upstream, "");
+    with_timeout(async {
         let (client, mut open) = (h2_client(&gateway, 65_535).await, Vec::new());
-        simulate(&gateway, 90, Pressure::Critical).await;
+        simulate_usage(&gateway, 90, Pressure::Critical).await;
         // A few requests are served at any pressure.
         for _ in 0..32 {
             open.push(get(&client, "/open").await.unwrap());
@@ -167,8 +167,8 @@ async fn near_the_budget_new_requests_get_503_until_usage_drops() {
         let rejected = gateway.send(GET).await;
         assert_eq!(rejected.status(), 503);
         assert_eq!(rejected.json()["message"], "the gateway is overloaded");
-        assert_eq!(gateway.shared.metrics().shard(0).memory_rejected.get(), 2);
-        simulate(&gateway, 75, Pressure::High).await;
+        assert_eq!(gateway.shared.metrics().shard(0).requests_shed.get(), 2);
+        simulate_usage(&gateway, 75, Pressure::High).await;
         assert_eq!(gateway.send(GET).await.status(), 200);
     })
     .await;
@@ -193,12 +193,12 @@ async fn tunnels_and_older_streams_leave_the_guaranteed_requests_available() {
         }
     })
     .await;
-    let gateway = budgeted(&upstream, "");
+    let gateway = budgeted_gateway(&upstream, "");
     let handshake = format!("GET / HTTP/1.1\r\nHost: a\r\n{UPGRADE}");
-    within(async {
+    with_timeout(async {
         let (client, mut open) = (h2_client(&gateway, 65_535).await, Vec::new());
         let mut tunnels = Vec::new();
-        simulate(&gateway, 90, Pressure::Critical).await;
+        simulate_usage(&gateway, 90, Pressure::Critical).await;
         for _ in 0..32 {
             let mut tunnel = gateway.connect().await;
             tunnel.send(&handshake).await;
@@ -212,12 +212,12 @@ async fn tunnels_and_older_streams_leave_the_guaranteed_requests_available() {
         // The number of tunnels stays bounded.
         assert_eq!(gateway.send(&handshake).await.status(), 503);
         assert_eq!(gateway.send(GET).await.status(), 200);
-        simulate(&gateway, 1, Pressure::Normal).await;
+        simulate_usage(&gateway, 1, Pressure::Normal).await;
         for _ in 0..40 {
             open.push(get(&client, "/open").await.unwrap());
         }
         assert!(open.iter().all(|response| response.status() == 200));
-        simulate(&gateway, 90, Pressure::Critical).await;
+        simulate_usage(&gateway, 90, Pressure::Critical).await;
         assert_eq!(gateway.send(GET).await.status(), 200);
     })
     .await;
@@ -226,9 +226,9 @@ async fn tunnels_and_older_streams_leave_the_guaranteed_requests_available() {
 #[tokio::test]
 async fn beyond_the_budget_the_largest_buffers_are_closed_first_and_waiting_requests_stay() {
     let upstream = selective_server().await;
-    let gateway = budgeted(&upstream, "protocol: h2");
-    let closed = || gateway.shared.metrics().shard(0).memory_closed.get();
-    within(async {
+    let gateway = budgeted_gateway(&upstream, "protocol: h2");
+    let closed = || gateway.shared.metrics().shard(0).connections_shed.get();
+    with_timeout(async {
         let mut waiting = raw_client(&gateway, 65_535).await;
         waiting.write(&request("POST", 1, "/read")).await;
         let mut partial = gateway.connect().await;
@@ -236,11 +236,11 @@ async fn beyond_the_budget_the_largest_buffers_are_closed_first_and_waiting_requ
         let mut large = raw_client(&gateway, 65_535).await;
         stall_uploads(&mut large, 10).await;
         large.round_trip().await;
-        simulate(&gateway, 101, Pressure::Exhausted).await;
+        simulate_usage(&gateway, 101, Pressure::Exhausted).await;
         while large.frame().await.is_some() {}
         assert_eq!(closed(), 1);
         // Usage keeps growing.
-        simulate(&gateway, 110, Pressure::Exhausted).await;
+        simulate_usage(&gateway, 110, Pressure::Exhausted).await;
         assert!(partial.is_at_end().await);
         waiting.write(&frame(DATA, END_STREAM, 1, b"x")).await;
         assert_eq!(waiting.expect(HEADERS, 1).await.payload[..1], *STATUS_200);

@@ -21,7 +21,7 @@ async fn tunnels_do_not_count_toward_the_connection_limit_of_an_upstream() {
     })
     .await;
     let gateway = gateway(&upstream, "", "connections_max: 2");
-    within(async {
+    with_timeout(async {
         let mut tunnels = Vec::new();
         // All at once, so that most handshakes wait in the queue.
         for _ in 0..40 {
@@ -58,7 +58,7 @@ async fn repeated_bursts_reuse_all_upstream_connections() {
     })
     .await;
     let gateway = gateway(&upstream, "", "");
-    within(async {
+    with_timeout(async {
         let client = h2_client(&gateway, 65_535).await;
         for _ in 0..4 {
             for response in [(); CLIENTS].map(|()| get(&client, "/")) {

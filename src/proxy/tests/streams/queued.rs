@@ -4,7 +4,7 @@ use super::memory::upload;
 use super::*;
 
 const BODY_BYTES: usize = 600_000;
-const QUEUE: &str = "rules: [{name: r, by: all, concurrent: 2, queue: {wait: 5m}}]";
+const QUEUE_RULE: &str = "rules: [{name: r, by: all, concurrent: 2, queue: {wait: 5m}}]";
 
 /// Starts a gateway in front of a server that responds once it has the whole body and `open` is set.
 async fn start(budget: u64, upstream_keys: &str, rules: &str, open: watch::Receiver<bool>) -> Gateway {
@@ -29,30 +29,30 @@ async fn start(budget: u64, upstream_keys: &str, rules: &str, open: watch::Recei
 }
 
 /// The statuses of 60 uploads on one HTTP/2 connection.
-async fn batch(gateway: &Gateway) -> Vec<u16> {
+async fn upload_batch(gateway: &Gateway) -> Vec<u16> {
     let (client, mut responses) = (h2_client(gateway, 65_535).await, tokio::task::JoinSet::new());
     for _ in 0..60 {
         let response = upload(&client, "/", BODY_BYTES).await;
         responses.spawn(async { response.await.unwrap().status().as_u16() });
     }
-    within(responses.join_all()).await
+    with_timeout(responses.join_all()).await
 }
 
 #[tokio::test]
 async fn http2_uploads_that_wait_for_a_slot_or_a_connection_all_complete() {
-    for (upstream_keys, rules) in [("", QUEUE), ("connections_max: 2", "")] {
-        let gateway = start(1 << 30, upstream_keys, rules, open_gate()).await;
-        assert_eq!(batch(&gateway).await, [200; 60], "{upstream_keys}{rules}");
+    for (upstream_keys, rules) in [("", QUEUE_RULE), ("connections_max: 2", "")] {
+        let gateway = start(1 << 30, upstream_keys, rules, ready_signal()).await;
+        assert_eq!(upload_batch(&gateway).await, [200; 60], "{upstream_keys}{rules}");
     }
 }
 
 #[tokio::test]
 async fn without_memory_for_the_queue_its_newest_uploads_are_rejected_and_the_others_complete() {
-    let gateway = start(16 << 20, "", QUEUE, open_gate()).await;
-    let statuses = batch(&gateway).await;
+    let gateway = start(16 << 20, "", QUEUE_RULE, ready_signal()).await;
+    let statuses = upload_batch(&gateway).await;
     let count = |status| statuses.iter().filter(|one| **one == status).count();
     assert!(count(200) >= 8 && count(200) + count(503) == 60, "{statuses:?}");
-    let rejected = gateway.shared.metrics().shard(0).memory_rejected.get();
+    let rejected = gateway.shared.metrics().shard(0).requests_shed.get();
     assert!(rejected > 0 && rejected == count(503) as u64, "{rejected}");
     let memory = gateway.shared.metrics().memory();
     eventually("the allowance is returned", async || memory.waiting_bytes() == 0).await;
@@ -61,7 +61,7 @@ async fn without_memory_for_the_queue_its_newest_uploads_are_rejected_and_the_ot
 #[tokio::test]
 async fn queued_http1_bodies_stay_within_their_allowance_and_all_complete() {
     let (open, is_open) = watch::channel(false);
-    let gateway = start(16 << 20, "", QUEUE, is_open).await;
+    let gateway = start(16 << 20, "", QUEUE_RULE, is_open).await;
     let (memory, mut clients) = (gateway.shared.metrics().memory(), tokio::task::JoinSet::new());
     let request = format!(
         "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {BODY_BYTES}\r\n\r\n{}",
@@ -76,12 +76,12 @@ async fn queued_http1_bodies_stay_within_their_allowance_and_all_complete() {
     }
     let has_arrived = || gateway.shared.metrics().shard(0).in_flight.get() == 40;
     eventually("the allowance is used", async || {
-        has_arrived() && !memory.has_waiting_allowance()
+        has_arrived() && !memory.may_buffer_waiting_body()
     })
     .await;
     // The allowance, the buffer that exceeds it, and small buffers for the others.
     assert!(memory.waiting_bytes() < 5 << 20, "{}", memory.waiting_bytes());
     open.send_replace(true);
-    assert_eq!(within(clients.join_all()).await, [200; 40]);
+    assert_eq!(with_timeout(clients.join_all()).await, [200; 40]);
     assert_eq!(memory.waiting_bytes(), 0);
 }

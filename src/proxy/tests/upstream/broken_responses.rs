@@ -4,7 +4,7 @@ use crate::telemetry::metrics::labels::UpstreamFailure;
 use crate::tests::*;
 
 /// Starts an upstream that responds before the request is complete, and aborts the response for `/breaks`.
-async fn answers_early() -> Upstream {
+async fn early_upstream() -> Upstream {
     Upstream::spawn(|mut peer, _| async move {
         let Some(request) = peer.head().await else { return };
         let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -18,7 +18,7 @@ async fn answers_early() -> Upstream {
 
 #[tokio::test]
 async fn a_client_that_breaks_off_or_stalls_has_no_server_left_out() {
-    let (one, other) = (answers_early().await, answers_early().await);
+    let (one, other) = (early_upstream().await, early_upstream().await);
     let open = "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n";
     let (whole, breaks) = (
         "GET / HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -37,7 +37,7 @@ async fn a_client_that_breaks_off_or_stalls_has_no_server_left_out() {
             "upstreams:\n  - name: up\n    targets: {targets}\n    idle_timeout: 100ms\n    ejection: {{failures: 1}}\n"
         );
         let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-        within(async {
+        with_timeout(async {
             let mut client = gateway.connect().await;
             client.send(request).await;
             assert_eq!(client.head().await.map(|head| head.status()), Some(200));

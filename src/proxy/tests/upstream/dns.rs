@@ -139,7 +139,7 @@ async fn a_name_is_followed_to_all_of_its_addresses_and_kept_when_its_name_serve
     let records = Arc::new(Mutex::new(Some([ips(&["127.0.0.1"]), ips(&[])])));
     let gateway = dns_gateway(&records, 0, port).await;
     let says = |texts: &[&str]| *records.lock().unwrap() = Some([ips(texts), ips(&[])]);
-    within(async {
+    with_timeout(async {
         // The first request waits for the lookup.
         assert_eq!(gateway.send(GET).await.text(), "first");
         says(&["127.0.0.2", "127.0.0.1"]);
@@ -191,7 +191,7 @@ async fn no_answer_outlives_the_next_lookup_however_long_it_holds() {
     let records = Arc::new(Mutex::new(Some([ips(&[]), ips(&[])])));
     let gateway = dns_gateway(&records, u8::MAX, 80).await;
     // It comes when the first lookup has ended.
-    assert_eq!(within(gateway.send(GET)).await.status(), 503);
+    assert_eq!(with_timeout(gateway.send(GET)).await.status(), 503);
     for address in ["127.0.0.1", "127.0.0.2"] {
         *records.lock().unwrap() = Some([ips(&[address]), ips(&[])]);
         eventually(address, async || addresses(&gateway) == [address]).await;
@@ -228,7 +228,7 @@ async fn servers_are_found_by_names_with_underscores_as_containers_have_them() {
     let gateway = start(&format!(
         "dns: {{servers: ['{dns}']}}\nupstreams:\n  - name: up\n    targets: ['http://my_app.weir-test.net:{port}']\n"
     ));
-    assert_eq!(within(gateway.send(GET)).await.text(), "app");
+    assert_eq!(with_timeout(gateway.send(GET)).await.text(), "app");
 }
 
 /// Starts a name server with one SRV record, which points to 127.0.0.1 and `port`.
@@ -261,7 +261,7 @@ async fn where_that_is_wished_the_records_of_a_service_say_at_which_port_its_ser
          targets: ['http://app.weir-test.net:{}']\n    connect_timeout: 10s\n",
         second.upstream.address.port()
     ));
-    within(async {
+    with_timeout(async {
         assert_eq!(gateway.send(GET).await.text(), "first");
         *port.lock().unwrap() = None;
         eventually("the target's port counts without", async || {

@@ -9,23 +9,23 @@ use crate::tests::*;
 const POST: &str = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
 
 /// A server that can be stopped and started at one address.
-struct Restartable {
+struct RestartableServer {
     /// Reserves the port, and refuses connections.
-    reserved: TcpSocket,
+    reserved_port: TcpSocket,
     task: Option<JoinHandle<()>>,
 }
 
-fn bound(address: SocketAddr) -> TcpSocket {
+fn bound_socket(address: SocketAddr) -> TcpSocket {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_reuseport(true).unwrap();
     socket.bind(address).unwrap();
     socket
 }
 
-impl Restartable {
+impl RestartableServer {
     fn stopped() -> Self {
         Self {
-            reserved: bound(([127, 0, 0, 1], 0).into()),
+            reserved_port: bound_socket(([127, 0, 0, 1], 0).into()),
             task: None,
         }
     }
@@ -36,7 +36,7 @@ impl Restartable {
             task.await.unwrap_err();
         }
         self.task = is_running.then(|| {
-            let listener = bound(self.reserved.local_addr().unwrap()).listen(16).unwrap();
+            let listener = bound_socket(self.reserved_port.local_addr().unwrap()).listen(16).unwrap();
             tokio::spawn(async move {
                 loop {
                     let mut peer = Peer::new(listener.accept().await.unwrap().0);
@@ -49,8 +49,8 @@ impl Restartable {
     }
 }
 
-fn gateway(servers: &[Restartable], more: &str) -> Gateway {
-    let url = |server: &Restartable| format!("http://{}", server.reserved.local_addr().unwrap());
+fn gateway(servers: &[RestartableServer], more: &str) -> Gateway {
+    let url = |server: &RestartableServer| format!("http://{}", server.reserved_port.local_addr().unwrap());
     let targets: Vec<_> = servers.iter().map(url).collect();
     start(&format!(
         "upstreams: [{{name: up, targets: {targets:?}, {more}}}]\n"
@@ -65,7 +65,7 @@ async fn no_request_fails_while_any_server_listens() {
         (4, "least_request"),
         (4, "hash:ip"),
     ] {
-        let mut servers: Vec<_> = (0..count).map(|_| Restartable::stopped()).collect();
+        let mut servers: Vec<_> = (0..count).map(|_| RestartableServer::stopped()).collect();
         let gateway = gateway(
             &servers,
             &format!("balance: '{balance}', ejection: {{failures: 2}}"),
@@ -77,7 +77,7 @@ async fn no_request_fails_while_any_server_listens() {
             }
             for _ in 0..6 {
                 assert_eq!(
-                    within(gateway.send(POST)).await.status(),
+                    with_timeout(gateway.send(POST)).await.status(),
                     200,
                     "{balance} {running:b}"
                 );
@@ -89,10 +89,10 @@ async fn no_request_fails_while_any_server_listens() {
 
 #[tokio::test]
 async fn one_try_means_one_connection_attempt() {
-    let mut servers = [Restartable::stopped(), Restartable::stopped()];
+    let mut servers = [RestartableServer::stopped(), RestartableServer::stopped()];
     servers[1].set_running(true).await;
     let gateway = gateway(&servers, "retries: {tries: 1}");
     for expected in [502, 200] {
-        assert_eq!(within(gateway.send(POST)).await.status(), expected);
+        assert_eq!(with_timeout(gateway.send(POST)).await.status(), expected);
     }
 }

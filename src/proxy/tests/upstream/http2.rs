@@ -92,7 +92,7 @@ async fn many_requests_share_a_connection_and_are_addressed_as_http2_has_it() {
     })
     .await;
     let gateway = server.gateway("");
-    within(async {
+    with_timeout(async {
         let mut asking = tokio::task::JoinSet::new();
         for _ in 0..30 {
             let mut client = gateway.connect().await;
@@ -127,7 +127,7 @@ async fn a_server_that_allows_few_streams_gets_more_connections_up_to_the_bound(
     })
     .await;
     let gateway = server.gateway("    connections_max: 2\n    pending_timeout: 1m\n");
-    within(async {
+    with_timeout(async {
         // The first tells how many streams the server allows.
         assert_eq!(gateway.send(GET).await.status(), 200);
         let mut clients = Vec::new();
@@ -162,7 +162,7 @@ async fn grpc_passes_with_its_trailers_both_over_http2() {
     })
     .await;
     let gateway = server.gateway("");
-    within(async {
+    with_timeout(async {
         let mut sender = gateway.connect_http2().await;
         let request = Request::post("http://shop.test/pkg.Service/Method")
             .header("te", "trailers")
@@ -250,7 +250,7 @@ async fn the_example_of_protocols_takes_grpc_websocket_and_plain_http_at_one_add
         .replace("100/minute", "1/year")
         .replace("10/minute", "1/year");
     let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         let mut sender = gateway.connect_http2().await;
         let mut call = async || {
             let request = Request::post("http://a.test/helloworld.Greeter/SayHello")
@@ -310,7 +310,7 @@ async fn a_client_that_leaves_cancels_its_stream_and_no_other() {
     })
     .await;
     let gateway = server.gateway("");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client.send("GET /hang HTTP/1.1\r\nHost: a\r\n\r\n").await;
         assert_eq!(told.recv().await, Some("asked"));
@@ -338,7 +338,7 @@ async fn a_server_that_goes_away_finishes_what_it_has_and_gets_no_more_on_that_c
     })
     .await;
     let gateway = server.gateway("");
-    within(async {
+    with_timeout(async {
         let mut slow = gateway.connect().await;
         slow.send("GET /hang HTTP/1.1\r\nHost: a\r\n\r\n").await;
         arrived.notified().await;
@@ -377,7 +377,7 @@ async fn a_connection_that_went_silent_gets_no_more_requests_until_it_is_heard_a
     })
     .await;
     let gateway = server.gateway("    response_timeout: 200ms\n    idle_timeout: 1m\n");
-    within(async {
+    with_timeout(async {
         let hang = "GET /hang HTTP/1.1\r\nHost: a\r\n\r\n";
         // What belongs to the beginning of a connection has been said.
         assert_eq!(gateway.send(GET).await.text(), "ok");
@@ -539,7 +539,7 @@ async fn a_post_is_sent_again_only_if_the_server_says_that_it_did_not_begin_with
             upstream.address
         );
         let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-        within(async {
+        with_timeout(async {
             assert_eq!(gateway.send(GET).await.status(), 200);
             let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi";
             let response = gateway.send(post).await;
@@ -568,7 +568,7 @@ async fn responses_that_their_clients_do_not_take_stop_no_others_of_the_same_con
     })
     .await;
     let gateway = server.gateway("");
-    within(async {
+    with_timeout(async {
         let mut slow = Vec::new();
         for _ in 0..SLOW {
             let mut client = gateway.connect().await;

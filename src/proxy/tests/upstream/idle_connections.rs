@@ -35,7 +35,7 @@ async fn a_connection_is_kept_no_longer_than_its_server_says_or_the_configuratio
         })
         .await;
         let gateway = start(&upstream, more);
-        within(async {
+        with_timeout(async {
             assert_eq!(
                 gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
                 200
@@ -58,7 +58,7 @@ async fn a_connection_that_its_server_is_about_to_end_carries_no_other_request()
     })
     .await;
     let gateway = start(&upstream, "");
-    within(async {
+    with_timeout(async {
         for _ in 0..3 {
             assert_eq!(gateway.send(POST).await.status(), 200);
         }
@@ -67,7 +67,7 @@ async fn a_connection_that_its_server_is_about_to_end_carries_no_other_request()
     assert_eq!(upstream.connections(), 3);
 }
 
-const TIMEOUT: &str = "HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 4\r\n\r\nlate";
+const RESPONSE_408: &str = "HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 4\r\n\r\nlate";
 
 /// The server reads the head of the second request on a connection, and then ends it in each possible way.
 #[tokio::test]
@@ -75,7 +75,7 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
     // The last bytes; the status for the client; whether an idempotent request is repeated.
     let endings = [
         ("", 502, true),
-        (TIMEOUT, 408, true),
+        (RESPONSE_408, 408, true),
         ("HTTP/1.1 100 Continue\r\n\r\n", 502, true),
         ("HTTP/1.1 200 OK\r\nContent-", 502, true),
         (
@@ -109,8 +109,8 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
             })
             .await;
             let gateway = start(&upstream, "    retries: {on: [reset, 503]}\n");
-            assert_eq!(within(gateway.send(POST)).await.status(), 200);
-            let response = within(gateway.send(&POST.replace("POST", method))).await;
+            assert_eq!(with_timeout(gateway.send(POST)).await.status(), 200);
+            let response = with_timeout(gateway.send(&POST.replace("POST", method))).await;
             let expected = if method == "PUT" && is_retried {
                 (200, 2)
             } else {
@@ -127,7 +127,7 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
 /// incoming segments keeps that request in flight.
 #[tokio::test]
 async fn a_post_that_crosses_the_end_of_an_idle_connection_is_repeated_and_received_once() {
-    for last in [TIMEOUT, ""] {
+    for last in [RESPONSE_408, ""] {
         let (idle, mut connections) = mpsc::unbounded_channel();
         let upstream = Upstream::spawn(move |mut peer, _| {
             let idle = idle.clone();
@@ -143,7 +143,7 @@ async fn a_post_that_crosses_the_end_of_an_idle_connection_is_repeated_and_recei
         })
         .await;
         let gateway = start(&upstream, "");
-        within(async {
+        with_timeout(async {
             assert_eq!(gateway.send(POST).await.status(), 200);
             let mut server = connections.recv().await.unwrap();
             let drop_all = socket2::SockFilter::new((libc::BPF_RET | libc::BPF_K) as u16, 0, 0, 0);

@@ -64,7 +64,7 @@ async fn weights_share_requests_out() {
         a.url(),
         b.url()
     ));
-    within(async {
+    with_timeout(async {
         for _ in 0..12 {
             assert_eq!(gateway.send(GET).await.status(), 200);
         }
@@ -85,7 +85,7 @@ async fn the_same_key_goes_to_the_same_server_and_requests_without_one_take_turn
         "upstreams:\n  - name: up\n    balance: hash:cookie:user\n    targets: [{}]\n",
         targets.join(", ")
     ));
-    within(async {
+    with_timeout(async {
         let mut used = std::collections::HashSet::new();
         for user in 0..20 {
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\nCookie: x=1; user={user}\r\n\r\n");
@@ -120,7 +120,7 @@ async fn the_clients_address_and_a_header_are_keys_like_any_other() {
             "proxy:\n  trusted_proxies: [127.0.0.1]\nupstreams:\n  - name: up\n    balance: {balance}\n    targets: [{}]\n",
             targets.join(", ")
         ));
-        within(async {
+        with_timeout(async {
             let mut used = std::collections::HashSet::new();
             for client in 0..20 {
                 let request = format!("GET / HTTP/1.1\r\nHost: a\r\n{field}: 192.0.2.{client}\r\n\r\n");
@@ -154,7 +154,7 @@ async fn paths_and_parameters_are_keys_and_of_several_the_first_counts_that_a_re
             "upstreams:\n  - name: up\n    balance: {balance}\n    targets: [{}]\n",
             targets.join(", ")
         ));
-        within(async {
+        with_timeout(async {
             let mut used = std::collections::HashSet::new();
             for number in 1..20 {
                 let requests = same.map(|target| {
@@ -191,7 +191,7 @@ async fn the_server_with_fewer_requests_in_flight_is_chosen() {
         slow.address,
         fast.url()
     ));
-    within(async {
+    with_timeout(async {
         // With one request in flight the slow server loses every comparison; without, it is drawn by chance.
         let mut waiting = Vec::new();
         while slow.connections() == 0 {
@@ -223,7 +223,7 @@ async fn a_server_that_fails_requests_is_left_out_and_comes_back() {
         bad.url(),
         good.url()
     ));
-    within(async {
+    with_timeout(async {
         for _ in 0..3 {
             gateway.send(GET).await;
         }
@@ -254,7 +254,7 @@ async fn a_server_that_comes_back_begins_with_a_twentieth_of_its_share() {
         bad.url(),
         good.url()
     ));
-    within(async {
+    with_timeout(async {
         while bad.requests() == 0 {
             gateway.send(GET).await;
         }
@@ -287,7 +287,7 @@ async fn checks_take_a_server_out_and_bring_it_back_and_when_all_fail_all_are_us
         let endpoints = reading.endpoints.iter().map(|endpoint| endpoint.is_healthy);
         (endpoints.collect::<Vec<_>>(), reading.is_panic)
     };
-    within(async {
+    with_timeout(async {
         a.is_healthy.store(0, SeqCst);
         eventually("a is out", async || healthy() == (vec![false, true], false)).await;
         let before = a.requests();
@@ -337,7 +337,7 @@ async fn a_server_that_takes_connections_and_never_answers_is_taken_out_by_check
         hung.local_addr().unwrap(),
         well.url()
     ));
-    within(async {
+    with_timeout(async {
         eventually("it is out", async || {
             let reading = gateway.metrics().upstreams.remove(0);
             !reading.endpoints[0].is_healthy && reading.endpoints[1].is_healthy
@@ -371,7 +371,7 @@ async fn requests_beyond_the_connections_wait_in_turn_and_those_beyond_the_queue
          pending_timeout: 10s\n",
         upstream.address
     ));
-    within(async {
+    with_timeout(async {
         let mut clients = Vec::new();
         for (number, path) in ["/1", "/2", "/3"].into_iter().enumerate() {
             let mut client = gateway.connect().await;
@@ -404,7 +404,7 @@ async fn a_request_does_not_wait_for_a_connection_for_longer_than_it_may() {
         "upstreams:\n  - name: up\n    targets: ['http://{}']\n    connections_max: 1\n    pending_timeout: 100ms\n",
         upstream.address
     ));
-    within(async {
+    with_timeout(async {
         let mut first = gateway.connect().await;
         first.send(GET).await;
         eventually("the first is in flight", async || upstream.connections() == 1).await;
@@ -433,7 +433,7 @@ async fn the_example_serves_each_of_its_routes() {
     }
     // Checks of `/healthz` are requests like others to these servers, and pass.
     let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    within(async {
+    with_timeout(async {
         for _ in 0..20 {
             assert_eq!(gateway.send(GET).await.status(), 200);
         }

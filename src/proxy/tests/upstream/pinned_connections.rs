@@ -42,7 +42,7 @@ async fn send_with_auth(client: &mut Peer, authorization: &str) -> (u16, String)
 async fn a_connection_on_which_somebody_signed_in_carries_requests_of_nobody_else() {
     let upstream = ntlm_server().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let (mut alice, mut bob) = (gateway.connect().await, gateway.connect().await);
         for (client, scheme, name) in [(&mut alice, "NTLM", "alice"), (&mut bob, "negotiate", "bob")] {
             let signs_in = format!("Authorization: {scheme} {name}\r\n");
@@ -66,7 +66,7 @@ async fn a_connection_on_which_somebody_signed_in_carries_requests_of_nobody_els
 async fn the_messages_of_a_handshake_go_over_one_connection() {
     let upstream = ntlm_server().await;
     let gateway = Gateway::start(upstream.address, "");
-    within(async {
+    with_timeout(async {
         let mut clients = Vec::new();
         for _ in 0..3 {
             clients.push(gateway.connect().await);

@@ -18,7 +18,7 @@ fn start_with_upstream(upstream: &Upstream, more: &str) -> Gateway {
 }
 
 /// Starts an upstream that aborts its first `count` connections after a complete request, and echoes bodies on the others.
-async fn breaks_first(count: usize) -> Upstream {
+async fn flaky_upstream(count: usize) -> Upstream {
     Upstream::spawn(move |mut peer, number| async move {
         while let Some(request) = peer.head().await {
             let length = request
@@ -41,9 +41,9 @@ async fn breaks_first(count: usize) -> Upstream {
 
 #[tokio::test]
 async fn an_idempotent_request_is_sent_again_when_its_connection_breaks_and_a_post_is_not() {
-    let upstream = breaks_first(2).await;
+    let upstream = flaky_upstream(2).await;
     let gateway = start_with_upstream(&upstream, "");
-    within(async {
+    with_timeout(async {
         let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
         assert_eq!(gateway.send(post).await.status(), 502);
         assert_eq!(upstream.connections(), 1);
@@ -61,9 +61,9 @@ async fn tries_are_bounded_and_can_be_switched_off() {
         ("    retries: {tries: 1}\n", 1),
         ("    retries: {on: []}\n", 1),
     ] {
-        let upstream = breaks_first(usize::MAX).await;
+        let upstream = flaky_upstream(usize::MAX).await;
         let gateway = start_with_upstream(&upstream, retries);
-        assert_eq!(within(gateway.send(GET)).await.status(), 502);
+        assert_eq!(with_timeout(gateway.send(GET)).await.status(), 502);
         assert_eq!(upstream.connections(), connections, "{retries}");
         assert_eq!(gateway.metrics().upstreams[0].failures.iter().sum::<u64>(), 1);
     }
@@ -89,7 +89,7 @@ async fn a_request_that_breaks_every_connection_is_sent_once_per_try_and_once_fo
     })
     .await;
     let gateway = start_with_upstream(&upstream, "    retries: {tries: 3}\n");
-    within(async {
+    with_timeout(async {
         let mut asking = tokio::task::JoinSet::new();
         for _ in 0..IDLE {
             let mut client = gateway.connect().await;
@@ -116,7 +116,7 @@ async fn an_upload_that_is_refused_early_gets_its_answer_though_the_server_reads
     .await;
     let gateway = start_with_upstream(&upstream, "");
     let sent = "x".repeat(200_000);
-    within(async {
+    with_timeout(async {
         // Whether the server's answer or its end is noticed first is a matter of chance.
         for _ in 0..30 {
             let mut client = gateway.connect().await;
@@ -132,30 +132,30 @@ async fn an_upload_that_is_refused_early_gets_its_answer_though_the_server_reads
 
 #[tokio::test]
 async fn a_small_body_is_sent_again_whole_and_a_larger_one_is_not() {
-    let upstream = breaks_first(1).await;
+    let upstream = flaky_upstream(1).await;
     let gateway = start_with_upstream(&upstream, "    retries: {body_bytes_max: 5}\n");
     let put = |body: &str| {
         let length = body.len();
         format!("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: {length}\r\n\r\n{body}")
     };
-    within(async {
+    with_timeout(async {
         let response = gateway.send(&put("hello")).await;
         assert_eq!((response.status(), response.text()), (200, "hello"));
     })
     .await;
-    let upstream = breaks_first(1).await;
+    let upstream = flaky_upstream(1).await;
     let gateway = start_with_upstream(&upstream, "    retries: {body_bytes_max: 5}\n");
-    assert_eq!(within(gateway.send(&put("hello!"))).await.status(), 502);
+    assert_eq!(with_timeout(gateway.send(&put("hello!"))).await.status(), 502);
     assert_eq!(upstream.connections(), 1);
 }
 
 #[tokio::test]
 async fn any_request_goes_on_to_the_next_server_when_one_cannot_be_reached() {
     let refusing = closed_address().await;
-    let upstream = breaks_first(0).await;
+    let upstream = flaky_upstream(0).await;
     let targets = format!("['http://{refusing}', 'http://{}']", upstream.address);
     let gateway = start(&format!("upstreams:\n  - name: up\n    targets: {targets}\n"));
-    within(async {
+    with_timeout(async {
         for _ in 0..4 {
             let post =
                 "POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -183,7 +183,7 @@ async fn a_status_that_the_configuration_names_is_tried_elsewhere_and_the_last_a
     let gateway = start(&format!(
         "upstreams:\n  - name: up\n    targets: {targets}\n{more}"
     ));
-    within(async {
+    with_timeout(async {
         for _ in 0..4 {
             assert_eq!(gateway.send(GET).await.status(), 200);
         }
@@ -210,7 +210,7 @@ async fn an_early_answer_that_is_not_tried_elsewhere_after_all_arrives_whole() {
     })
     .await;
     let gateway = start_with_upstream(&upstream, "    retries: {on: [503], budget: 0, budget_min: 0}\n");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client
             .send("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\n01234")
@@ -236,7 +236,7 @@ async fn a_server_has_all_of_its_time_however_long_a_request_waited_for_its_conn
         &upstream,
         "    connections_max: 1\n    pending_timeout: 1m\n    response_timeout: 3s\n",
     );
-    within(async {
+    with_timeout(async {
         let mut first = gateway.connect().await;
         first.send("GET /first HTTP/1.1\r\nHost: a\r\n\r\n").await;
         while upstream.connections() < 1 {
@@ -269,7 +269,7 @@ async fn the_budget_bounds_retries_when_everything_fails_at_once() {
         &upstream,
         "    retries: {budget: 0.1, budget_min: 1}\n    ejection: {failures: 0}\n",
     );
-    within(async {
+    with_timeout(async {
         let (ended, mut ends) = tokio::sync::mpsc::unbounded_channel();
         let mut asking = tokio::task::JoinSet::new();
         for _ in 0..CLIENTS {
@@ -316,7 +316,7 @@ async fn a_server_that_does_not_accept_connections_is_given_up() {
     let gateway = start(&format!(
         "upstreams:\n  - name: up\n    targets: ['http://{address}']\n    connect_timeout: 100ms\n"
     ));
-    let response = within(gateway.send(GET)).await;
+    let response = with_timeout(gateway.send(GET)).await;
     assert_eq!(response.status(), 504);
     assert_eq!(response.json()["message"], "upstream connect timeout");
 }
@@ -340,7 +340,7 @@ async fn a_request_that_takes_too_long_in_all_is_given_up_before_and_after_its_r
     })
     .await;
     let gateway = start_with_upstream(&upstream, "    total_timeout: 300ms\n");
-    within(async {
+    with_timeout(async {
         let response = gateway.send(GET).await;
         assert_eq!(response.status(), 504);
         assert_eq!(response.json()["message"], "total request timeout exceeded");
@@ -377,7 +377,7 @@ async fn a_response_that_stands_still_is_broken_off_and_its_connection_closed() 
     })
     .await;
     let gateway = start_with_upstream(&upstream, "    idle_timeout: 100ms\n");
-    within(async {
+    with_timeout(async {
         let mut client = gateway.connect().await;
         client.send(GET).await;
         client.head().await.unwrap();

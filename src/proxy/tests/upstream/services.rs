@@ -32,7 +32,7 @@ fn service_at(addresses: &[SocketAddr]) -> ServiceAddresses {
 async fn a_service_is_where_it_is_said_to_be_and_nowhere_is_a_503_at_once() {
     let (first, second) = (Server::start("first").await, Server::start("second").await);
     let (gateway, said) = service_gateway();
-    within(async {
+    with_timeout(async {
         assert_eq!(gateway.send(GET).await.status(), 503);
         for server in [&first, &second] {
             let address = server.upstream.address;
@@ -73,7 +73,7 @@ async fn what_is_in_flight_to_a_pod_that_goes_finishes() {
     .await;
     let (gateway, said) = service_gateway();
     said.send_replace(service_at(&[pod.address]));
-    within(async {
+    with_timeout(async {
         eventually("it is known", async || {
             !gateway.metrics().upstreams[0].endpoints.is_empty()
         })

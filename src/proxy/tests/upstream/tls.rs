@@ -48,7 +48,7 @@ async fn a_server_has_to_prove_its_name_unless_it_is_said_that_anybody_is_believ
     ];
     for (tls, authority, status) in table {
         let gateway = gateway_for(server.address(), authority, tls);
-        assert_eq!(within(gateway.send(GET)).await.status(), status, "{tls}");
+        assert_eq!(with_timeout(gateway.send(GET)).await.status(), status, "{tls}");
         let failures = gateway.metrics().upstreams[0].failures;
         let expected = u64::from(status == 502);
         assert_eq!(
@@ -85,7 +85,7 @@ async fn servers_that_speak_one_version_of_tls_alone_are_reached() {
         .await;
         let trust = "tls: {ca_file: FOLDER/ca.pem, server_name: a.test}";
         let gateway = gateway_for(server.address, &authority, trust);
-        assert_eq!(within(gateway.send(GET)).await.text(), "ok", "{version:?}");
+        assert_eq!(with_timeout(gateway.send(GET)).await.text(), "ok", "{version:?}");
     }
 }
 
@@ -101,7 +101,7 @@ async fn the_protocol_is_what_both_ends_agree_on() {
             &authority,
             &format!("protocol: {protocol}, {tls}"),
         );
-        within(async {
+        with_timeout(async {
             for _ in 0..3 {
                 let response = gateway.send(GET).await;
                 // What the second gateway says of how it was asked, as its own server saw it.
@@ -124,7 +124,7 @@ async fn a_server_that_asks_for_a_certificate_is_shown_the_one_that_is_configure
     let (server, _upstream) = tls_gateway(&authority, &format!("{ONE_CERT}, {client_ca}"), "").await;
     let trust = "ca_file: FOLDER/ca.pem, server_name: a.test";
     let own = "certificate: FOLDER/gateway.pem, key: FOLDER/gateway.key";
-    within(async {
+    with_timeout(async {
         let stranger = gateway_for(server.address(), &authority, &format!("tls: {{{trust}}}"));
         assert_eq!(stranger.send(GET).await.status(), 502);
         let known = gateway_for(server.address(), &authority, &format!("tls: {{{trust}, {own}}}"));
@@ -147,7 +147,7 @@ async fn the_example_reaches_a_server_that_wants_to_know_the_gateway() {
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9443", &server.address().to_string());
     let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    let response = within(gateway.send(GET)).await;
+    let response = with_timeout(gateway.send(GET)).await;
     assert_eq!(response.status(), 200, "{}", response.text());
     let seen = response.text().to_ascii_lowercase();
     assert!(seen.contains("host: api.partner.example\r\n"), "{seen}");
@@ -181,7 +181,7 @@ async fn a_tunnel_goes_through_tls_on_both_sides_of_a_gateway() {
     for protocol in ["http1", "auto"] {
         let trust = format!(", protocol: {protocol}, tls: {{ca_file: {folder}/ca.pem, server_name: a.test}}");
         let outer = secure_listener(&format!("https://{}", inner.address()), &trust);
-        within(async {
+        with_timeout(async {
             let mut client = authority.client().connect(&outer, "a.test").await.unwrap();
             let handshake =
                 "GET / HTTP/1.1\r\nHost: a.test\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
@@ -225,7 +225,7 @@ async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there
     .await;
     let trust = "protocol: auto, tls: {ca_file: FOLDER/ca.pem, server_name: a.test}";
     let gateway = gateway_for(server.address, &authority, trust);
-    within(async {
+    with_timeout(async {
         let wish = "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
         for request in [GET, &GET.replace("\r\n\r\n", &format!("\r\n{wish}")), GET] {
             let response = gateway.send(request).await;
@@ -245,7 +245,7 @@ async fn changed_files_are_taken_up_for_new_connections_and_what_is_broken_chang
     let each = "idle_connections: 0, ejection: {failures: 0}";
     let tls = format!("{each}, tls: {{ca_file: FOLDER/ca.pem, server_name: a.test}}");
     let gateway = gateway_for(server.address(), &stranger, &tls);
-    assert_eq!(within(gateway.send(GET)).await.status(), 502);
+    assert_eq!(with_timeout(gateway.send(GET)).await.status(), 502);
     let known = std::fs::read_to_string(authority.path("ca.pem")).unwrap();
     replace(&stranger.path("ca.pem"), &known);
     eventually("the request succeeds", async || {
@@ -257,7 +257,7 @@ async fn changed_files_are_taken_up_for_new_connections_and_what_is_broken_chang
     eventually("the reload is rejected", async || refused() == 1).await;
     assert_eq!(gateway.metrics().certificates_refused, 1);
     let gateway_for = gateway.metrics().upstream_connections;
-    assert_eq!(within(gateway.send(GET)).await.status(), 200);
+    assert_eq!(with_timeout(gateway.send(GET)).await.status(), 200);
     assert_eq!(gateway.metrics().upstream_connections, gateway_for + 1);
 }
 
@@ -275,7 +275,7 @@ fn a_file_that_cannot_be_used_keeps_the_gateway_from_starting() {
         hasher,
         on_due,
     ));
-    let error = Proxy::start(&shared, &open_gate())
+    let error = Proxy::start(&shared, &ready_signal())
         .err()
         .expect("an error")
         .to_string();
@@ -316,9 +316,9 @@ async fn a_missing_close_notify_ends_only_a_response_without_framing() {
         );
         let mut client = gateway.connect().await;
         client.send(GET).await;
-        assert!(within(client.read_until("hello\r\n")).await.is_some());
+        assert!(with_timeout(client.read_until("hello\r\n")).await.is_some());
         assert_eq!(
-            within(client.read_until("0\r\n\r\n")).await.is_some(),
+            with_timeout(client.read_until("0\r\n\r\n")).await.is_some(),
             is_complete,
             "{rest}"
         );

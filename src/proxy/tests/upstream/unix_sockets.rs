@@ -55,7 +55,7 @@ fn post(path: &str, body: &str) -> String {
 async fn connections_are_pooled_carry_large_bodies_and_are_replaced_when_the_server_closes_them() {
     let folder = tempfile::tempdir().unwrap();
     let gateway = start(folder.path(), &["a"], "");
-    within(async {
+    with_timeout(async {
         assert_eq!(gateway.send(&post("/", "")).await.status(), 502);
         let connections = serve(&folder.path().join("a"), "a");
         let large = "0123456789".repeat(100_000);
@@ -82,7 +82,7 @@ async fn sockets_are_balanced_and_health_checked_and_a_missing_one_is_skipped() 
         &["a", "missing", "b"],
         "health: {path: /, interval: 1s}",
     );
-    within(async {
+    with_timeout(async {
         eventually("a health check", async || a.load(SeqCst) > 0).await;
         let mut seen = std::collections::BTreeSet::new();
         for _ in 0..12 {

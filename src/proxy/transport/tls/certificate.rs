@@ -32,9 +32,9 @@ impl ServedCertificate {
     /// The certificate or the key is invalid, or they do not match.
     pub(super) fn new(cert: &PemFile, key: &PemFile, hosts: &[String]) -> Result<Self, TlsError> {
         let chain = cert.chain()?;
-        let missing = || cert.invalid("no certificate found".to_owned());
+        let missing = || cert.invalid_cert_error("no certificate found".to_owned());
         let leaf = chain.first().ok_or_else(missing)?;
-        let parsed = parse(leaf).map_err(|reason| cert.invalid(reason))?;
+        let parsed = parse(leaf).map_err(|reason| cert.invalid_cert_error(reason))?;
         let validity = parsed.tbs_certificate().validity();
         let hosts = if hosts.is_empty() {
             dns_names(&parsed)

@@ -50,7 +50,7 @@ pub(crate) struct ClientIdentity<'a> {
 pub(crate) struct ClientTls {
     connector: TlsConnector,
     /// A hash of the files, to detect changes.
-    digest: [u8; 32],
+    files_digest: [u8; 32],
 }
 
 impl ClientTls {
@@ -63,8 +63,8 @@ impl ClientTls {
         current: Option<&Self>,
     ) -> Result<Option<Self>, TlsError> {
         let files = PemFiles::read(options)?;
-        let digest = digest(files.iter());
-        if current.is_some_and(|current| current.digest == digest) {
+        let files_digest = digest(files.iter());
+        if current.is_some_and(|current| current.files_digest == files_digest) {
             return Ok(None);
         }
         let builder = ClientConfig::builder_with_provider(provider())
@@ -84,7 +84,7 @@ impl ClientTls {
             vec![ALPN_HTTP11.to_vec()]
         };
         let connector = TlsConnector::from(Arc::new(config));
-        Ok(Some(Self { connector, digest }))
+        Ok(Some(Self { connector, files_digest }))
     }
 
     /// Performs the TLS handshake on `stream`, and verifies the server as `host`: a DNS name, or an IP address without
@@ -96,7 +96,7 @@ impl ClientTls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let connecting = self.connector.connect(name(host)?, stream);
+        let connecting = self.connector.connect(server_name(host)?, stream);
         connecting.await.map_err(explain_io)
     }
 
@@ -109,14 +109,14 @@ impl ClientTls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let connector = self.connector.with_alpn(vec![ALPN_HTTP11.to_vec()]);
-        connector.connect(name(host)?, stream).await.map_err(explain_io)
+        connector.connect(server_name(host)?, stream).await.map_err(explain_io)
     }
 }
 
-fn name(host: &str) -> io::Result<ServerName<'static>> {
-    let name = ServerName::try_from(host);
-    let name = name.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-    Ok(name.to_owned())
+fn server_name(host: &str) -> io::Result<ServerName<'static>> {
+    let server_name = ServerName::try_from(host);
+    let server_name = server_name.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
+    Ok(server_name.to_owned())
 }
 
 /// Whether ALPN negotiated HTTP/2.
@@ -156,8 +156,8 @@ impl PemFiles {
 fn verifier(trust: ServerTrust<'_>, ca: Option<&PemFile>) -> Result<Arc<ServerVerifier>, TlsError> {
     let verifier = match (trust, ca) {
         (ServerTrust::Insecure, _) => Ok(ServerVerifier::insecure()),
-        (_, Some(file)) => ServerVerifier::private(&file.ca_certs()?),
-        (_, None) => ServerVerifier::public(&system_roots()?),
+        (_, Some(file)) => ServerVerifier::from_ca_file(&file.ca_certs()?),
+        (_, None) => ServerVerifier::from_system_cas(&system_roots()?),
     };
     let verifier = verifier.map_err(|error| TlsError::Setup(explain(&error)))?;
     Ok(Arc::new(verifier))

@@ -15,7 +15,7 @@ use x509_cert::ext::pkix::name::GeneralName;
 use super::certificate::{alternative_names, parse};
 
 /// The maximum length of the header value: an eighth of the usual header limit of upstreams. Names beyond it are omitted.
-const BYTES_MAX: usize = 4096;
+const HEADER_BYTES_MAX: usize = 4096;
 
 /// The client identity from a verified certificate.
 #[derive(Clone, Debug, Default)]
@@ -68,7 +68,7 @@ pub(super) fn header_value(certificate: &CertificateDer<'_>) -> HeaderValue {
 }
 
 fn push_if_fits(text: &mut String, part: &str) {
-    if text.len() + part.len() <= BYTES_MAX {
+    if text.len() + part.len() <= HEADER_BYTES_MAX {
         text.push_str(part);
     }
 }
@@ -157,6 +157,6 @@ mod tests {
     fn names_beyond_the_bound_are_left_out() {
         let names = (0..200).map(|n| SanType::DnsName(format!("name-{n}.weir.test").try_into().unwrap()));
         let value = value("client", names.collect());
-        assert!((BYTES_MAX - 100..=BYTES_MAX).contains(&value.len()));
+        assert!((HEADER_BYTES_MAX - 100..=HEADER_BYTES_MAX).contains(&value.len()));
     }
 }

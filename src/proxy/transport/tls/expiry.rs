@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The time before expiry at which warnings start. By then, the renewal of a 90-day certificate has been failing for two weeks.
-pub(super) const WARN_BEFORE: Duration = Duration::from_secs(14 * 24 * 3600);
+pub(super) const WARN_BEFORE_EXPIRY: Duration = Duration::from_secs(14 * 24 * 3600);
 /// The interval between repeated warnings.
 const WARN_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
@@ -16,7 +16,7 @@ pub(super) struct ExpiryWarnings(HashMap<PathBuf, SystemTime>);
 impl ExpiryWarnings {
     /// Returns the certificates that need a warning at `now`, with their remaining validity, and records the warning. The input
     /// pairs each file with its expiry in Unix seconds.
-    pub(super) fn take_due<'e>(
+    pub(super) fn take_due_warnings<'e>(
         &mut self,
         expiries: impl Iterator<Item = &'e (PathBuf, u64)>,
         now: SystemTime,
@@ -30,7 +30,7 @@ impl ExpiryWarnings {
                 // A clock that was set back must not suppress the warning.
                 now.duration_since(*at).is_ok_and(|age| age < WARN_INTERVAL)
             });
-            if left < WARN_BEFORE && !recently {
+            if left < WARN_BEFORE_EXPIRY && !recently {
                 self.0.insert(path.clone(), now);
                 due.push((path.as_path(), left));
             }
@@ -59,7 +59,7 @@ mod tests {
         ];
         let mut warnings = ExpiryWarnings::default();
         let mut due = |time: Duration| -> Option<Duration> {
-            let due = warnings.take_due(ends.iter(), at(time));
+            let due = warnings.take_due_warnings(ends.iter(), at(time));
             assert!(due.iter().all(|(path, _)| *path == Path::new("a")));
             due.first().map(|(_, left)| *left)
         };
@@ -70,6 +70,6 @@ mod tests {
         assert_eq!(due(87 * DAY + second), Some(13 * DAY - second));
         assert_eq!(due(101 * DAY), Some(Duration::ZERO));
         warnings.clear();
-        assert_eq!(warnings.take_due(ends.iter(), at(101 * DAY)).len(), 1);
+        assert_eq!(warnings.take_due_warnings(ends.iter(), at(101 * DAY)).len(), 1);
     }
 }

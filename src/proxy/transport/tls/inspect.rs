@@ -11,7 +11,7 @@ use weir_core::KeyPart;
 use weir_tls::{Certificate, Purpose};
 
 use super::certificate::{ServedCertificate, parse};
-use super::expiry::WARN_BEFORE;
+use super::expiry::WARN_BEFORE_EXPIRY;
 use super::pem::PemFile;
 use super::server::TlsTerminator;
 use super::{TlsError, client};
@@ -71,7 +71,7 @@ fn uses_client_names(config: &Config) -> bool {
 
 /// A setting that names a file, or holds PEM.
 struct FileSetting {
-    key: String,
+    setting_path: String,
     path: PathBuf,
 }
 
@@ -87,10 +87,10 @@ impl Inspector {
         let before = self.findings.len();
         for (index, pair) in tls.certificates.iter().enumerate() {
             let named = |setting: &str, path: &Path| FileSetting {
-                key: format!("{section}.certificates[{index}].{setting}"),
+                setting_path: format!("{section}.certificates[{index}].{setting}"),
                 path: path.to_owned(),
             };
-            self.check_pair(&named("cert", &pair.cert), &named("key", &pair.key));
+            self.check_cert_and_key(&named("cert", &pair.cert), &named("key", &pair.key));
         }
         if let Some(auth) = &tls.client_auth {
             self.check_ca(format!("{section}.client_ca"), auth.ca.clone(), Purpose::Client);
@@ -120,10 +120,10 @@ impl Inspector {
         }
         if let (Some(certificate), Some(private)) = (&tls.certificate, &tls.key) {
             let named = |setting, path: &PathBuf| FileSetting {
-                key: key(setting),
+                setting_path: key(setting),
                 path: path.clone(),
             };
-            self.check_pair(&named("certificate", certificate), &named("key", private));
+            self.check_cert_and_key(&named("certificate", certificate), &named("key", private));
         }
         let faults = self.findings.iter().skip(before).any(|finding| finding.is_fault);
         if !faults && let Err(error) = UpstreamState::new(upstream, 1).load_tls() {
@@ -132,19 +132,19 @@ impl Inspector {
     }
 
     /// Checks a certificate and its key, first separately and then together.
-    fn check_pair(&mut self, cert: &FileSetting, key: &FileSetting) {
+    fn check_cert_and_key(&mut self, cert: &FileSetting, key: &FileSetting) {
         let cert_file = self.read(cert);
         let key_file = self.read(key);
         let certificate = cert_file.as_ref().and_then(|it| self.check_certificate(cert, it));
         let private = key_file.as_ref().and_then(|file| {
             let private = file.private_key();
-            private.map_err(|error| self.error(key.key.clone(), &error)).ok()
+            private.map_err(|error| self.error(key.setting_path.clone(), &error)).ok()
         });
         if let (Some(cert_file), Some(key_file), Some(_), Some(_)) =
             (&cert_file, &key_file, &certificate, &private)
             && let Err(error) = ServedCertificate::new(cert_file, key_file, &[])
         {
-            self.error(key.key.clone(), &error);
+            self.error(key.setting_path.clone(), &error);
         }
     }
 
@@ -153,9 +153,9 @@ impl Inspector {
         let chain = file.chain().and_then(|chain| {
             let first = chain.first().map(parse);
             let first = first.unwrap_or_else(|| Err("no certificate found".to_owned()));
-            first.map_err(|why| file.invalid(why))
+            first.map_err(|why| file.invalid_cert_error(why))
         });
-        let report = |error: TlsError| self.error(named.key.clone(), &error);
+        let report = |error: TlsError| self.error(named.setting_path.clone(), &error);
         let certificate = chain.map_err(report).ok()?;
         let validity = certificate.tbs_certificate().validity();
         let begins = validity.not_before.to_unix_duration();
@@ -168,7 +168,7 @@ impl Inspector {
             let problem = format!("{subject} is not valid before {}", validity.not_before);
             let remedy = "check the system clock, or wait until the certificate is valid";
             self.warn(named, problem, remedy);
-        } else if ends.saturating_sub(self.now) < WARN_BEFORE {
+        } else if ends.saturating_sub(self.now) < WARN_BEFORE_EXPIRY {
             let problem = format!("{subject} expires on {}", validity.not_after);
             self.warn(named, problem, "renew the certificate");
         }
@@ -176,11 +176,11 @@ impl Inspector {
     }
 
     fn check_ca(&mut self, key: String, path: PathBuf, purpose: Purpose) {
-        let named = FileSetting { key, path };
+        let named = FileSetting { setting_path: key, path };
         let Some(file) = self.read(&named) else { return };
         let certificates = match file.ca_certs() {
             Ok(certificates) => certificates,
-            Err(error) => return self.error(named.key, &error),
+            Err(error) => return self.error(named.setting_path, &error),
         };
         let path = file.path.display();
         // Public bundles have a few such CAs among many others.
@@ -190,11 +190,11 @@ impl Inspector {
             let remedy = "use a CA with an RSA, ECDSA P-256 or P-384, or Ed25519 key";
             self.warn(&named, problem, remedy);
         }
-        let [now, soon] = [self.now, self.now + WARN_BEFORE].map(UnixTime::since_unix_epoch);
+        let [now, soon] = [self.now, self.now + WARN_BEFORE_EXPIRY].map(UnixTime::since_unix_epoch);
         let [current, upcoming] =
             [now, soon].map(|time| weir_tls::unusable_issuers(&certificates, purpose, time));
         let upcoming = upcoming.into_iter().filter(|it| !current.contains(it)).collect();
-        let within = format!(" within {} days", WARN_BEFORE.as_secs() / (24 * 3600));
+        let within = format!(" within {} days", WARN_BEFORE_EXPIRY.as_secs() / (24 * 3600));
         for (when, unusable) in [(String::new(), current), (within, upcoming)] {
             let problem = match &unusable[..] {
                 [] => continue,
@@ -218,8 +218,8 @@ impl Inspector {
     }
 
     fn read(&mut self, named: &FileSetting) -> Option<PemFile> {
-        let file = PemFile::open(&named.path, &named.key);
-        file.map_err(|error| self.error(named.key.clone(), &error)).ok()
+        let file = PemFile::open(&named.path, &named.setting_path);
+        file.map_err(|error| self.error(named.setting_path.clone(), &error)).ok()
     }
 
     fn error(&mut self, key: String, error: &TlsError) {
@@ -233,7 +233,7 @@ impl Inspector {
 
     fn warn(&mut self, named: &FileSetting, problem: String, remedy: &'static str) {
         self.findings.push(FileFinding {
-            key: named.key.clone(),
+            key: named.setting_path.clone(),
             is_fault: false,
             problem,
             remedy,

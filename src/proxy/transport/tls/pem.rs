@@ -17,7 +17,7 @@ use super::TlsError;
 /// The maximum file size: four times the bundle of all public CAs.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The maximum number of certificates in a chain; public CAs use two or three.
-const CHAIN_MAX: usize = 16;
+const CHAIN_LENGTH_MAX: usize = 16;
 /// The maximum length of a PEM label that errors show; `ENCRYPTED PRIVATE KEY` has 21 bytes.
 const LABEL_BYTES_MAX: usize = 32;
 
@@ -28,7 +28,7 @@ pub(super) struct PemFile {
 }
 
 /// Returns a PEM label if it is safe to show. If a key has lost its line breaks, the parser takes the whole key for the label.
-fn label(name: &[u8]) -> Option<&str> {
+fn safe_label(name: &[u8]) -> Option<&str> {
     let is_plain = |byte: &u8| byte.is_ascii_uppercase() || byte.is_ascii_digit() || *byte == b' ';
     let name = Some(name).filter(|name| name.len() <= LABEL_BYTES_MAX && name.iter().all(is_plain))?;
     std::str::from_utf8(name).ok()
@@ -82,9 +82,9 @@ impl PemFile {
     pub(super) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let chain = self.certificates()?;
         let count = chain.len();
-        if count > CHAIN_MAX {
-            let why = format!("the chain has {count} certificates; the maximum is {CHAIN_MAX}");
-            return Err(self.invalid(why));
+        if count > CHAIN_LENGTH_MAX {
+            let why = format!("the chain has {count} certificates; the maximum is {CHAIN_LENGTH_MAX}");
+            return Err(self.invalid_cert_error(why));
         }
         Ok(chain)
     }
@@ -92,7 +92,7 @@ impl PemFile {
     /// The first private key: PKCS #8, PKCS #1 or SEC 1.
     pub(super) fn private_key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
         PrivateKeyDer::from_pem_slice(&without_byte_order_marks(&self.text)).map_err(|error| match error {
-            PemError::NoItemsFound => self.missing("private key"),
+            PemError::NoItemsFound => self.missing_item_error("private key"),
             source => self.parse_error(source),
         })
     }
@@ -102,7 +102,7 @@ impl PemFile {
         let (certificates, mut store) = (self.certificates()?, RootCertStore::empty());
         for certificate in &certificates {
             let added = store.add(certificate.clone());
-            added.map_err(|error| self.invalid(error.to_string()))?;
+            added.map_err(|error| self.invalid_cert_error(error.to_string()))?;
         }
         Ok(certificates)
     }
@@ -116,7 +116,7 @@ impl PemFile {
         })
     }
 
-    pub(super) fn invalid(&self, why: String) -> TlsError {
+    pub(super) fn invalid_cert_error(&self, why: String) -> TlsError {
         let path = self.path.clone();
         TlsError::Certificate { path, why }
     }
@@ -126,24 +126,24 @@ impl PemFile {
             CertificateDer::pem_slice_iter(&without_byte_order_marks(&self.text)).collect();
         let all = all.map_err(|source| self.parse_error(source))?;
         if all.is_empty() {
-            return Err(self.missing("certificate"));
+            return Err(self.missing_item_error("certificate"));
         }
         Ok(all)
     }
 
-    fn missing(&self, what: &'static str) -> TlsError {
+    fn missing_item_error(&self, what: &'static str) -> TlsError {
         let path = self.path.clone();
         TlsError::Lacking { path, what }
     }
 
     fn parse_error(&self, source: PemError) -> TlsError {
         match source {
-            PemError::MissingSectionEnd { end_marker } => self.invalid(match label(&end_marker) {
-                Some(label) => format!("missing `-----END {label}-----`"),
+            PemError::MissingSectionEnd { end_marker } => self.invalid_cert_error(match safe_label(&end_marker) {
+                Some(safe_label) => format!("missing `-----END {safe_label}-----`"),
                 None => "missing `-----END` line".to_owned(),
             }),
             PemError::IllegalSectionStart { .. } => {
-                self.invalid("the `-----BEGIN` line does not end with `-----`".to_owned())
+                self.invalid_cert_error("the `-----BEGIN` line does not end with `-----`".to_owned())
             }
             source => TlsError::Pem {
                 path: self.path.clone(),

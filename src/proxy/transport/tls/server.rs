@@ -26,9 +26,9 @@ const TLS12_AND_13: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
 /// Terminates TLS for one listener, on all workers. A reload does not affect established connections.
 pub(crate) struct TlsTerminator {
-    section: TlsConfig,
+    settings: TlsConfig,
     /// The configuration key of the TLS section, such as `listen[0].tls`.
-    key: String,
+    setting_path: String,
     loaded: ArcSwap<LoadedTls>,
 }
 
@@ -46,7 +46,7 @@ struct LoadedTls {
     /// The display name of each certificate, and its expiry in Unix seconds.
     expiries: Vec<(PathBuf, u64)>,
     /// A hash of the files, to detect changes.
-    digest: [u8; 32],
+    files_digest: [u8; 32],
 }
 
 impl TlsTerminator {
@@ -57,15 +57,15 @@ impl TlsTerminator {
     pub(super) fn load(section: &TlsConfig, key: &str) -> Result<Self, TlsError> {
         let loaded = PemFiles::read(section, key)?.load(section)?;
         Ok(Self {
-            section: section.clone(),
-            key: key.to_owned(),
+            settings: section.clone(),
+            setting_path: key.to_owned(),
             loaded: ArcSwap::from_pointee(loaded),
         })
     }
 
     /// Whether this terminator was built from a section equal to `section`.
     pub(super) fn matches(&self, section: &TlsConfig) -> bool {
-        self.section == *section
+        self.settings == *section
     }
 
     /// Returns the display name of each certificate, and its expiry in Unix seconds.
@@ -78,14 +78,14 @@ impl TlsTerminator {
     /// # Errors
     /// A file is unreadable or invalid. The previous configuration stays active.
     pub(super) fn reload(&self) -> Result<bool, TlsError> {
-        if !pem_paths(&self.section).any(|path| matches!(PemSource::from(path), PemSource::File(_))) {
+        if !pem_paths(&self.settings).any(|path| matches!(PemSource::from(path), PemSource::File(_))) {
             return Ok(false);
         }
-        let files = PemFiles::read(&self.section, &self.key)?;
-        if files.digest() == self.loaded.load().digest {
+        let files = PemFiles::read(&self.settings, &self.setting_path)?;
+        if files.digest() == self.loaded.load().files_digest {
             return Ok(false);
         }
-        self.loaded.store(files.load(&self.section)?.into());
+        self.loaded.store(files.load(&self.settings)?.into());
         Ok(true)
     }
 
@@ -104,7 +104,7 @@ impl TlsTerminator {
             None => TlsAcceptor::from(config).accept(stream),
         };
         let stream = handshake.await?;
-        let forwards = self.section.client_auth.as_ref().is_some_and(|auth| auth.forward);
+        let forwards = self.settings.client_auth.as_ref().is_some_and(|auth| auth.forward);
         let chain = stream.get_ref().1.peer_certificates();
         let leaf = chain.and_then(<[_]>::first);
         let certificate = ClientCertificate {
@@ -117,21 +117,21 @@ impl TlsTerminator {
 
 /// Returns the paths of all certificates, keys and CAs in `section`.
 fn pem_paths(section: &TlsConfig) -> impl Iterator<Item = &Path> {
-    let pairs = section.certificates.iter().flat_map(|it| [&it.cert, &it.key]);
-    let paths = pairs.chain(section.client_auth.as_ref().map(|auth| &auth.ca));
+    let certs_and_keys = section.certificates.iter().flat_map(|it| [&it.cert, &it.key]);
+    let paths = certs_and_keys.chain(section.client_auth.as_ref().map(|auth| &auth.ca));
     paths.map(PathBuf::as_path)
 }
 
 /// The current contents of a listener's TLS files.
 struct PemFiles {
     /// Each certificate with its key.
-    pairs: Vec<(PemFile, PemFile)>,
+    certs_and_keys: Vec<(PemFile, PemFile)>,
     client_ca: Option<PemFile>,
 }
 
 impl PemFiles {
     fn read(section: &TlsConfig, key: &str) -> Result<Self, TlsError> {
-        let pairs = section.certificates.iter().enumerate().map(|(index, pair)| {
+        let certs_and_keys = section.certificates.iter().enumerate().map(|(index, pair)| {
             let open =
                 |path: &Path, name| PemFile::open(path, &format!("{key}.certificates[{index}].{name}"));
             Ok((open(&pair.cert, "cert")?, open(&pair.key, "key")?))
@@ -139,19 +139,19 @@ impl PemFiles {
         let open_ca = |ca: &Path| PemFile::open(ca, &format!("{key}.client_ca"));
         let client_auth = section.client_auth.as_ref();
         Ok(Self {
-            pairs: pairs.collect::<Result<_, TlsError>>()?,
+            certs_and_keys: certs_and_keys.collect::<Result<_, TlsError>>()?,
             client_ca: client_auth.map(|auth| open_ca(&auth.ca)).transpose()?,
         })
     }
 
     fn digest(&self) -> [u8; 32] {
-        let pairs = self.pairs.iter().flat_map(|(cert, key)| [cert, key]);
-        digest(pairs.chain(&self.client_ca))
+        let certs_and_keys = self.certs_and_keys.iter().flat_map(|(cert, key)| [cert, key]);
+        digest(certs_and_keys.chain(&self.client_ca))
     }
 
     fn load(&self, section: &TlsConfig) -> Result<LoadedTls, TlsError> {
-        let pairs = self.pairs.iter().zip(&section.certificates);
-        let served = pairs.map(|((cert, key), config)| {
+        let certs_and_keys = self.certs_and_keys.iter().zip(&section.certificates);
+        let served = certs_and_keys.map(|((cert, key), config)| {
             let served = ServedCertificate::new(cert, key, &config.hosts)?;
             let name = match PemSource::from(&*config.cert) {
                 PemSource::File(path) => path.to_owned(),
@@ -166,7 +166,7 @@ impl PemFiles {
         Ok(LoadedTls {
             config: self.server_config(section, &served)?,
             expiries: names.into_iter().zip(expiries).collect(),
-            digest: self.digest(),
+            files_digest: self.digest(),
         })
     }
 
@@ -207,7 +207,7 @@ impl PemFiles {
             return Ok(None);
         };
         let verifier =
-            ClientVerifier::new(&file.ca_certs()?).map_err(|error| file.invalid(explain(&error)))?;
+            ClientVerifier::new(&file.ca_certs()?).map_err(|error| file.invalid_cert_error(explain(&error)))?;
         Ok(Some(Arc::new(match auth.mode {
             ClientAuth::Required => verifier,
             ClientAuth::Optional => verifier.optional(),

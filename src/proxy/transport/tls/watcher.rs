@@ -79,7 +79,7 @@ impl TlsWatcher {
             metrics: Arc::clone(metrics),
             warnings: Arc::clone(&warnings),
         };
-        poller.publish();
+        poller.publish_cert_metrics();
         poller.warn_expiring(SystemTime::now());
         Ok(Self {
             listeners,
@@ -130,13 +130,13 @@ impl FilePoller {
             }
             if changed {
                 self.warnings().clear();
-                self.publish();
+                self.publish_cert_metrics();
             }
             self.warn_expiring(SystemTime::now());
         }
     }
 
-    fn publish(&self) {
+    fn publish_cert_metrics(&self) {
         let expiries = self.expiries().into_iter();
         let mut certificates: Vec<_> = expiries
             .map(|(path, not_after)| CertificateInfo {
@@ -156,7 +156,7 @@ impl FilePoller {
     }
 
     fn warn_expiring(&self, now: SystemTime) {
-        for (path, left) in self.warnings().take_due(self.expiries().iter(), now) {
+        for (path, left) in self.warnings().take_due_warnings(self.expiries().iter(), now) {
             log_expiry(path, left);
         }
     }

@@ -26,7 +26,7 @@ pub(crate) struct BodyTimer {
     timer: Option<Pin<Box<Sleep>>>,
     has_progress: bool,
     /// The number of request body frames that had been sent when the timer was set.
-    uploaded: u64,
+    uploaded_frames: u64,
 }
 
 impl BodyTimer {
@@ -37,7 +37,7 @@ impl BodyTimer {
             deadline,
             timer: None,
             has_progress: false,
-            uploaded: 0,
+            uploaded_frames: 0,
         }
     }
 
@@ -57,7 +57,7 @@ impl BodyTimer {
             Some(timer) => timer,
             slot @ None => {
                 self.has_progress = false;
-                self.uploaded = uploaded;
+                self.uploaded_frames = uploaded;
                 slot.insert(Box::pin(tokio::time::sleep_until(next(Instant::now()))))
             }
         };
@@ -67,7 +67,7 @@ impl BodyTimer {
             if self.deadline.is_some_and(|deadline| deadline <= now) {
                 return Poll::Ready(BodyTimeoutError::Total);
             }
-            let before = std::mem::replace(&mut self.uploaded, uploaded);
+            let before = std::mem::replace(&mut self.uploaded_frames, uploaded);
             if !std::mem::take(&mut self.has_progress) && before == uploaded {
                 return Poll::Ready(BodyTimeoutError::Idle);
             }

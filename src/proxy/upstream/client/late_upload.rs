@@ -12,7 +12,7 @@ use crate::protocol::body::BodyProgress;
 
 /// How long a server that has rejected a request may leave its body unread. Many never read it, and a client that reads
 /// only after sending is blocked until Weir discards the rest.
-const REJECTED_STALL_MAX: Duration = Duration::from_secs(2);
+const REJECTED_UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The progress and timeouts of a request body that is still being sent after its response.
 pub(crate) struct LateUpload {
@@ -26,7 +26,7 @@ impl LateUpload {
     /// Waits until the upload has `ended`. Returns false if it stalled or exceeded the deadline first.
     pub(crate) async fn supervise(self, ended: impl Future<Output = ()>) -> bool {
         let mut ended = pin!(ended);
-        let interval = self.idle_timeout.min(REJECTED_STALL_MAX);
+        let interval = self.idle_timeout.min(REJECTED_UPLOAD_TIMEOUT);
         let mut stalled_for = Duration::ZERO;
         loop {
             let frames = self.progress.frames();

@@ -26,7 +26,7 @@ impl UpstreamBody {
     /// Takes the response's raw header lines, which exist only with [`SendOptions::allows_raw_lines`].
     pub(crate) fn take_lines(&mut self) -> Option<HeaderLines> {
         match self {
-            Self::Http1(content) => content.lines.take(),
+            Self::Http1(content) => content.header_lines.take(),
             Self::Http2(_) => None,
         }
     }
@@ -36,11 +36,11 @@ impl UpstreamBody {
 #[derive(Default)]
 pub(crate) struct SendOptions {
     /// Additional raw header lines; only for an upstream that uses HTTP/1 exclusively.
-    pub(crate) lines: HeaderLines,
+    pub(crate) header_lines: HeaderLines,
     /// Whether response headers that Weir does not inspect may stay raw lines instead of entering the header map.
     pub(crate) allows_raw_lines: bool,
     /// The destination of interim (1xx) responses, if the client can receive them.
-    pub(crate) hints: Option<Arc<Responder>>,
+    pub(crate) interim_responder: Option<Arc<Responder>>,
     /// Whether memory is low, so that the request body is not retained for retries.
     pub(crate) is_memory_low: bool,
 }

@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 pub(crate) struct PendingQueue {
     waiting: Cell<u32>,
     waiting_max: u32,
-    capacity: Notify,
+    capacity_freed: Notify,
 }
 
 impl PendingQueue {
@@ -17,7 +17,7 @@ impl PendingQueue {
         Rc::new(Self {
             waiting: Cell::new(0),
             waiting_max,
-            capacity: Notify::new(),
+            capacity_freed: Notify::new(),
         })
     }
 
@@ -38,13 +38,13 @@ impl PendingQueue {
     /// Wakes the first waiting request, because there is capacity for one more.
     pub(crate) fn wake_one(&self) {
         if !self.is_empty() {
-            self.capacity.notify_one();
+            self.capacity_freed.notify_one();
         }
     }
 
     /// Wakes all waiting requests, because there may be capacity for many.
     pub(crate) fn wake_all(&self) {
-        self.capacity.notify_waiters();
+        self.capacity_freed.notify_waiters();
     }
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct QueueEntry(Rc<PendingQueue>);
 impl QueueEntry {
     /// Waits until a connection may be available.
     pub(crate) async fn notified(&self) {
-        self.0.capacity.notified().await;
+        self.0.capacity_freed.notified().await;
     }
 }
 

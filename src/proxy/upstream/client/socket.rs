@@ -42,7 +42,7 @@ impl UpstreamSocket {
 
     /// Whether the server has acknowledged no byte of the last request. That is conclusive only after a FIN or a response:
     /// acknowledgments are delayed, and the kernel ignores the one in a reset.
-    pub(crate) fn is_undelivered(&self) -> bool {
+    pub(crate) fn is_request_undelivered(&self) -> bool {
         let unacked = if self.is_tcp {
             self.socket.unacked_bytes()
         } else {
@@ -122,7 +122,7 @@ mod tests {
         drop(server);
         while wire.write_all(b"more").await.is_ok() {}
         assert_eq!(wire.read(&mut [0; 9]).await.unwrap(), 0);
-        wire.is_undelivered()
+        wire.is_request_undelivered()
     }
 
     #[tokio::test]

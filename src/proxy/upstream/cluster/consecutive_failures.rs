@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The minimum number of consecutive failures to report; fewer may be a server restart.
-const FAILURES_MIN: u64 = 3;
+const REPORTED_FAILURES_MIN: u64 = 3;
 /// The time after the last failure at which the upstream's state becomes unknown.
 const REPORT_TTL: Duration = Duration::from_secs(60);
 
@@ -30,14 +30,14 @@ impl FailureStreak {
     pub(crate) fn record_failure(&self, reason: &impl Display, now: Instant) {
         let failures = self.failures.fetch_add(1, Relaxed) + 1;
         match &mut *self.last_failure.lock().unwrap_or_else(PoisonError::into_inner) {
-            Some((last, _)) if failures > FAILURES_MIN => *last = now,
+            Some((last, _)) if failures > REPORTED_FAILURES_MIN => *last = now,
             slot => *slot = Some((now, reason.to_string())),
         }
     }
 
     /// Returns the reason for the failures, if there have been enough recent ones in a row.
     pub(crate) fn reason(&self, now: Instant) -> Option<String> {
-        if self.failures.load(Relaxed) < FAILURES_MIN {
+        if self.failures.load(Relaxed) < REPORTED_FAILURES_MIN {
             return None;
         }
         let last_failure = self.last_failure.lock();

@@ -12,14 +12,14 @@ use crate::upstream::discovery::address::Address;
 #[derive(Debug)]
 pub(crate) struct Endpoint {
     /// The index of the endpoint's target in the configuration.
-    pub(crate) target: usize,
+    pub(crate) target_index: usize,
     pub(crate) address: SocketAddr,
     /// The endpoint's name, also used in metrics: `10.0.0.1:80`, `app.local:80 (10.0.0.1)`, or `service:shop/cart:80
     /// (10.0.0.1:8080)`.
     pub(crate) name: String,
     pub(crate) weight: u32,
     /// The address with its priority and weight from DNS.
-    pub(crate) resolved: Address,
+    pub(crate) resolved_address: Address,
     /// The requests in flight; counted only if load balancing depends on them.
     pub(crate) in_flight: AtomicU32,
     /// The number of consecutive failed requests.
@@ -38,11 +38,11 @@ impl Endpoint {
             None => format!("{}:{} ({})", config.host, config.port, address.ip()),
         };
         Self {
-            target,
+            target_index: target,
             address,
             name,
             weight: config.weight * resolved.weight,
-            resolved,
+            resolved_address: resolved,
             in_flight: AtomicU32::new(0),
             failures: AtomicU32::new(0),
         }

@@ -29,7 +29,7 @@ pub(crate) struct EndpointSet {
     config: Arc<UpstreamConfig>,
     members: Vec<Member>,
     /// For each target, whether its first lookup has finished or it needs none.
-    looked_up: Vec<bool>,
+    is_lookup_done: Vec<bool>,
     ring: Option<Arc<HashRing>>,
 }
 
@@ -47,14 +47,14 @@ impl EndpointSet {
         let mut endpoints = Self {
             config: Arc::clone(config),
             members: Vec::new(),
-            looked_up: vec![false; config.targets.len()],
+            is_lookup_done: vec![false; config.targets.len()],
             ring: None,
         };
         for (index, target) in config.targets.iter().enumerate() {
             // The address of a Unix socket is never used.
             let placeholder = target.unix_path().map(|_| IpAddr::from([0; 4]));
             if let Some(ip) = placeholder.or_else(|| target.host.parse().ok()) {
-                endpoints.looked_up[index] = true;
+                endpoints.is_lookup_done[index] = true;
                 let address = SocketAddr::new(ip, target.port);
                 let endpoint = Endpoint::new(index, target, address.into());
                 endpoints.members.push(Member::new(endpoint, None));
@@ -79,18 +79,18 @@ impl EndpointSet {
         addresses.sort_unstable();
         addresses.dedup_by_key(|address| address.socket);
         addresses.truncate(ADDRESSES_MAX);
-        let is_first = !std::mem::replace(&mut self.looked_up[target], true);
-        let is_of_target = |member: &&Member| member.endpoint.target == target;
+        let is_first = !std::mem::replace(&mut self.is_lookup_done[target], true);
+        let is_of_target = |member: &&Member| member.endpoint.target_index == target;
         let known = self.members.iter().filter(is_of_target);
-        let known = known.map(|member| member.endpoint.resolved);
+        let known = known.map(|member| member.endpoint.resolved_address);
         if known.eq(addresses.iter().copied()) {
             return is_first;
         }
         let slow_start_at = (!is_first && !self.config.slow_start.is_zero()).then_some(now);
-        let first = self.members.partition_point(|it| it.endpoint.target < target);
+        let first = self.members.partition_point(|it| it.endpoint.target_index < target);
         let end = first + self.members.iter().filter(is_of_target).count();
         let previous = self.members.drain(first..end);
-        let mut previous: HashMap<_, _> = previous.map(|it| (it.endpoint.resolved, it)).collect();
+        let mut previous: HashMap<_, _> = previous.map(|it| (it.endpoint.resolved_address, it)).collect();
         let member = |address: Address| {
             let new = || Member::new(Endpoint::new(target, config, address), slow_start_at);
             previous.remove(&address).unwrap_or_else(new)
@@ -103,12 +103,12 @@ impl EndpointSet {
 
     /// Records a failed lookup of `target`, which keeps its known addresses. Returns whether this was its first lookup.
     pub(crate) fn record_lookup_failure(&mut self, target: usize) -> bool {
-        let looked_up = self.looked_up.get_mut(target);
-        looked_up.is_some_and(|looked_up| !std::mem::replace(looked_up, true))
+        let is_lookup_done = self.is_lookup_done.get_mut(target);
+        is_lookup_done.is_some_and(|is_lookup_done| !std::mem::replace(is_lookup_done, true))
     }
 
     /// Records a health check of `endpoint`. Returns whether its health changed.
-    pub(crate) fn record_check(&mut self, endpoint: &Arc<Endpoint>, passed: bool, now: Instant) -> bool {
+    pub(crate) fn record_health_check(&mut self, endpoint: &Arc<Endpoint>, passed: bool, now: Instant) -> bool {
         let Some(config) = &self.config.health else {
             return false;
         };
@@ -127,9 +127,9 @@ impl EndpointSet {
     pub(crate) fn eject(&mut self, endpoint: &Arc<Endpoint>, now: Instant) -> bool {
         let ejected = self.ejection_ends().count();
         let is_standby = |other: &Member| {
-            other.endpoint.target == endpoint.target
-                && other.endpoint.resolved.priority > endpoint.resolved.priority
-                && other.endpoint.resolved.is_routable()
+            other.endpoint.target_index == endpoint.target_index
+                && other.endpoint.resolved_address.priority > endpoint.resolved_address.priority
+                && other.endpoint.resolved_address.is_routable()
                 && other.state().status == EndpointStatus::Healthy
         };
         // A standby takes over only once all endpoints before it are ejected.
@@ -176,7 +176,7 @@ impl EndpointSet {
             endpoints: self.members.iter().map(Member::state).collect(),
             ring: self.ring.clone(),
             next_readmission: self.ejection_ends().min(),
-            is_resolving: self.members.is_empty() && self.looked_up.contains(&false),
+            is_resolving: self.members.is_empty() && self.is_lookup_done.contains(&false),
         }
     }
 

@@ -7,17 +7,17 @@ use weir_config::HealthConfig;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Health {
     is_healthy: bool,
-    is_known: bool,
+    has_been_checked: bool,
     /// The number of consecutive checks that contradict the current state.
-    opposite_checks: u32,
+    contrary_check_streak: u32,
 }
 
 impl Default for Health {
     fn default() -> Self {
         Self {
             is_healthy: true,
-            is_known: false,
-            opposite_checks: 0,
+            has_been_checked: false,
+            contrary_check_streak: 0,
         }
     }
 }
@@ -30,22 +30,22 @@ impl Health {
     /// Records a check, and returns whether the health changed. The first check alone decides the initial state.
     pub(crate) fn record_check(&mut self, passed: bool, config: &HealthConfig) -> bool {
         if passed == self.is_healthy {
-            self.opposite_checks = 0;
-            self.is_known = true;
+            self.contrary_check_streak = 0;
+            self.has_been_checked = true;
             return false;
         }
-        self.opposite_checks += 1;
-        let needed = match (self.is_known, self.is_healthy) {
+        self.contrary_check_streak += 1;
+        let needed = match (self.has_been_checked, self.is_healthy) {
             (false, _) => 1,
             (true, true) => config.unhealthy_after,
             (true, false) => config.healthy_after,
         };
-        self.is_known = true;
-        if self.opposite_checks < needed {
+        self.has_been_checked = true;
+        if self.contrary_check_streak < needed {
             return false;
         }
         self.is_healthy = passed;
-        self.opposite_checks = 0;
+        self.contrary_check_streak = 0;
         true
     }
 }

@@ -12,14 +12,14 @@ use crate::upstream::cluster::stats::UpstreamStats;
 use crate::upstream::discovery::services::ServiceAddresses;
 
 /// The maximum number of upstreams with their own metrics; each adds about twenty lines to a scrape.
-pub(crate) const NAMED_STATS_MAX: usize = 1000;
+pub(crate) const UPSTREAM_METRICS_MAX: usize = 1000;
 
 /// The shared state of all upstreams of one configuration.
 pub(crate) struct Upstreams {
     states: Vec<Arc<UpstreamState>>,
     pub(crate) dns: DnsConfig,
     /// The source of addresses for `service:` targets, if there is one.
-    pub(crate) services: OnceLock<watch::Receiver<ServiceAddresses>>,
+    pub(crate) service_addresses: OnceLock<watch::Receiver<ServiceAddresses>>,
 }
 
 impl Upstreams {
@@ -29,14 +29,14 @@ impl Upstreams {
         Self {
             states: configs.iter().map(state).collect(),
             dns: dns.clone(),
-            services: OnceLock::new(),
+            service_addresses: OnceLock::new(),
         }
     }
 
     /// Sets the source of addresses for `service:` targets, also for later configurations. Call it once, before the background
     /// tasks start.
     pub(crate) fn set_services(&self, addresses: watch::Receiver<ServiceAddresses>) {
-        let _ = self.services.set(addresses);
+        let _ = self.service_addresses.set(addresses);
     }
 
     /// Returns the upstreams that replace these after a reload to `configs`. An unchanged upstream keeps its endpoints, their
@@ -56,7 +56,7 @@ impl Upstreams {
         Self {
             states: configs.iter().map(state).collect(),
             dns: dns.clone(),
-            services: self.services.clone(),
+            service_addresses: self.service_addresses.clone(),
         }
     }
 
@@ -88,7 +88,7 @@ impl Upstreams {
         let states = self.states.iter();
         states.filter_map(move |state| {
             state
-                .streak
+                .failure_streak
                 .reason(now)
                 .map(|why| (state.config.name.clone(), why))
         })
@@ -96,7 +96,7 @@ impl Upstreams {
 
     /// Returns the statistics of each upstream. Those after the first thousand are merged into one unnamed entry.
     pub(crate) fn stats(&self) -> Vec<UpstreamStats> {
-        let (named, others) = self.states.split_at(self.states.len().min(NAMED_STATS_MAX));
+        let (named, others) = self.states.split_at(self.states.len().min(UPSTREAM_METRICS_MAX));
         let named = named.iter().map(|state| state.stats());
         let others = others.iter().map(|state| state.stats());
         named.chain(others.reduce(UpstreamStats::merge)).collect()
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn upstreams_beyond_those_with_metrics_of_their_own_are_counted_together() {
         let upstream = |at: usize| format!("{{name: u{at}, targets: ['http://127.0.0.1']}}");
-        for (count, last) in [(NAMED_STATS_MAX, "u999"), (NAMED_STATS_MAX + 2, "")] {
+        for (count, last) in [(UPSTREAM_METRICS_MAX, "u999"), (UPSTREAM_METRICS_MAX + 2, "")] {
             let all: Vec<_> = (0..count).map(upstream).collect();
             let yaml = format!(
                 "node_id: a\nroutes: [{{name: r, upstream: u0}}]\nupstreams: [{}]\n",

@@ -7,27 +7,27 @@ use std::sync::atomic::Ordering::Relaxed;
 /// The limit on concurrent retries to one upstream, across all workers.
 #[derive(Debug)]
 pub(crate) struct RetryBudget {
-    active: AtomicU32,
-    permille: u32,
-    min: u32,
+    active_retries: AtomicU32,
+    share_permille: u32,
+    retries_min: u32,
 }
 
 impl RetryBudget {
     /// Allows `permille` thousandths of the requests in flight, or `min` if that is more.
     pub(crate) fn new(permille: u32, min: u32) -> Self {
         Self {
-            active: AtomicU32::new(0),
-            permille,
-            min,
+            active_retries: AtomicU32::new(0),
+            share_permille: permille,
+            retries_min: min,
         }
     }
 
     /// Returns a permit for one more retry, if the budget for `in_flight` requests allows it.
     pub(crate) fn try_acquire(&self, in_flight: u64) -> Option<RetryPermit<'_>> {
-        let share = in_flight.saturating_mul(u64::from(self.permille)) / 1000;
-        let max = share.max(u64::from(self.min));
+        let share = in_flight.saturating_mul(u64::from(self.share_permille)) / 1000;
+        let max = share.max(u64::from(self.retries_min));
         let increment = |now: u32| (u64::from(now) < max).then_some(now + 1);
-        self.active.fetch_update(Relaxed, Relaxed, increment).ok()?;
+        self.active_retries.fetch_update(Relaxed, Relaxed, increment).ok()?;
         Some(RetryPermit(self))
     }
 }
@@ -38,7 +38,7 @@ pub(crate) struct RetryPermit<'b>(&'b RetryBudget);
 
 impl Drop for RetryPermit<'_> {
     fn drop(&mut self) {
-        self.0.active.fetch_sub(1, Relaxed);
+        self.0.active_retries.fetch_sub(1, Relaxed);
     }
 }
 

@@ -53,39 +53,39 @@ pub(crate) struct Weights {
 impl EndpointState {
     /// Orders the endpoints that are tried when all regular ones are unreachable. Lower values come first.
     pub(crate) fn fallback_rank(&self) -> impl Ord + use<> {
-        let address = self.endpoint.resolved;
+        let address = self.endpoint.resolved_address;
         (!address.is_routable(), self.status, address.priority)
     }
 }
 
 impl EndpointSnapshot {
     /// Whether no endpoint is available, so that all are used.
-    pub(crate) fn is_panic(&self) -> bool {
-        !self.endpoints.is_empty() && !self.endpoints.iter().any(self.is_available())
+    pub(crate) fn is_panic_mode(&self) -> bool {
+        !self.endpoints.is_empty() && !self.endpoints.iter().any(self.availability_filter())
     }
 
     /// Returns a test for endpoints that are healthy and not ejected. Unroutable ones pass only if there are no others.
-    fn is_available(&self) -> impl Fn(&EndpointState) -> bool + use<> {
-        let is_routable = |state: &EndpointState| state.endpoint.resolved.is_routable();
+    fn availability_filter(&self) -> impl Fn(&EndpointState) -> bool + use<> {
+        let is_routable = |state: &EndpointState| state.endpoint.resolved_address.is_routable();
         let any_routable = self.endpoints.iter().any(is_routable);
         move |state| state.status == EndpointStatus::Healthy && (is_routable(state) || !any_routable)
     }
 
     /// Returns the weight of each endpoint at `now`.
     pub(crate) fn weights(&self, slow_start: Duration, now: Instant) -> Weights {
-        let panic = self.is_panic();
-        let is_available = self.is_available();
-        let is_candidate = |state: &EndpointState| panic || is_available(state);
+        let panic = self.is_panic_mode();
+        let availability_filter = self.availability_filter();
+        let is_candidate = |state: &EndpointState| panic || availability_filter(state);
         let mut best = HashMap::new();
         for EndpointState { endpoint, .. } in self.endpoints.iter().filter(|state| is_candidate(state)) {
-            let priority = best.entry(endpoint.target).or_insert(u32::MAX);
-            *priority = endpoint.resolved.priority.min(*priority);
+            let priority = best.entry(endpoint.target_index).or_insert(u32::MAX);
+            *priority = endpoint.resolved_address.priority.min(*priority);
         }
         let mut warming = false;
         let weight = |state: &EndpointState| {
             let full = state.endpoint.weight.saturating_mul(SLOW_START_STEPS);
-            let priority = state.endpoint.resolved.priority;
-            if !is_candidate(state) || best.get(&state.endpoint.target) != Some(&priority) {
+            let priority = state.endpoint.resolved_address.priority;
+            if !is_candidate(state) || best.get(&state.endpoint.target_index) != Some(&priority) {
                 return 0;
             }
             if panic {

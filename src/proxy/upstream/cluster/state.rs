@@ -30,10 +30,10 @@ pub(crate) struct UpstreamState {
     /// The precomputed data of each target, in configuration order.
     pub(crate) targets: Vec<TargetInfo>,
     pub(crate) retry_budget: RetryBudget,
-    pub(crate) streak: FailureStreak,
+    pub(crate) failure_streak: FailureStreak,
     endpoints: Mutex<EndpointSet>,
     /// The last DNS answers, by target index.
-    resolutions: Mutex<HashMap<usize, Resolution>>,
+    dns_answers: Mutex<HashMap<usize, Resolution>>,
     snapshot: ArcSwap<EndpointSnapshot>,
     generation: AtomicU64,
     changes: watch::Sender<()>,
@@ -76,8 +76,8 @@ impl UpstreamState {
             retry_budget: RetryBudget::new(config.retries.budget_permille, config.retries.budget_min),
             snapshot: ArcSwap::from_pointee(endpoints.snapshot()),
             endpoints: Mutex::new(endpoints),
-            resolutions: Mutex::default(),
-            streak: FailureStreak::default(),
+            dns_answers: Mutex::default(),
+            failure_streak: FailureStreak::default(),
             generation: AtomicU64::new(0),
             changes: watch::channel(()).0,
             ejections: Arc::default(),
@@ -109,13 +109,13 @@ impl UpstreamState {
     }
 
     pub(crate) fn resolution(&self, target: usize) -> Resolution {
-        let resolutions = self.resolutions.lock().unwrap_or_else(PoisonError::into_inner);
-        resolutions.get(&target).cloned().unwrap_or_default()
+        let dns_answers = self.dns_answers.lock().unwrap_or_else(PoisonError::into_inner);
+        dns_answers.get(&target).cloned().unwrap_or_default()
     }
 
     pub(crate) fn set_resolution(&self, target: usize, resolution: Resolution) {
-        let mut resolutions = self.resolutions.lock().unwrap_or_else(PoisonError::into_inner);
-        resolutions.insert(target, resolution);
+        let mut dns_answers = self.dns_answers.lock().unwrap_or_else(PoisonError::into_inner);
+        dns_answers.insert(target, resolution);
     }
 
     /// Whether the configuration names files for TLS, which may change.
@@ -235,7 +235,7 @@ impl UpstreamState {
         UpstreamStats {
             name: self.config.name.clone(),
             endpoints: snapshot.endpoints.iter().map(endpoint).collect(),
-            is_panic: snapshot.is_panic(),
+            is_panic: snapshot.is_panic_mode(),
             in_flight: self.in_flight(),
             ejections: self.ejections.load(Relaxed),
             retries: sum(|counters| &counters.retries),

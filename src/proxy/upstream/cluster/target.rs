@@ -56,11 +56,11 @@ impl TargetInfo {
         path: &PathAndQuery,
         version: HttpVersion,
     ) {
-        self.prepare_exact(request, join_base_path(&self.base_path, path), version);
+        self.prepare_without_base(request, join_base_path(&self.base_path, path), version);
     }
 
     /// Prepares `request` for a connection with the given HTTP version, and uses `path` without the base path.
-    pub(crate) fn prepare_exact<B: Body>(
+    pub(crate) fn prepare_without_base<B: Body>(
         &self,
         request: &mut Request<B>,
         path: PathAndQuery,

@@ -40,18 +40,18 @@ impl LookupSchedule {
     }
 
     /// Returns the delay after an answer with `ttl`.
-    fn after_answer(&mut self, ttl: Duration) -> Duration {
+    fn delay_after_answer(&mut self, ttl: Duration) -> Duration {
         self.failures = 0;
         ttl.clamp(self.ttl_min, self.ttl_max)
     }
 
     /// Returns the delay after an answer with `ttl` in which one address family failed.
-    fn after_partial(&mut self, ttl: Duration, rng: &mut impl RngCore) -> Duration {
-        self.after_failure(rng).min(ttl.max(self.ttl_min))
+    fn delay_after_partial_answer(&mut self, ttl: Duration, rng: &mut impl RngCore) -> Duration {
+        self.delay_after_failure(rng).min(ttl.max(self.ttl_min))
     }
 
     /// Returns the delay after a failure. It backs off exponentially, so that a failing name server can recover.
-    fn after_failure(&mut self, rng: &mut impl RngCore) -> Duration {
+    fn delay_after_failure(&mut self, rng: &mut impl RngCore) -> Duration {
         let pause = self.ttl_min.saturating_mul(1 << self.failures.min(16));
         self.failures = self.failures.saturating_add(1);
         let pause = pause.min(self.ttl_max);
@@ -66,7 +66,7 @@ pub(crate) struct Resolution {
     /// The addresses of the name itself.
     ips: Vec<IpAddr>,
     /// The SRV targets, while SRV records define the endpoints.
-    targets: Option<Vec<SrvTarget>>,
+    srv_targets: Option<Vec<SrvTarget>>,
     /// The endpoints that result, once there has been an answer.
     pub(crate) addresses: Option<Vec<Address>>,
 }
@@ -93,7 +93,7 @@ pub(crate) async fn resolve_loop(
     let port = state.config.targets[target].port;
     let Resolution {
         ips: mut known,
-        mut targets,
+        srv_targets: mut targets,
         addresses: mut last,
     } = state.resolution(target);
     loop {
@@ -140,18 +140,18 @@ pub(crate) async fn resolve_loop(
             Some((addresses, ttl)) => {
                 update(&state, target, &name, last.insert(addresses));
                 match failed {
-                    None => schedule.after_answer(ttl),
-                    Some(_) => schedule.after_partial(ttl, &mut rng),
+                    None => schedule.delay_after_answer(ttl),
+                    Some(_) => schedule.delay_after_partial_answer(ttl, &mut rng),
                 }
             }
             None => {
                 state.update(|endpoints| endpoints.record_lookup_failure(target));
-                schedule.after_failure(&mut rng)
+                schedule.delay_after_failure(&mut rng)
             }
         };
         let resolution = Resolution {
             ips: known.clone(),
-            targets: targets.clone(),
+            srv_targets: targets.clone(),
             addresses: last.clone(),
         };
         state.set_resolution(target, resolution);
@@ -184,21 +184,21 @@ mod tests {
             ttl_max: 30 * second,
             failures: 0,
         };
-        let ttls = [0, 2, 17, 3600].map(|ttl| schedule.after_answer(ttl * second).as_secs());
+        let ttls = [0, 2, 17, 3600].map(|ttl| schedule.delay_after_answer(ttl * second).as_secs());
         assert_eq!(ttls, [2, 2, 17, 30]);
         let mut rng = SmallRng::seed_from_u64(3);
         for longest in [2, 4, 8, 16, 30, 30] {
-            let pause = schedule.after_failure(&mut rng);
+            let pause = schedule.delay_after_failure(&mut rng);
             assert!(
                 pause <= longest * second && pause >= longest * second * 3 / 4,
                 "{pause:?}"
             );
         }
-        schedule.after_answer(second);
-        assert!(schedule.after_failure(&mut rng) <= 2 * second);
+        schedule.delay_after_answer(second);
+        assert!(schedule.delay_after_failure(&mut rng) <= 2 * second);
         // What was found of a part does not outlast its TTL for the other part's failing.
         for longest in [4, 8, 9, 9] {
-            assert!(schedule.after_partial(9 * second, &mut rng) <= longest * second);
+            assert!(schedule.delay_after_partial_answer(9 * second, &mut rng) <= longest * second);
         }
     }
 }

@@ -20,7 +20,7 @@ impl RoundRobin {
         let mut round_robin = Self {
             credit: vec![0; weights.len()],
             cursor: offset,
-            has_equal_weights: is_even(weights),
+            has_equal_weights: all_weights_equal(weights),
         };
         if !round_robin.has_equal_weights {
             for _ in 0..offset.checked_rem(weights.len()).unwrap_or(0) {
@@ -44,24 +44,24 @@ impl RoundRobin {
         Self {
             credit: (0..weights.len()).map(credit).collect(),
             cursor: self.cursor,
-            has_equal_weights: is_even(weights),
+            has_equal_weights: all_weights_equal(weights),
         }
     }
 
     /// Returns the index of the next endpoint for which `fits` is true.
     pub(crate) fn next(&mut self, weights: &[u32], fits: impl Fn(usize) -> bool) -> Option<usize> {
         if self.has_equal_weights {
-            self.next_even(weights, fits)
+            self.next_unweighted(weights, fits)
         } else {
             self.next_weighted(weights, fits)
         }
     }
 
-    fn next_even(&mut self, weights: &[u32], fits: impl Fn(usize) -> bool) -> Option<usize> {
+    fn next_unweighted(&mut self, weights: &[u32], fits: impl Fn(usize) -> bool) -> Option<usize> {
         let first = self.cursor.checked_rem(weights.len())?;
-        let mut order = (first..weights.len()).chain(0..first);
+        let mut pick_sequence = (first..weights.len()).chain(0..first);
         let next =
-            order.find(|&index| weights.get(index).is_some_and(|weight| *weight > 0) && fits(index))?;
+            pick_sequence.find(|&index| weights.get(index).is_some_and(|weight| *weight > 0) && fits(index))?;
         self.cursor = next + 1;
         Some(next)
     }
@@ -127,7 +127,7 @@ fn pick_two(usable: &[usize], rng: &mut impl RngCore) -> Option<(usize, usize)> 
     }
 }
 
-fn is_even(weights: &[u32]) -> bool {
+fn all_weights_equal(weights: &[u32]) -> bool {
     let mut used = weights.iter().filter(|weight| **weight > 0);
     let first = used.next();
     used.all(|weight| Some(weight) == first)
@@ -141,7 +141,7 @@ mod tests {
 
     use super::*;
 
-    fn order(round_robin: &mut RoundRobin, weights: &[u32], count: usize) -> Vec<usize> {
+    fn pick_sequence(round_robin: &mut RoundRobin, weights: &[u32], count: usize) -> Vec<usize> {
         (0..count)
             .filter_map(|_| round_robin.next(weights, |_| true))
             .collect()
@@ -151,7 +151,7 @@ mod tests {
     fn heavy_endpoints_come_more_often_but_not_in_a_row() {
         let weights = [5, 1, 1];
         let mut round_robin = RoundRobin::new(&weights, 0);
-        assert_eq!(order(&mut round_robin, &weights, 7), [0, 0, 1, 0, 2, 0, 0]);
+        assert_eq!(pick_sequence(&mut round_robin, &weights, 7), [0, 0, 1, 0, 2, 0, 0]);
     }
 
     #[test]
@@ -169,7 +169,7 @@ mod tests {
     fn remaining_endpoints_keep_their_credit() {
         let weights = [3, 1];
         let mut round_robin = RoundRobin::new(&weights, 0);
-        assert_eq!(order(&mut round_robin, &weights, 2), [0, 0]);
+        assert_eq!(pick_sequence(&mut round_robin, &weights, 2), [0, 0]);
         // The second is due; one that comes before it in the list does not set it back.
         let mut renewed = round_robin.reweighted(&[3, 3, 1], |index| index.checked_sub(1));
         assert_eq!(renewed.next(&[3, 3, 1], |index| index > 0), Some(2));
@@ -182,7 +182,7 @@ mod tests {
         ) {
             let total: u32 = weights.iter().sum();
             let mut round_robin = RoundRobin::new(&weights, offset);
-            let rounds = order(&mut round_robin, &weights, total as usize * 3);
+            let rounds = pick_sequence(&mut round_robin, &weights, total as usize * 3);
             for (index, weight) in weights.iter().enumerate() {
                 let got = rounds.iter().filter(|picked| **picked == index).count();
                 prop_assert_eq!(got, *weight as usize * 3, "{}", index);

@@ -30,7 +30,7 @@ impl HashRing {
         }
         let points = endpoints.zip(0..).flat_map(|((name, weight), endpoint)| {
             let count = (weight as usize * per_weight) as u64;
-            (0..count).map(move |number| (point(name, number), endpoint))
+            (0..count).map(move |number| (point_hash(name, number), endpoint))
         });
         let mut points: Box<[_]> = points.collect();
         points.sort_unstable();
@@ -39,7 +39,7 @@ impl HashRing {
 
     /// Returns the endpoint indices in order of preference for `hash`, with repetitions.
     pub(crate) fn walk(&self, hash: u64) -> impl Iterator<Item = usize> {
-        let first = self.points.partition_point(|(point, _)| *point < hash);
+        let first = self.points.partition_point(|(point_hash, _)| *point_hash < hash);
         let (before, from) = self.points.split_at(first);
         from.iter().chain(before).map(|(_, endpoint)| *endpoint as usize)
     }
@@ -52,7 +52,7 @@ pub(crate) fn hash_bytes(key: &[u8]) -> u64 {
     hasher.finish()
 }
 
-fn point(name: &str, number: u64) -> u64 {
+fn point_hash(name: &str, number: u64) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write(name.as_bytes());
     hasher.write(&number.to_be_bytes());
@@ -65,19 +65,19 @@ mod tests {
 
     use super::*;
 
-    const KEYS: u64 = 4000;
+    const KEY_COUNT: u64 = 4000;
 
     fn ring(endpoints: &[(String, u32)]) -> HashRing {
         HashRing::new(endpoints.iter().map(|(name, weight)| (name.as_str(), *weight)))
     }
 
-    fn owners(endpoints: &[(String, u32)]) -> Vec<&str> {
+    fn key_owners(endpoints: &[(String, u32)]) -> Vec<&str> {
         let ring = ring(endpoints);
         let owner = |key: u64| ring.walk(hash_bytes(&key.to_be_bytes())).next().unwrap();
-        (0..KEYS).map(|key| endpoints[owner(key)].0.as_str()).collect()
+        (0..KEY_COUNT).map(|key| endpoints[owner(key)].0.as_str()).collect()
     }
 
-    fn named(weights: &[u32]) -> Vec<(String, u32)> {
+    fn named_endpoints(weights: &[u32]) -> Vec<(String, u32)> {
         let name = |(index, weight): (usize, &u32)| (format!("10.0.0.{index}:80"), *weight);
         weights.iter().enumerate().map(name).collect()
     }
@@ -86,11 +86,11 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(40))]
         #[test]
         fn keys_move_only_to_an_endpoint_that_comes(weights in prop::collection::vec(1u32..5, 1..12), weight in 1u32..5) {
-            let before = named(&weights);
+            let before = named_endpoints(&weights);
             let mut after = before.clone();
             after.insert(weights.len() / 2, ("10.9.9.9:80".to_owned(), weight));
             let mut moved = 0;
-            for (was, is) in owners(&before).into_iter().zip(owners(&after)) {
+            for (was, is) in key_owners(&before).into_iter().zip(key_owners(&after)) {
                 if was != is {
                     prop_assert_eq!(is, "10.9.9.9:80");
                     moved += 1;
@@ -105,18 +105,18 @@ mod tests {
 
     #[test]
     fn shares_follow_weights_within_a_third() {
-        let endpoints = named(&[1, 2, 4, 1]);
-        let owners = owners(&endpoints);
+        let endpoints = named_endpoints(&[1, 2, 4, 1]);
+        let key_owners = key_owners(&endpoints);
         for (name, weight) in &endpoints {
-            let got = owners.iter().filter(|owner| **owner == name).count() as u64;
-            let due = KEYS * u64::from(*weight) / 8;
+            let got = key_owners.iter().filter(|owner| **owner == name).count() as u64;
+            let due = KEY_COUNT * u64::from(*weight) / 8;
             assert!(got.abs_diff(due) * 3 <= due, "{name}: {got} of {due}");
         }
     }
 
     #[test]
     fn a_walk_meets_every_endpoint() {
-        let endpoints = named(&[1, 3, 1]);
+        let endpoints = named_endpoints(&[1, 3, 1]);
         let mut met: Vec<usize> = ring(&endpoints).walk(hash_bytes(b"x")).collect();
         met.sort_unstable();
         met.dedup();

@@ -31,8 +31,8 @@ use crate::upstream::timeouts::Timeouts;
 /// One worker's load balancer and connection pools for one upstream.
 pub(crate) struct Upstream {
     pub(crate) state: Arc<UpstreamState>,
-    worker: usize,
-    workers: usize,
+    worker_index: usize,
+    worker_count: usize,
     ticks: Rc<TickClock>,
     queue: Rc<PendingQueue>,
     view: RefCell<EndpointView>,
@@ -50,7 +50,7 @@ const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 const TCP_ATTEMPTS_MAX: usize = 3;
 
 /// Bounds the connection attempts of one request when thousands of endpoints are down.
-const FREE_ATTEMPTS_MAX: usize = 32;
+const UNCOUNTED_CONNECTS_MAX: usize = 32;
 
 /// One worker's view of the endpoints at one generation.
 struct EndpointView {
@@ -61,7 +61,7 @@ struct EndpointView {
     /// The weight of each endpoint. Endpoints with weight zero are not used.
     weights: Vec<u32>,
     /// The indices of the endpoints with a nonzero weight.
-    usable: Vec<usize>,
+    usable_indices: Vec<usize>,
     round_robin: RoundRobin,
     /// The time at which the view must be rebuilt, even if the generation is unchanged.
     valid_until: Option<Instant>,
@@ -74,7 +74,7 @@ pub(crate) struct ConnectionRequest<'t> {
     /// The endpoints to skip while others are available.
     pub(crate) tried: &'t TriedEndpoints,
     /// Whether the request needs a new connection instead of a pooled one.
-    pub(crate) needs_new: bool,
+    pub(crate) needs_new_conn: bool,
     /// The HTTP version that the connection must use, if it matters.
     pub(crate) version: Option<HttpVersion>,
 }
@@ -91,14 +91,14 @@ impl Upstream {
             snapshot: state.snapshot(),
             pools: Vec::new(),
             weights: Vec::new(),
-            usable: Vec::new(),
+            usable_indices: Vec::new(),
             round_robin: RoundRobin::default(),
             valid_until: None,
         };
         let upstream = Self {
             state: Arc::clone(state),
-            worker,
-            workers: workers.max(1),
+            worker_index: worker,
+            worker_count: workers.max(1),
             ticks: Rc::clone(ticks),
             queue: PendingQueue::new(state.config.pending_max),
             rng: RefCell::new(SmallRng::from_os_rng()),
@@ -134,7 +134,7 @@ impl Upstream {
         };
         self.counters().record_failure(failure);
         let now = Instant::now();
-        self.state.streak.record_failure(error, now);
+        self.state.failure_streak.record_failure(error, now);
         let is_late = |last| now.saturating_duration_since(last) >= FAILURE_LOG_INTERVAL;
         if self.last_failure_log.get().is_none_or(is_late) {
             self.last_failure_log.set(Some(now));
@@ -153,17 +153,17 @@ impl Upstream {
     }
 
     /// Closes connections that have been idle for `idle_ticks_max` or are dead.
-    pub(crate) fn sweep(&self, idle_ticks_max: u32) {
+    pub(crate) fn close_idle(&self, idle_ticks_max: u32) {
         self.view
             .borrow()
             .pools
             .iter()
-            .for_each(|pool| pool.sweep(idle_ticks_max));
+            .for_each(|pool| pool.close_idle(idle_ticks_max));
     }
 
     /// Returns this worker's counters for the upstream.
     pub(crate) fn counters(&self) -> &WorkerCounters {
-        self.state.worker_counters(self.worker)
+        self.state.worker_counters(self.worker_index)
     }
 
     /// Returns a random duration of up to `longest`.
@@ -184,7 +184,7 @@ impl Upstream {
         if let Some(reserved) = self.reserve_now(request, *now) {
             return Ok(reserved);
         }
-        let reserved = self.wait(request).await;
+        let reserved = self.wait_for_capacity(request).await;
         *now = Instant::now();
         reserved
     }
@@ -207,15 +207,15 @@ impl Upstream {
             let request = ConnectionRequest {
                 hash,
                 tried: &tried,
-                needs_new: true,
+                needs_new_conn: true,
                 version: None,
             };
-            let pool = self.choose(&mut self.view.borrow_mut(), &request);
+            let pool = self.choose_pool(&mut self.view.borrow_mut(), &request);
             let Some(pool) = pool.filter(|pool| !tried.contains(pool)) else {
                 break;
             };
             let connecting = connect(
-                &self.state.config.targets[pool.endpoint.target],
+                &self.state.config.targets[pool.endpoint.target_index],
                 pool.endpoint.address,
             );
             let connecting = tokio::time::timeout(self.state.config.connect_timeout, connecting);
@@ -230,26 +230,26 @@ impl Upstream {
             };
             pool.record_failure();
             tried.add_unreachable(&pool);
-            left -= usize::from(!self.is_free_attempt(&tried, &error, started));
+            left -= usize::from(!self.is_uncounted_connect(&tried, &error, started));
         }
         self.record_failure(&error);
         Err(error)
     }
 
     /// Whether a failed connection attempt is not counted as a try: it was rejected at once, and an untried endpoint remains.
-    pub(crate) fn is_free_attempt(
+    pub(crate) fn is_uncounted_connect(
         &self,
         tried: &TriedEndpoints,
         error: &UpstreamError,
         started: Instant,
     ) -> bool {
         matches!(error, UpstreamError::Connect(_))
-            && tried.count() < FREE_ATTEMPTS_MAX
+            && tried.count() < UNCOUNTED_CONNECTS_MAX
             && started.elapsed() < self.state.config.connect_timeout
             && self.view.borrow().pools.iter().any(|pool| !tried.contains(pool))
     }
 
-    async fn wait(&self, request: &ConnectionRequest<'_>) -> Result<Checkout, UpstreamError> {
+    async fn wait_for_capacity(&self, request: &ConnectionRequest<'_>) -> Result<Checkout, UpstreamError> {
         self.wait_for_lookup().await;
         if self.view.borrow().pools.is_empty() {
             let error = std::io::Error::from(std::io::ErrorKind::NotFound);
@@ -308,19 +308,19 @@ impl Upstream {
 
     fn try_reserve(&self, request: &ConnectionRequest<'_>) -> Option<Checkout> {
         let mut view = self.view.borrow_mut();
-        let pool = self.choose(&mut view, request)?;
+        let pool = self.choose_pool(&mut view, request)?;
         drop(view);
-        pool.reserve(request.needs_new, request.version)
+        pool.reserve(request.needs_new_conn, request.version)
     }
 
     /// Returns the next endpoint that has capacity. One that was tried is chosen only if there is no other. After a connection
     /// failure, the others include standbys, ejected and unhealthy endpoints.
-    fn choose(&self, view: &mut EndpointView, request: &ConnectionRequest<'_>) -> Option<Rc<Pool>> {
+    fn choose_pool(&self, view: &mut EndpointView, request: &ConnectionRequest<'_>) -> Option<Rc<Pool>> {
         let EndpointView {
             snapshot,
             pools,
             weights,
-            usable,
+            usable_indices: usable,
             round_robin,
             ..
         } = view;
@@ -395,7 +395,7 @@ impl Upstream {
         let pool = |endpoint: &Arc<Endpoint>| {
             let known = known.get(&Arc::as_ptr(endpoint)).copied();
             known.cloned().unwrap_or_else(|| {
-                let worker = (self.worker, self.workers);
+                let worker = (self.worker_index, self.worker_count);
                 Pool::new(&self.state, endpoint, &self.queue, worker, &self.ticks)
             })
         };
@@ -408,7 +408,7 @@ impl Upstream {
                 .iter()
                 .map(|state| pool(&state.endpoint))
                 .collect(),
-            usable: (0..weights.values.len()).filter(is_usable).collect(),
+            usable_indices: (0..weights.values.len()).filter(is_usable).collect(),
             weights: weights.values,
             valid_until: weights.valid_until,
             round_robin: RoundRobin::default(),

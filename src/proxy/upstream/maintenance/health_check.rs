@@ -80,7 +80,7 @@ async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) 
         );
         let passed = outcome.is_ok();
         if !is_local_failure
-            && state.update(|endpoints| endpoints.record_check(&endpoint, passed, Instant::now()))
+            && state.update(|endpoints| endpoints.record_health_check(&endpoint, passed, Instant::now()))
         {
             let (upstream, endpoint) = (&state.config.name, &endpoint.name);
             match outcome {
@@ -94,7 +94,7 @@ async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) 
 }
 
 async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig) -> Result<(), CheckError> {
-    let (stream, protocol) = dial(state, endpoint.target, endpoint.address, None).await?;
+    let (stream, protocol) = dial(state, endpoint.target_index, endpoint.address, None).await?;
     let stream = TokioIo::new(stream);
     let mut request = Request::new(Empty::<Bytes>::new());
     request.headers_mut().insert(header::USER_AGENT, USER_AGENT);
@@ -103,7 +103,7 @@ async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig
         request.headers_mut().insert(header::HOST, host);
     }
     let path: PathAndQuery = config.path.parse().unwrap_or(PathAndQuery::from_static("/"));
-    state.targets[endpoint.target].prepare_exact(&mut request, path, protocol);
+    state.targets[endpoint.target_index].prepare_without_base(&mut request, path, protocol);
     // Closes the connection when the check ends.
     let mut connections = JoinSet::new();
     let response = match protocol {

@@ -49,7 +49,7 @@ impl MaintenanceThread {
 fn spawn_tasks(upstreams: &Upstreams, metrics: &Arc<ProxyMetrics>) {
     let servers = NameServers::new(&upstreams.dns.servers, None);
     let servers = Rc::new(RefCell::new(servers));
-    let services = upstreams.services.get().cloned();
+    let services = upstreams.service_addresses.get().cloned();
     tokio::task::spawn_local(watch_services(upstreams.states().to_vec(), services));
     for state in upstreams.states() {
         for (target, name) in dns::dns_targets(&state.config) {

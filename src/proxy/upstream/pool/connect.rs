@@ -36,8 +36,8 @@ impl ConnectPermit {
     async fn open(mut self) -> Result<Lease, UpstreamError> {
         let endpoint = &self.pool.endpoint;
         let (stream, protocol) =
-            dial(&self.pool.state, endpoint.target, endpoint.address, self.protocol).await?;
-        let counter = self.take_counter();
+            dial(&self.pool.state, endpoint.target_index, endpoint.address, self.protocol).await?;
+        let counter = self.take_open_guard();
         match protocol {
             HttpVersion::Http1 => Ok(self.lease_http1(Http1Connection::new(stream, counter))),
             HttpVersion::Http2 => {

@@ -13,7 +13,7 @@ use weir_config::Balance;
 
 use super::lease::{Connection, Lease};
 use crate::runtime::ticks::TickClock;
-use crate::upstream::client::connection_count::CountGuard;
+use crate::upstream::client::connection_count::ConnectionGuard;
 use crate::upstream::client::http1::Http1Connection;
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::liveness::SilenceTimer;
@@ -32,14 +32,14 @@ pub(crate) struct Pool {
     pub(crate) state: Arc<UpstreamState>,
     pub(crate) endpoint: Arc<Endpoint>,
     pub(crate) queue: Rc<PendingQueue>,
-    worker: usize,
+    worker_index: usize,
     idle: RefCell<Vec<IdleConnection>>,
-    shared: RefCell<Vec<Rc<Http2Connection>>>,
+    http2_conns: RefCell<Vec<Rc<Http2Connection>>>,
     /// The number of connections that are open or being opened.
     open_count: Rc<Cell<usize>>,
-    open_max: usize,
+    connections_max: usize,
     /// Whether a connection is being opened that may use HTTP/2, and so be shared.
-    is_opening_shared: Cell<bool>,
+    is_opening_http2: Cell<bool>,
     protocol: Cell<Option<HttpVersion>>,
     /// Whether the endpoint was removed. A retired pool stores no connections.
     is_retired: Cell<bool>,
@@ -48,7 +48,7 @@ pub(crate) struct Pool {
 
 struct IdleConnection {
     connection: Http1Connection,
-    since_tick: u32,
+    idle_since_tick: u32,
     /// The time at which the server's keep-alive timeout or the configured idle timeout expires the connection.
     expires_at: Option<Instant>,
 }
@@ -83,12 +83,12 @@ impl Pool {
         let pool = Self {
             endpoint: Arc::clone(endpoint),
             queue: Rc::clone(queue),
-            worker,
+            worker_index: worker,
             idle: RefCell::default(),
-            shared: RefCell::default(),
+            http2_conns: RefCell::default(),
             open_count: Rc::default(),
-            open_max: share.max(1),
-            is_opening_shared: Cell::new(false),
+            connections_max: share.max(1),
+            is_opening_http2: Cell::new(false),
             protocol: Cell::new(None),
             is_retired: Cell::new(false),
             ticks: Rc::clone(ticks),
@@ -99,7 +99,7 @@ impl Pool {
     }
 
     pub(crate) fn target(&self) -> &TargetInfo {
-        &self.state.targets[self.endpoint.target]
+        &self.state.targets[self.endpoint.target_index]
     }
 
     /// Returns whether this pool belongs to the upstream `state` and has not been retired.
@@ -117,20 +117,20 @@ impl Pool {
         self.state.config.balance == Balance::LeastRequest
     }
 
-    pub(crate) fn slot(&self) -> &WorkerCounters {
-        self.state.worker_counters(self.worker)
+    pub(crate) fn counters(&self) -> &WorkerCounters {
+        self.state.worker_counters(self.worker_index)
     }
 
     /// Returns whether a request can be sent now, or a connection can be opened for it. `protocol` is the required HTTP
     /// version, if any.
     pub(crate) fn has_capacity(&self, protocol: Option<HttpVersion>) -> bool {
-        self.shared
+        self.http2_conns
             .borrow_mut()
             .retain(|connection| !connection.is_unusable());
         // An idle connection that turns out to be closed frees capacity for a new one.
         !self.idle.borrow().is_empty()
             || self
-                .shared
+                .http2_conns
                 .borrow()
                 .iter()
                 .any(|connection| protocol != Some(HttpVersion::Http1) && connection.has_capacity())
@@ -138,14 +138,14 @@ impl Pool {
     }
 
     /// Returns a connection that can take a request now, or a permit to open one; `None` if the pool is at capacity. With
-    /// `needs_new`, idle HTTP/1 connections are not reused.
+    /// `needs_new_conn`, idle HTTP/1 connections are not reused.
     pub(crate) fn reserve(
         self: &Rc<Self>,
         needs_new: bool,
         protocol: Option<HttpVersion>,
     ) -> Option<Checkout> {
         let may_share = protocol != Some(HttpVersion::Http1);
-        let shared = || may_share.then(|| self.checkout_shared()).flatten();
+        let shared = || may_share.then(|| self.checkout_http2()).flatten();
         let lease = if needs_new {
             // The idle connections may all be closed, like the one that just failed.
             self.idle.borrow_mut().pop();
@@ -160,8 +160,8 @@ impl Pool {
         lease.map(Checkout::Lease).or_else(permit)
     }
 
-    fn checkout_shared(self: &Rc<Self>) -> Option<Lease> {
-        let shared = self.shared.borrow();
+    fn checkout_http2(self: &Rc<Self>) -> Option<Lease> {
+        let shared = self.http2_conns.borrow();
         let connection = shared.iter().find(|connection| connection.has_capacity())?;
         Some(Lease::shared(self, connection, true))
     }
@@ -176,10 +176,10 @@ impl Pool {
     /// Returns whether a new connection may be opened. While a connection that may be shared is opening, or its stream limit is
     /// unknown, requests that could use it wait instead.
     fn may_open(&self, protocol: Option<HttpVersion>) -> bool {
-        let shared = self.shared.borrow();
+        let shared = self.http2_conns.borrow();
         let is_settled = |it: &Rc<Http2Connection>| it.has_settings.get() || it.sender.is_closed();
-        let none_pending = || !self.is_opening_shared.get() && shared.iter().all(is_settled);
-        self.open_count.get() < self.open_max && (protocol == Some(HttpVersion::Http1) || none_pending())
+        let none_pending = || !self.is_opening_http2.get() && shared.iter().all(is_settled);
+        self.open_count.get() < self.connections_max && (protocol == Some(HttpVersion::Http1) || none_pending())
     }
 
     /// Returns an HTTP/1 connection to the pool. `keep_alive` is the idle timeout that the server announced, if any.
@@ -192,7 +192,7 @@ impl Pool {
             let idle_max = bounds.into_iter().flatten().min();
             idle.push(IdleConnection {
                 connection: line,
-                since_tick: self.ticks.now(),
+                idle_since_tick: self.ticks.now(),
                 expires_at: idle_max.and_then(|idle_max| Instant::now().checked_add(idle_max)),
             });
         }
@@ -201,12 +201,12 @@ impl Pool {
     }
 
     /// Closes connections that have been idle for `idle_ticks_max` or are dead.
-    pub(crate) fn sweep(&self, idle_ticks_max: u32) {
+    pub(crate) fn close_idle(&self, idle_ticks_max: u32) {
         let now = self.ticks.now();
         let keep =
-            |idle: &IdleConnection| !idle.is_unusable() && now.wrapping_sub(idle.since_tick) < idle_ticks_max;
+            |idle: &IdleConnection| !idle.is_unusable() && now.wrapping_sub(idle.idle_since_tick) < idle_ticks_max;
         self.idle.borrow_mut().retain(keep);
-        self.shared.borrow_mut().retain(|connection| {
+        self.http2_conns.borrow_mut().retain(|connection| {
             let is_idle = connection.active_streams.get() == 0;
             let is_old = now.wrapping_sub(connection.idle_since_tick.get()) >= idle_ticks_max;
             !(connection.sender.is_closed() || is_idle && is_old || connection.is_idle_expired())
@@ -218,7 +218,7 @@ impl Pool {
     pub(crate) fn retire(&self) {
         self.is_retired.set(true);
         self.idle.borrow_mut().clear();
-        self.shared.borrow_mut().clear();
+        self.http2_conns.borrow_mut().clear();
     }
 }
 
@@ -227,29 +227,29 @@ pub(crate) struct ConnectPermit {
     pub(crate) pool: Rc<Pool>,
     /// The HTTP version that the connection must use, if one is required.
     pub(crate) protocol: Option<HttpVersion>,
-    is_shared: bool,
+    may_be_http2: bool,
     /// Counts the connection for as long as it is open.
-    counter: Option<CountGuard>,
+    open_guard: Option<ConnectionGuard>,
 }
 
 impl ConnectPermit {
     fn new(pool: &Rc<Pool>, protocol: Option<HttpVersion>) -> Self {
         let is_shared = protocol.or(pool.protocol.get()) != Some(HttpVersion::Http1);
         if is_shared {
-            pool.is_opening_shared.set(true);
+            pool.is_opening_http2.set(true);
         }
 
         Self {
             pool: Rc::clone(pool),
             protocol,
-            is_shared,
-            counter: Some(CountGuard::new(&pool.open_count, &pool.queue)),
+            may_be_http2: is_shared,
+            open_guard: Some(ConnectionGuard::new(&pool.open_count, &pool.queue)),
         }
     }
 
     /// Takes the guard that counts the connection as open. The caller drops it when the connection closes.
-    pub(crate) fn take_counter(&mut self) -> Option<CountGuard> {
-        self.counter.take()
+    pub(crate) fn take_open_guard(&mut self) -> Option<ConnectionGuard> {
+        self.open_guard.take()
     }
 
     /// Returns a lease of the newly opened HTTP/1 connection.
@@ -281,7 +281,7 @@ impl ConnectPermit {
             idle_deadline: Cell::default(),
         });
         if !pool.is_retired.get() {
-            pool.shared.borrow_mut().push(Rc::clone(&connection));
+            pool.http2_conns.borrow_mut().push(Rc::clone(&connection));
         }
         (Lease::shared(pool, &connection, false), connection)
     }
@@ -289,8 +289,8 @@ impl ConnectPermit {
 
 impl Drop for ConnectPermit {
     fn drop(&mut self) {
-        if self.is_shared {
-            self.pool.is_opening_shared.set(false);
+        if self.may_be_http2 {
+            self.pool.is_opening_http2.set(false);
             self.pool.queue.wake_all();
         }
     }

@@ -38,7 +38,7 @@ pub(crate) struct Lease {
     /// unknown length.
     pub(crate) must_close: bool,
     /// The response is a redirect or an error, so the server may not want the rest of the request.
-    pub(crate) is_rejected: bool,
+    pub(crate) is_redirect_or_error: bool,
     /// The idle timeout that the server announced for the connection, if any.
     pub(crate) keep_alive: Option<Duration>,
     /// The client connection to which this connection is pinned after NTLM or Negotiate authentication.
@@ -64,7 +64,7 @@ impl Lease {
             counts_in_flight: false,
             upload_progress: None,
             must_close: false,
-            is_rejected: false,
+            is_redirect_or_error: false,
             keep_alive: None,
             pin: None,
             pool: Rc::clone(pool),
@@ -117,7 +117,7 @@ impl Lease {
         };
         let upload = LateUpload {
             progress,
-            is_rejected: self.is_rejected,
+            is_rejected: self.is_redirect_or_error,
             idle_timeout: self.pool.state.config.idle_timeout,
             deadline: self.deadline,
         };
@@ -125,12 +125,12 @@ impl Lease {
             && let Connection::Http1(line) = self.connection()
         {
             // The client's next request must find its pinned connection, and waits for the upload there.
-            spawn_local(line.supervise(upload));
+            spawn_local(line.supervise_upload(upload));
             return self.return_to_pool();
         }
         spawn_local(async move {
             let has_ended = match self.connection() {
-                Connection::Http1(line) => line.supervise(upload).await,
+                Connection::Http1(line) => line.supervise_upload(upload).await,
                 Connection::Http2(_, task) => upload.supervise(task.wait()).await,
             };
             if has_ended {
@@ -164,8 +164,8 @@ impl Lease {
     }
 
     /// Whether no byte of the request had reached the server when it responded or ended the connection.
-    pub(crate) fn is_undelivered(&self) -> bool {
-        matches!(&self.connection, Some(Connection::Http1(line)) if line.is_undelivered())
+    pub(crate) fn is_request_undelivered(&self) -> bool {
+        matches!(&self.connection, Some(Connection::Http1(line)) if line.is_request_undelivered())
     }
 
     /// Records that the server accepts no further requests on this HTTP/2 connection.
@@ -182,7 +182,7 @@ impl Lease {
 
     /// Counts an incomplete response in the metrics, regardless of which side caused it.
     pub(crate) fn count_failure(&self, failure: UpstreamFailure) {
-        self.pool.slot().record_failure(failure);
+        self.pool.counters().record_failure(failure);
     }
 
     /// Returns a timer that enforces the idle timeout and the deadline of the response body.
@@ -200,7 +200,7 @@ impl Connection {
 impl Drop for Lease {
     fn drop(&mut self) {
         let pool = &self.pool;
-        pool.slot().in_flight.sub(u64::from(self.counts_in_flight));
+        pool.counters().in_flight.sub(u64::from(self.counts_in_flight));
         if pool.tracks_load() {
             pool.endpoint.in_flight.fetch_sub(1, Relaxed);
         }

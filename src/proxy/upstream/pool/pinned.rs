@@ -16,7 +16,7 @@ use crate::upstream::client::http1::Http1Connection;
 use crate::upstream::cluster::state::UpstreamState;
 
 /// The schemes that authenticate connections.
-const SCHEMES: [&str; 2] = ["NTLM", "Negotiate"];
+const CONNECTION_AUTH_SCHEMES: [&str; 2] = ["NTLM", "Negotiate"];
 
 /// Holds the upstream connection that is pinned to one client connection, between requests.
 #[derive(Default)]
@@ -40,7 +40,7 @@ impl PinnedConnection {
     }
 
     /// Returns whether a connection to any upstream is stored.
-    pub(crate) fn is_present(&self) -> bool {
+    pub(crate) fn has_connection(&self) -> bool {
         self.idle.borrow().is_some()
     }
 }
@@ -62,7 +62,7 @@ fn has_scheme(headers: &HeaderMap, field: &HeaderName) -> bool {
     let scheme = |value: &[u8]| {
         let mut words = value.split(|&byte| matches!(byte, b' ' | b','));
         let scheme = words.next().unwrap_or_default();
-        SCHEMES
+        CONNECTION_AUTH_SCHEMES
             .iter()
             .any(|known| scheme.eq_ignore_ascii_case(known.as_bytes()))
     };

@@ -81,7 +81,7 @@ impl AttemptResult {
             Ok(Ok(response)) => {
                 lease.upload_progress = progress;
                 lease.must_close = response.version() < Version::HTTP_11;
-                lease.is_rejected = response.status().as_u16() >= 300;
+                lease.is_redirect_or_error = response.status().as_u16() >= 300;
                 lease.keep_alive = keep_alive_timeout(response.headers());
                 Self::Response(UpstreamResponse { response, lease })
             }
@@ -96,7 +96,7 @@ impl AttemptResult {
             SendError::Unsent(unsent) => return Self::Unsent(unsent),
             SendError::Failed(fault) => fault,
         };
-        let is_undelivered = fault.is_eof() && lease.is_undelivered();
+        let is_undelivered = fault.is_eof() && lease.is_request_undelivered();
         let error = if progress.is_some_and(BodyProgress::is_too_large) {
             UpstreamError::BodyTooLarge
         } else if progress.is_some_and(BodyProgress::has_failed) {

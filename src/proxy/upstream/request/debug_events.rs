@@ -10,11 +10,11 @@ use crate::upstream::pool::endpoint_pool::Pool;
 
 /// Logs the endpoint of the next attempt, and whether its connection was used before.
 #[inline]
-pub(crate) fn selected(params: &ForwardParams<'_>, upstream: &Upstream, pool: &Pool, reused: bool) {
+pub(crate) fn log_endpoint(params: &ForwardParams<'_>, upstream: &Upstream, pool: &Pool, reused: bool) {
     if_debug(move || {
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(params),
+            request_id = request_id_str(params),
             upstream = upstream.state.config.name,
             endpoint = pool.endpoint.name,
             reused,
@@ -26,11 +26,11 @@ pub(crate) fn selected(params: &ForwardParams<'_>, upstream: &Upstream, pool: &P
 
 /// Logs that the attempt on the endpoint of `pool` failed, and that another attempt follows.
 #[inline]
-pub(crate) fn retrying(params: &ForwardParams<'_>, pool: &Pool, reason: &dyn Display) {
+pub(crate) fn log_retry(params: &ForwardParams<'_>, pool: &Pool, reason: &dyn Display) {
     if_debug(|| {
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(params),
+            request_id = request_id_str(params),
             endpoint = pool.endpoint.name,
             reason = reason.to_string(),
             mirror = params.is_mirror.then_some(true),
@@ -41,11 +41,11 @@ pub(crate) fn retrying(params: &ForwardParams<'_>, pool: &Pool, reason: &dyn Dis
 
 /// Logs that the retry budget prevented a retry.
 #[inline]
-pub(crate) fn budget_exhausted(params: &ForwardParams<'_>) {
+pub(crate) fn log_budget_exhausted(params: &ForwardParams<'_>) {
     if_debug(move || {
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(params),
+            request_id = request_id_str(params),
             reason = "retry budget exhausted",
             mirror = params.is_mirror.then_some(true),
             "not retrying request"
@@ -53,6 +53,6 @@ pub(crate) fn budget_exhausted(params: &ForwardParams<'_>) {
     });
 }
 
-fn id<'r>(params: &ForwardParams<'r>) -> &'r str {
+fn request_id_str<'r>(params: &ForwardParams<'r>) -> &'r str {
     params.request_id.to_str().unwrap_or_default()
 }

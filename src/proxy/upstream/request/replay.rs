@@ -14,7 +14,7 @@ impl RetryBody {
     pub(crate) fn new(body: &RequestBody) -> Option<Self> {
         match body {
             RequestBody::Empty => Some(Self(None)),
-            RequestBody::Replayed(replay, progress) => {
+            RequestBody::Replayable(replay, progress) => {
                 Some(Self(Some((replay.buffer(), Rc::clone(progress)))))
             }
             RequestBody::Streamed(..) => None,
@@ -24,7 +24,7 @@ impl RetryBody {
     /// Returns the body from its beginning, or `None` if it was too large to buffer.
     pub(crate) fn into_body(self) -> Option<RequestBody> {
         match self.0 {
-            Some((buffer, progress)) => Some(RequestBody::Replayed(buffer.replay()?, progress)),
+            Some((buffer, progress)) => Some(RequestBody::Replayable(buffer.replay()?, progress)),
             None => Some(RequestBody::Empty),
         }
     }

@@ -28,7 +28,7 @@ use super::debug_events;
 use super::replay::{RetryBody, clone_head, is_idempotent};
 use crate::protocol::body::{BodyProgress, RequestBody};
 use crate::protocol::headers::hop_by_hop::{has_connection_close, has_header};
-use crate::runtime::deferred::{Deferred, boxed, done, later};
+use crate::runtime::deferred::{Deferred, boxed, ready_now, ready_later};
 use crate::telemetry::metrics::Shard;
 use crate::upstream::client::message::{SendOptions, SendResult};
 use crate::upstream::cluster::retry_budget::RetryPermit;
@@ -43,7 +43,7 @@ use crate::upstream::timeouts::Timeouts;
 
 /// The maximum delay before the first retry, which doubles with each retry. The actual delay is random between zero and the
 /// maximum, so that requests that failed together are not retried together.
-const BACKOFF: Duration = Duration::from_millis(25);
+const BASE_BACKOFF: Duration = Duration::from_millis(25);
 
 /// The parameters for forwarding a request.
 pub(crate) struct ForwardParams<'r> {
@@ -78,7 +78,7 @@ pub(crate) struct Attempts<'r> {
     retry_body: Option<RetryBody>,
     is_idempotent: bool,
     /// The number of attempts that remain, including the next one.
-    remaining: u32,
+    attempts_left: u32,
     /// The number of retries so far, excluding those of connection attempts.
     retries: u32,
     tried: TriedEndpoints,
@@ -87,7 +87,7 @@ pub(crate) struct Attempts<'r> {
     /// The required HTTP version, if any.
     protocol: Option<HttpVersion>,
     /// Whether the request authenticates its connection, which no other client may use afterward.
-    authenticates: bool,
+    has_connection_auth: bool,
     /// The budget permit for the current retry.
     permit: Option<RetryPermit<'r>>,
     /// Whether the response has taken over the request's in-flight count.
@@ -114,7 +114,7 @@ impl<'r> Attempts<'r> {
         upstream.counters().in_flight.add(1);
         let config = &upstream.state.config;
         let is_idempotent = is_idempotent(request.method());
-        if is_idempotent && retries_responses(config) && !params.options.is_memory_low {
+        if is_idempotent && retries_on_status(config) && !params.options.is_memory_low {
             request.body_mut().enable_replay(config.retries.body_bytes_max);
         }
         // HTTP/2 has no upgrades (RFC 9113 §8.6).
@@ -129,12 +129,12 @@ impl<'r> Attempts<'r> {
             has_host: has_header(request.headers(), &header::HOST),
             request,
             retry_body: None,
-            remaining: config.retries.tries,
+            attempts_left: config.retries.tries,
             retries: 0,
             tried: TriedEndpoints::default(),
             needs_new_conn: false,
             protocol: ((is_upgrade || authenticates) && is_auto_protocol).then_some(HttpVersion::Http1),
-            authenticates,
+            has_connection_auth: authenticates,
             permit: None,
             has_response: false,
         }
@@ -172,7 +172,7 @@ impl<'r> Attempts<'r> {
     async fn run(&mut self) -> Result<UpstreamResponse, UpstreamError> {
         let mut now = self.params.started;
         loop {
-            self.remaining = self.remaining.saturating_sub(1);
+            self.attempts_left = self.attempts_left.saturating_sub(1);
             let Some(mut lease) = self.lease(&mut now).await? else {
                 continue;
             };
@@ -202,12 +202,12 @@ impl<'r> Attempts<'r> {
 
     /// Returns a connection to the next endpoint, or `None` if another endpoint must be tried.
     fn lease<'a>(&'a mut self, now: &'a mut Instant) -> Deferred<'a, Result<Option<Lease>, UpstreamError>> {
-        let is_pinned = self.params.pinned.is_present() && !self.needs_new_conn;
+        let is_pinned = self.params.pinned.has_connection() && !self.needs_new_conn;
         let reserved = (!is_pinned).then(|| self.upstream.reserve_now(&self.connection_request(), *now));
         match reserved.flatten() {
-            Some(Checkout::Lease(lease)) => done(Ok(Some(self.log_selected(lease)))),
-            Some(Checkout::Connect(permit)) => later(self.connect(permit, now)),
-            None => later(self.wait_for_lease(is_pinned, now)),
+            Some(Checkout::Lease(lease)) => ready_now(Ok(Some(self.log_selected(lease)))),
+            Some(Checkout::Connect(permit)) => ready_later(self.connect(permit, now)),
+            None => ready_later(self.wait_for_lease(is_pinned, now)),
         }
     }
 
@@ -215,13 +215,13 @@ impl<'r> Attempts<'r> {
         ConnectionRequest {
             hash: self.params.hash,
             tried: &self.tried,
-            needs_new: self.needs_new_conn,
+            needs_new_conn: self.needs_new_conn,
             version: self.protocol,
         }
     }
 
     fn log_selected(&self, lease: Lease) -> Lease {
-        debug_events::selected(&self.params, self.upstream, lease.pool(), lease.is_reused);
+        debug_events::log_endpoint(&self.params, self.upstream, lease.pool(), lease.is_reused);
         lease
     }
 
@@ -247,7 +247,7 @@ impl<'r> Attempts<'r> {
         now: &mut Instant,
     ) -> Result<Option<Lease>, UpstreamError> {
         let pool = Rc::clone(&permit.pool);
-        debug_events::selected(&self.params, self.upstream, &pool, false);
+        debug_events::log_endpoint(&self.params, self.upstream, &pool, false);
         match permit.connect().await {
             Ok(lease) => {
                 self.params.shard.upstream_connections.add(1);
@@ -258,8 +258,8 @@ impl<'r> Attempts<'r> {
             // The endpoint may support only HTTP/2. The request is then sent without the upgrade, which any server may
             // ignore (RFC 9110 §7.8).
             Err(error @ UpstreamError::TlsHandshake(_)) if self.protocol.take().is_some() => {
-                debug_events::retrying(&self.params, &pool, &error);
-                self.remaining = self.remaining.saturating_add(1);
+                debug_events::log_retry(&self.params, &pool, &error);
+                self.attempts_left = self.attempts_left.saturating_add(1);
                 *now = Instant::now();
                 Ok(None)
             }
@@ -268,12 +268,12 @@ impl<'r> Attempts<'r> {
                 self.tried.add_unreachable(&pool);
                 let is_free = self
                     .upstream
-                    .is_free_attempt(&self.tried, &error, self.params.started);
-                self.remaining += u32::from(is_free && self.config().retries.tries > 1);
-                if !error.is_connect_failure() || self.remaining == 0 {
+                    .is_uncounted_connect(&self.tried, &error, self.params.started);
+                self.attempts_left += u32::from(is_free && self.config().retries.tries > 1);
+                if !error.is_connect_failure() || self.attempts_left == 0 {
                     return Err(error);
                 }
-                debug_events::retrying(&self.params, &pool, &error);
+                debug_events::log_retry(&self.params, &pool, &error);
                 *now = Instant::now();
                 Ok(None)
             }
@@ -303,7 +303,7 @@ impl<'r> Attempts<'r> {
                 target.prepare(&mut request, path, HttpVersion::Http2);
                 Either::Right(boxed(connection.send(
                     request,
-                    options.hints.clone(),
+                    options.interim_responder.clone(),
                     upload,
                     now,
                 )))
@@ -325,7 +325,7 @@ impl<'r> Attempts<'r> {
             let is_challenge = || {
                 response.status() == StatusCode::UNAUTHORIZED && requests_connection_auth(response.headers())
             };
-            if self.authenticates || is_challenge() {
+            if self.has_connection_auth || is_challenge() {
                 lease.pin = Some(Rc::clone(self.params.pinned));
             }
         }
@@ -343,9 +343,9 @@ impl<'r> Attempts<'r> {
     /// request can send the same response.
     #[cold]
     fn on_idle_timeout(&mut self, reply: UpstreamResponse, pool: &Rc<Pool>) -> NextStep {
-        let is_safe = self.is_idempotent || reply.lease.is_undelivered();
+        let is_safe = self.is_idempotent || reply.lease.is_request_undelivered();
         if is_safe && !self.needs_new_conn && self.restore_body() && self.replace_connection(pool) {
-            debug_events::retrying(&self.params, pool, &"idle connection timed out (408)");
+            debug_events::log_retry(&self.params, pool, &"idle connection timed out (408)");
             return NextStep::Continue(Duration::ZERO);
         }
         self.on_response(reply, pool)
@@ -366,13 +366,13 @@ impl<'r> Attempts<'r> {
             && self.may_retry()
             && self.restore_body()
         {
-            debug_events::retrying(&self.params, pool, &format_args!("status {}", status.as_u16()));
+            debug_events::log_retry(&self.params, pool, &format_args!("status {}", status.as_u16()));
             if reply.response.body().is_end_stream() && !reply.lease.is_uploading() {
                 reply.lease.release();
             }
             return NextStep::Continue(self.begin_retry(pool));
         }
-        self.upstream.state.streak.record_success();
+        self.upstream.state.failure_streak.record_success();
         self.has_response = true;
         reply.lease.counts_in_flight = true;
         NextStep::Break(Ok(reply))
@@ -385,7 +385,7 @@ impl<'r> Attempts<'r> {
             let error = io::Error::from(io::ErrorKind::ConnectionReset);
             return NextStep::Break(Err(UpstreamError::Connect(error)));
         }
-        debug_events::retrying(&self.params, pool, &"connection closed before sending");
+        debug_events::log_retry(&self.params, pool, &"connection closed before sending");
         self.prepare_retry(body);
         NextStep::Continue(Duration::ZERO)
     }
@@ -416,11 +416,11 @@ impl<'r> Attempts<'r> {
         }
         if is_safe && self.restore_body() {
             if is_free && self.replace_connection(pool) {
-                debug_events::retrying(&self.params, pool, &error);
+                debug_events::log_retry(&self.params, pool, &error);
                 return NextStep::Continue(Duration::ZERO);
             }
             if self.config().retries.on_reset && self.may_retry() {
-                debug_events::retrying(&self.params, pool, &error);
+                debug_events::log_retry(&self.params, pool, &error);
                 return NextStep::Continue(self.begin_retry(pool));
             }
         }
@@ -439,13 +439,13 @@ impl<'r> Attempts<'r> {
     fn replace_connection(&mut self, pool: &Rc<Pool>) -> bool {
         if !self.needs_new_conn {
             self.needs_new_conn = true;
-            self.remaining = self.remaining.saturating_add(1);
+            self.attempts_left = self.attempts_left.saturating_add(1);
             return true;
         }
-        if self.remaining > 0 {
+        if self.attempts_left > 0 {
             self.tried.add(pool);
         }
-        self.remaining > 0
+        self.attempts_left > 0
     }
 
     fn is_retry_status(&self, status: StatusCode) -> bool {
@@ -455,7 +455,7 @@ impl<'r> Attempts<'r> {
     /// Returns whether attempts remain and the retry budget allows another.
     #[cold]
     fn may_retry(&mut self) -> bool {
-        if self.remaining == 0 {
+        if self.attempts_left == 0 {
             return false;
         }
         let state = &self.upstream.state;
@@ -463,7 +463,7 @@ impl<'r> Attempts<'r> {
             self.permit = state.retry_budget.try_acquire(state.in_flight());
         }
         if self.permit.is_none() {
-            debug_events::budget_exhausted(&self.params);
+            debug_events::log_budget_exhausted(&self.params);
             self.upstream.counters().retries_denied.add(1);
         }
         self.permit.is_some()
@@ -474,7 +474,7 @@ impl<'r> Attempts<'r> {
     fn begin_retry(&mut self, pool: &Rc<Pool>) -> Duration {
         self.upstream.counters().retries.add(1);
         self.tried.add(pool);
-        let delay_max = BACKOFF.saturating_mul(1 << self.retries.min(5));
+        let delay_max = BASE_BACKOFF.saturating_mul(1 << self.retries.min(5));
         self.retries += 1;
         self.upstream.jitter(delay_max)
     }
@@ -482,7 +482,7 @@ impl<'r> Attempts<'r> {
     /// Returns whether to buffer the body, which is useful if a retry after the attempt on `lease` may be both safe and
     /// allowed.
     fn should_buffer_body(&self, lease: &Lease) -> bool {
-        let has_retries = self.remaining > 0 && retries_responses(self.config());
+        let has_retries = self.attempts_left > 0 && retries_on_status(self.config());
         // An HTTP/2 server may report that it did not process a request, and an idle connection may have closed before the
         // request arrived.
         let may_be_lost = lease.protocol() == HttpVersion::Http2 || lease.is_reused;
@@ -500,7 +500,7 @@ fn is_idle_timeout(UpstreamResponse { response, lease }: &UpstreamResponse) -> b
         && !waits_for_client
 }
 
-fn retries_responses(config: &UpstreamConfig) -> bool {
+fn retries_on_status(config: &UpstreamConfig) -> bool {
     let retries = &config.retries;
     retries.tries > 1 && (retries.on_reset || !retries.on_statuses.is_empty())
 }

@@ -23,7 +23,7 @@ use crate::standalone::state::{Standalone, run_blocking};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-const ENTRIES_MAX: usize = 16_384;
+const DIR_ENTRIES_MAX: usize = 16_384;
 
 /// The contents of the configuration directory at one poll.
 #[derive(Clone, PartialEq)]
@@ -110,8 +110,8 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
                     .read_to_end(&mut content)?;
                 contents.texts.insert(path.clone(), decode(content)?);
             }
-            if bytes > BYTES_MAX || seen.len() + pending.len() > ENTRIES_MAX {
-                let bound = format!("the directory has more than {ENTRIES_MAX} entries or {BYTES_MAX} bytes");
+            if bytes > BYTES_MAX || seen.len() + pending.len() > DIR_ENTRIES_MAX {
+                let bound = format!("the directory has more than {DIR_ENTRIES_MAX} entries or {BYTES_MAX} bytes");
                 return Err(io::Error::other(bound));
             }
             Ok(())
@@ -145,7 +145,7 @@ fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
 
 /// Lists the configuration files and directories next to the main directory, in reverse order.
 fn siblings(settings: &FileSettings) -> Vec<PathBuf> {
-    let Some((parent, prefix)) = &settings.siblings else {
+    let Some((parent, prefix)) = &settings.sibling_prefix else {
         return Vec::new();
     };
     // If the parent is unreadable, the main directory usually is too, and its error is reported.
@@ -172,7 +172,7 @@ fn decode(bytes: Vec<u8>) -> io::Result<String> {
 fn list(directory: &Path, ignore_dotfiles: bool) -> io::Result<Vec<PathBuf>> {
     let hidden: &[u8] = if ignore_dotfiles { b"." } else { b".." };
     let mut paths = Vec::new();
-    for entry in fs::read_dir(directory)?.take(ENTRIES_MAX + 1) {
+    for entry in fs::read_dir(directory)?.take(DIR_ENTRIES_MAX + 1) {
         let entry = entry?;
         if !entry.file_name().as_encoded_bytes().starts_with(hidden) {
             paths.push(entry.path());
@@ -205,7 +205,7 @@ mod tests {
             ("RUNTIME_WATCH_ROOT", watch_root.to_string()),
         ];
         let environment = Environment::new(variables.map(|(name, value)| (name.to_owned(), value)));
-        let ConfigSource::Files(settings) = environment.unwrap().source else {
+        let ConfigSource::Files(settings) = environment.unwrap().config_source else {
             unreachable!()
         };
         let ConfigFiles { texts, warnings } = read_directory(&settings)?;

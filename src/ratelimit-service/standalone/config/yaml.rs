@@ -11,7 +11,7 @@ use super::loader::{Loader, RawDescriptor, RawLimit, error, file_origin};
 use crate::descriptors::tree::{Descriptor, LimitPolicy};
 
 /// The size limits of one YAML file, which may use the whole byte limit of the directory.
-const BOUNDS: Bounds = Bounds {
+const FILE_BOUNDS: Bounds = Bounds {
     bytes: BYTES_MAX,
     nodes: 4_000_000,
 };
@@ -94,7 +94,7 @@ pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, String> {
 }
 
 fn parse_with<T: DeserializeOwned>(text: &str, duplicates: DuplicateKeyPolicy) -> Result<Vec<T>, String> {
-    let checked = Budget::new(BOUNDS).check(text);
+    let checked = Budget::new(FILE_BOUNDS).check(text);
     checked.map_err(|(exceeded, line)| format!("{exceeded} at line {line}"))?;
     let mut options = serde_options();
     options.duplicate_keys = duplicates;

@@ -22,11 +22,11 @@ use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
 /// The time from the announcement of a mode switch until it takes effect.
-const SWITCH_NOTICE: Duration = Duration::from_secs(5);
+const MODE_SWITCH_DELAY: Duration = Duration::from_secs(5);
 /// The time within which membership detects all stops and restarts, and every node learns of every other.
 const DETECTION_TIME: Duration = Duration::from_millis(1_200);
 /// The longest time that the operator takes to remove all stopped nodes from the roster.
-const FORGET_TIMEOUT: Duration = Duration::from_secs(10);
+const NODE_REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of windows within which every node must have a share again.
 const WINDOWS_TO_HEAL: u32 = 3;
 /// The multiple of the limit that is offered in the final phase.
@@ -141,7 +141,7 @@ fn drive(world: &mut World, schedule: &BoundedSchedule, seed: u64) -> Result<Bou
     Ok(BoundedReport {
         offered: world.oracle.offered,
         admitted: world.oracle.total,
-        judged: world.limit_checker.checked,
+        judged: world.limit_checker.admissions_checked,
         filled: world.limit_checker.rows_at_limit,
         waits: world.waits().clone(),
         faults: world.faults(),
@@ -152,7 +152,7 @@ fn drive(world: &mut World, schedule: &BoundedSchedule, seed: u64) -> Result<Bou
     })
 }
 
-fn key_of(client: u64) -> KeyHash {
+fn client_key(client: u64) -> KeyHash {
     KeyHash(u128::from(client).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1)
 }
 
@@ -163,7 +163,7 @@ fn send_request(world: &mut World, arrival: &Arrival, wait: Duration) -> Result<
     };
     let charge = Charge {
         rule: 0,
-        key: key_of(arrival.client),
+        key: client_key(arrival.client),
         hits: Hits::try_new(arrival.hits).unwrap_or(Hits::ONE),
     };
     let request = Request {
@@ -194,11 +194,11 @@ fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violatio
     if world.has_unbounded_node() {
         let mode = SyncMode::Bounded;
         world.inject(&Fault::Switch { mode });
-        world.run_until(world.now() + SWITCH_NOTICE)?;
+        world.run_until(world.now() + MODE_SWITCH_DELAY)?;
     }
     // Repeat until no roster lists a stopped node.
-    let deadline = world.now() + FORGET_TIMEOUT;
-    while world.roster_has_stopped() && world.now() < deadline {
+    let deadline = world.now() + NODE_REMOVAL_TIMEOUT;
+    while world.has_stopped_member() && world.now() < deadline {
         world.forget_stopped()?;
         world.run_until(world.now() + Duration::from_millis(500))?;
     }
@@ -208,8 +208,8 @@ fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violatio
     // Check in the middle of a window, not at its start.
     let shortest = periods(world).min_by_key(|period| period.nominal());
     if let Some(period) = shortest {
-        let window = period.window_at(world.true_wall());
-        let middle = window.end.since(world.true_wall()) + period.nominal() / 2;
+        let window = period.window_at(world.true_wall_time());
+        let middle = window.end.since(world.true_wall_time()) + period.nominal() / 2;
         world.run_until(world.now() + middle)?;
     }
     world.check_shares()
@@ -239,9 +239,9 @@ fn exhaust_limit(
     let limits = world.rule(0).windows.iter().map(|window| window.limit.hits());
     let limit = limits.min().unwrap_or(0);
 
-    let window = period.window_at(period.window_at(world.true_wall()).end);
+    let window = period.window_at(period.window_at(world.true_wall_time()).end);
     let skew = roster_skew(schedule);
-    let begins = world.now() + window.start.since(world.true_wall()) + skew / 2;
+    let begins = world.now() + window.start.since(world.true_wall_time()) + skew / 2;
     let span = period
         .nominal()
         .saturating_sub(skew + WINDOW_END_MARGIN + schedule.wait);
@@ -273,7 +273,7 @@ fn exhaust_limit(
     let row = RowKey {
         rule: world.rule(0).id(period),
         window,
-        key: key_of(client),
+        key: client_key(client),
     };
     let admitted = world.oracle.admitted(&row);
     let spendable = limit / u64::from(hits) * u64::from(hits);
@@ -303,12 +303,12 @@ fn exhaust_limit(
 
 impl World {
     /// Returns the true wall-clock time.
-    pub(crate) fn true_wall(&self) -> UnixMillis {
+    pub(crate) fn true_wall_time(&self) -> UnixMillis {
         self.config.starts_at.plus(self.now)
     }
 
     /// Returns whether the roster of a serving node has a member that has stopped.
-    fn roster_has_stopped(&self) -> bool {
+    fn has_stopped_member(&self) -> bool {
         let serving = self.serving().into_iter();
         let mut states = serving.filter_map(|node| self.nodes[node].bounded.as_ref());
         states.any(|bounded| {

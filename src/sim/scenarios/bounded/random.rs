@@ -8,7 +8,7 @@ use weir_core::bounded::RosterConfig;
 use weir_core::gossip::ReplicationConfig;
 use weir_core::{SyncMode, UnixMillis, WindowLimit};
 
-use super::{Arrival, BoundedSchedule, SWITCH_NOTICE, Spread};
+use super::{Arrival, BoundedSchedule, MODE_SWITCH_DELAY, Spread};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::cluster::node::EPOCH;
@@ -100,7 +100,7 @@ impl BoundedSchedule {
             let mode = modes[rng.random_range(0..2)];
             self.faults.push((at, Fault::Switch { mode }));
         }
-        self.heals_at += SWITCH_NOTICE;
+        self.heals_at += MODE_SWITCH_DELAY;
         self.faults.sort_by_key(|(at, _)| *at);
     }
 }

@@ -11,13 +11,13 @@ use regex_syntax::ast::parse::Parser;
 use super::PatternError;
 
 /// The maximum size of a compiled pattern. Matching time is proportional to that size and to the length of the text.
-const BYTES_MAX: usize = 64 * 1024;
+const COMPILED_BYTES_MAX: usize = 64 * 1024;
 
 /// The maximum compiled size of a pattern that does not count as large. It fits a path of about 150 characters.
-const SMALL_BYTES_MAX: usize = 8 * 1024;
+const SMALL_PATTERN_BYTES_MAX: usize = 8 * 1024;
 
 /// The maximum size of the DFA cache, per pattern and thread.
-const CACHE_BYTES_MAX: usize = 256 * 1024;
+const DFA_CACHE_BYTES_MAX: usize = 256 * 1024;
 
 type Registry = BTreeMap<Arc<str>, Weak<CompiledPattern>>;
 
@@ -49,13 +49,13 @@ impl CompiledPattern {
             builder
                 .unicode(false)
                 .size_limit(bytes_max)
-                .dfa_size_limit(CACHE_BYTES_MAX)
+                .dfa_size_limit(DFA_CACHE_BYTES_MAX)
                 .build()
         };
-        let small = compile(SMALL_BYTES_MAX);
+        let small = compile(SMALL_PATTERN_BYTES_MAX);
         let is_large = small.is_err();
         let regex = small
-            .or_else(|_| compile(BYTES_MAX))
+            .or_else(|_| compile(COMPILED_BYTES_MAX))
             .map_err(|error| match error {
                 regex::Error::CompiledTooBig(_) => {
                     PatternError("the compiled regular expression exceeds the size limit".to_owned())

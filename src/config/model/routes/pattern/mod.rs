@@ -12,7 +12,7 @@ use thiserror::Error;
 use cache::CompiledPattern;
 
 /// The maximum length of a pattern or replacement, far above any handwritten one.
-const TEXT_BYTES_MAX: usize = 1024;
+const SOURCE_BYTES_MAX: usize = 1024;
 
 /// A regular expression that is anchored at both ends, and matches in linear time. It works on bytes: `.` and classes match
 /// single bytes, and `\d` and `\w` match ASCII.
@@ -22,7 +22,7 @@ const TEXT_BYTES_MAX: usize = 1024;
 #[derive(Clone)]
 pub struct Pattern {
     /// The literal prefix of every matching text, which quickly rules out most texts.
-    prefix: Box<str>,
+    literal_prefix: Box<str>,
     ignores_case: bool,
     compiled: Arc<CompiledPattern>,
 }
@@ -41,7 +41,7 @@ impl Pattern {
         check_length(text)?;
         let (prefix, ignores_case, _) = literal_prefix(text);
         Ok(Self {
-            prefix: prefix.into(),
+            literal_prefix: prefix.into(),
             ignores_case,
             compiled: CompiledPattern::get_or_compile(text)?,
         })
@@ -64,7 +64,7 @@ impl Pattern {
     /// Returns whether the pattern matches the whole of `text`.
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
-        let prefix = self.prefix.as_bytes();
+        let prefix = self.literal_prefix.as_bytes();
         let has_prefix = match self.ignores_case {
             true => text
                 .get(..prefix.len())
@@ -278,7 +278,7 @@ fn parse_reference<'t>(
 }
 
 fn check_length(text: &str) -> Result<(), PatternError> {
-    if text.len() > TEXT_BYTES_MAX || text.chars().any(char::is_control) {
+    if text.len() > SOURCE_BYTES_MAX || text.chars().any(char::is_control) {
         return Err(PatternError(
             "the text is too long or contains control characters".to_owned(),
         ));
@@ -336,7 +336,7 @@ mod tests {
     fn equal_patterns_share_their_compiled_form_while_one_exists() {
         let [one, other] = [(); 2].map(|()| pattern("(?i)(?:/shared(/|$)(.*)).*"));
         assert!(Arc::ptr_eq(&one.compiled, &other.compiled));
-        assert_eq!((&*one.prefix, one.is_large()), ("/shared", false));
+        assert_eq!((&*one.literal_prefix, one.is_large()), ("/shared", false));
         let compiled = Arc::downgrade(&one.compiled);
         drop((one, other));
         assert!(compiled.upgrade().is_none());

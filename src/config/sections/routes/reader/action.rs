@@ -2,7 +2,7 @@
 
 use http::{HeaderValue, StatusCode};
 
-use super::traffic_split::SPLIT_MAX;
+use super::traffic_split::SPLIT_UPSTREAMS_MAX;
 use super::{RouteDefaults, RouteReader, check_count};
 use crate::diagnostics::error::Location;
 use crate::model::routes::changes::HeaderChanges;
@@ -17,7 +17,7 @@ use crate::sections::routes::values::{
     body, exact_path, header_value, path_prefix, pattern, redirect_host, redirect_status, scheme, status,
     upstream_host,
 };
-use crate::text::scalars::{fail, valid_name};
+use crate::text::scalars::{fail, parse_name};
 
 /// The keys that are valid only on a route that forwards to an upstream.
 const FORWARDING_KEYS: [&str; 10] = [
@@ -50,7 +50,7 @@ impl RouteReader<'_> {
             section.require("upstream", remedy);
         }
         // Read every action, whichever the route has, so that all their keys are marked as known.
-        let upstream = section.value("upstream", valid_name);
+        let upstream = section.value("upstream", parse_name);
         upstreams.extend(upstream.clone());
         let mirrors = self.mirrors(section, upstreams);
         let forward = Forward {
@@ -59,7 +59,7 @@ impl RouteReader<'_> {
         };
         let parts = self.traffic_split(section, &forward, upstreams);
         let redirect = self.redirect(section, matches);
-        let respond = self.respond(section);
+        let respond = self.fixed_response(section);
         if section.has("redirect") || section.has("respond") {
             for key in FORWARDING_KEYS.iter().filter(|key| section.has(key)) {
                 let problem = "only valid on routes that forward to an upstream";
@@ -84,14 +84,14 @@ impl RouteReader<'_> {
         };
         let action = llm.add_upstreams(action, &forward)?;
         let (at, count) = (section.locate("llm"), action.forwards().count());
-        check_count(self.report, &at, count, SPLIT_MAX, "upstreams");
+        check_count(self.report, &at, count, SPLIT_UPSTREAMS_MAX, "upstreams");
         Some(action)
     }
 
     /// Reads the forwarding settings, except for the upstream name and the mirrors.
     fn forward(self, section: &mut Section<'_>, matches: &[RouteMatch], all: &RouteDefaults) -> Forward {
-        let strip = section.find(&keys::STRIP_PREFIX).filter(|found| found.value);
-        let preserve = section.find(&keys::PRESERVE_HOST);
+        let strip = section.optional_spanned(&keys::STRIP_PREFIX).filter(|found| found.value);
+        let preserve = section.optional_spanned(&keys::PRESERVE_HOST);
         let headers = self.header_changes(section, "request_headers");
         let query = self.query_changes(section, "request_query");
         let mut rewrite = section.section("rewrite");
@@ -107,7 +107,7 @@ impl RouteReader<'_> {
                 let problem = "`strip_prefix` and `rewrite` both change the path";
                 self.report.error(&strip.at, problem, "remove one of them");
             }
-            self.require_prefix(&strip.at, matches);
+            self.require_prefix_match(&strip.at, matches);
             path = Some(PathChange::Prefix(String::new()));
         }
         let forwarded_prefix = section.read(&keys::FORWARDED_PREFIX);
@@ -150,7 +150,7 @@ impl RouteReader<'_> {
         self.check_exclusive(section, &["prefix", "path", "regex"], "a rewrite");
         let replacement = self.replacement(section, regex.as_ref());
         if let Some(prefix) = prefix {
-            self.require_prefix(&prefix.at, matches);
+            self.require_prefix_match(&prefix.at, matches);
             let prefix = prefix.value.trim_end_matches('/').to_owned();
             return Some(PathChange::Prefix(prefix));
         }
@@ -182,7 +182,7 @@ impl RouteReader<'_> {
     }
 
     /// Reports an error unless all `matches` are prefix matches, because only those have a prefix to replace.
-    fn require_prefix(self, at: &Location, matches: &[RouteMatch]) {
+    fn require_prefix_match(self, at: &Location, matches: &[RouteMatch]) {
         let has_prefix = |one: &RouteMatch| matches!(one.path, PathMatch::Prefix(_) | PathMatch::Start(_));
         if !matches.iter().all(has_prefix) {
             let problem = "routes that match by `path` or `path_regex` have no prefix to change";
@@ -213,7 +213,7 @@ impl RouteReader<'_> {
         Some(redirect)
     }
 
-    fn respond(self, section: &mut Section<'_>) -> Option<FixedResponse> {
+    fn fixed_response(self, section: &mut Section<'_>) -> Option<FixedResponse> {
         if !section.has("respond") {
             section.allow_key("respond");
             return None;

@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use super::{FieldName, RouteReader, parse_off};
 use crate::model::routes::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
 use crate::schema::section_reader::{Section, Spanned};
-use crate::sections::routes::policy_settings::MODIFY_ALWAYS;
+use crate::sections::routes::policy_settings::MODIFY_ERROR_RESPONSES;
 use crate::sections::routes::values::{
-    field_text, header_template, header_value, mutable_header, mutable_request_header, query_template,
+    parse_field_text, header_template, header_value, mutable_header, mutable_request_header, query_template,
 };
 use crate::text::scalars::BadValue;
 
@@ -30,7 +30,7 @@ impl RouteReader<'_> {
     /// Reads the query parameter changes under `key`. Returns `None` if the key is absent.
     pub(super) fn query_changes(self, section: &mut Section<'_>, key: &'static str) -> Option<QueryChanges> {
         let mut changes = self.open_section(section, key)?;
-        let read = self.changes(&mut changes, field_text, query_template);
+        let read = self.changes(&mut changes, parse_field_text, query_template);
         changes.finish();
         Some(read)
     }
@@ -38,7 +38,7 @@ impl RouteReader<'_> {
     /// Reads the response header changes. Returns `None` if the key is absent.
     pub(super) fn response_changes(self, section: &mut Section<'_>) -> Option<ResponseChanges> {
         let mut changes = self.open_section(section, "response_headers")?;
-        let always = changes.read(&MODIFY_ALWAYS);
+        let always = changes.read(&MODIFY_ERROR_RESPONSES);
         let headers = self.changes(&mut changes, mutable_header, header_value);
         changes.finish();
         Some(ResponseChanges { headers, always })
@@ -128,7 +128,7 @@ impl RouteReader<'_> {
             };
             // This pair is allowed, because exactly one of the two applies to any message.
             if (first_kind, *kind) != ("replace", "default") {
-                let problem = format!("`{}` is also modified by {}", found.value.as_ref(), first.key);
+                let problem = format!("`{}` is also modified by {}", found.value.as_ref(), first.path);
                 self.report.error(&found.at, problem, "remove one of them");
             }
         }

@@ -17,7 +17,7 @@ use weir_auth::AuthConfig;
 
 use super::settings as keys;
 use super::values::{
-    escaped_slashes, exact_path, field_text, host_match, matched_header, method, path_prefix, pattern,
+    escaped_slashes, exact_path, parse_field_text, host_match, matched_header, method, path_prefix, pattern,
     scheme, value_pattern,
 };
 use crate::diagnostics::error::{ErrorCollector, Location};
@@ -30,7 +30,7 @@ use crate::model::routes::route::{
 };
 use crate::schema::section_reader::{Section, Spanned};
 use crate::sections::names::NameRegistry;
-use crate::text::scalars::{BadValue, boolean, fail, on_off, shown};
+use crate::text::scalars::{BadValue, boolean, fail, bool_to_on_off, sanitize_for_message};
 use crate::tree::{Node, Value};
 
 /// The maximum number of matches per route, and of header or query conditions per match. Both are the limits of Gateway API.
@@ -131,10 +131,10 @@ impl<N: AsRef<str> + Clone + Eq + Hash> FieldName for N {}
 
 /// Parses the value in `KEY: off`, which disables a default of `all_routes` for one route.
 fn parse_off(text: &str) -> Result<(), BadValue> {
-    match on_off(text) {
+    match bool_to_on_off(text) {
         "off" => Ok(()),
         _ => fail(
-            format!("invalid value `{}`: expected `off` or a mapping", shown(text)),
+            format!("invalid value `{}`: expected `off` or a mapping", sanitize_for_message(text)),
             "",
         ),
     }
@@ -164,7 +164,7 @@ impl RouteReader<'_> {
             if one.value == Value::Null && !listed.is_empty() {
                 let remedy = "remove it, or use `path_prefix: /` to match all requests";
                 self.report
-                    .error(&one.at(at.key.clone()), "has an empty item", remedy);
+                    .error(&one.at(at.path.clone()), "has an empty item", remedy);
             }
         }
         let read = |mut section: Section<'_>| {
@@ -197,7 +197,7 @@ impl RouteReader<'_> {
                 .map(|(name, value)| HeaderMatch { name, value })
                 .collect(),
             query: self
-                .conditions(section, "query", field_text)
+                .conditions(section, "query", parse_field_text)
                 .into_iter()
                 .map(|(name, value)| QueryMatch { name, value })
                 .collect(),
@@ -248,7 +248,7 @@ impl RouteReader<'_> {
     /// Reads the condition under `key`: a string for an exact match, or a section with `exact`, `regex` or `present`.
     fn value_match<'a>(self, fields: &mut Section<'a>, key: &'a str) -> Option<ValueMatch> {
         if !fields.is_section(key) {
-            let text = fields.value(key, field_text)?;
+            let text = fields.value(key, parse_field_text)?;
             return Some(ValueMatch::Exact(text.value));
         }
         let present = |text: &str| match boolean(text)? {
@@ -256,7 +256,7 @@ impl RouteReader<'_> {
             false => fail("`present: false` is not supported", "use `present: true`"),
         };
         let mut section = fields.section(key);
-        let exact = section.value("exact", field_text);
+        let exact = section.value("exact", parse_field_text);
         let regex = section.value("regex", value_pattern);
         let present = section.value("present", present);
         let kinds = ["exact", "regex", "present"];

@@ -13,10 +13,10 @@ use crate::model::routes::user_agents::{AgentPattern, UserAgents};
 use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::sections::routes::policy_settings as keys;
 use crate::sections::routes::values::{
-    error_status, header_name, method, mutable_header, one_line, origin, pattern,
+    error_status, header_name, method, mutable_header, single_line_message, origin, pattern,
 };
 use crate::sections::syntax::network;
-use crate::text::scalars::{BadValue, fail, shown};
+use crate::text::scalars::{BadValue, fail, sanitize_for_message};
 
 /// The methods that CORS allows by default: every method that Weir forwards.
 const DEFAULT_CORS_METHODS: [Method; 7] = [
@@ -50,7 +50,7 @@ impl RouteReader<'_> {
         });
         let correlation_id = self.read_unless_off(section, "correlation_id", Self::correlation_id);
         let user_agents = self.read_unless_off(section, "user_agents", Self::user_agents);
-        let bytes_max = section.find(&keys::BODY_BYTES_MAX);
+        let bytes_max = section.optional_spanned(&keys::BODY_BYTES_MAX);
         RoutePolicies {
             cors: cors.unwrap_or_else(|| defaults.cors.clone()),
             ip_restriction: restriction.unwrap_or_else(|| defaults.ip_restriction.clone()),
@@ -85,7 +85,7 @@ impl RouteReader<'_> {
         let methods = section.values("methods", method).map(Spanned::into_values);
         let headers = section.values("headers", header_name).map(Spanned::into_values);
         let exposed = section.list_of("exposed_headers", header_name);
-        let credentials = section.find(&keys::CORS_CREDENTIALS);
+        let credentials = section.optional_spanned(&keys::CORS_CREDENTIALS);
         if let Some(credentials) = credentials.as_ref().filter(|found| found.value)
             && origins == Origins::Any
         {
@@ -100,7 +100,7 @@ impl RouteReader<'_> {
             exposed_headers: exposed,
             credentials: credentials.is_some_and(|found| found.value),
             max_age: section.optional(&keys::CORS_MAX_AGE),
-            private_network: section.read(&keys::PRIVATE_NETWORK),
+            private_network: section.read(&keys::CORS_PRIVATE_NETWORK),
             preflight_continue: section.read(&keys::PREFLIGHT_CONTINUE),
         })
     }
@@ -163,17 +163,17 @@ impl RouteReader<'_> {
             allow,
             deny,
             status: section.value_or("status", error_status, StatusCode::FORBIDDEN),
-            message: section.value_or("message", one_line, "Your IP address is not allowed".to_owned()),
+            message: section.value_or("message", single_line_message, "Your IP address is not allowed".to_owned()),
         })
     }
 
     fn user_agents(self, section: &mut Section<'_>) -> Option<UserAgents> {
         let allowed = |text: &str| match text {
             "" => fail("an empty pattern would allow every user agent", "remove it"),
-            text => agent_pattern(text),
+            text => user_agent_pattern(text),
         };
         let allow = section.list_of("allow", allowed);
-        let deny = section.list_of("deny", agent_pattern);
+        let deny = section.list_of("deny", user_agent_pattern);
         let deny_robots = section.read(&keys::DENY_ROBOTS);
         if deny.is_empty() && !deny_robots {
             let remedy = "add patterns to `deny`, or set `deny_robots: true`";
@@ -192,14 +192,14 @@ impl RouteReader<'_> {
         Some(CorrelationId {
             header: section.value_or("header", mutable_header, name),
             generator: section.value_or("generator", generator, IdGenerator::default()),
-            echo: section.read(&keys::ECHO_ID),
+            echo: section.read(&keys::ECHO_CORRELATION_ID),
         })
     }
 }
 
-fn agent_pattern(text: &str) -> Result<AgentPattern, BadValue> {
+fn user_agent_pattern(text: &str) -> Result<AgentPattern, BadValue> {
     AgentPattern::try_new(text).or_else(|error| {
-        let problem = format!("invalid regular expression `{}`: {error}", shown(text));
+        let problem = format!("invalid regular expression `{}`: {error}", sanitize_for_message(text));
         fail(problem, "")
     })
 }
@@ -207,7 +207,7 @@ fn agent_pattern(text: &str) -> Result<AgentPattern, BadValue> {
 fn generator(text: &str) -> Result<IdGenerator, BadValue> {
     let known = [IdGenerator::Uuid, IdGenerator::Counter];
     let found = known.into_iter().find(|generator| generator.name() == text);
-    let name = shown(text);
+    let name = sanitize_for_message(text);
     let problem = format!("invalid generator `{name}`: expected `uuid` or `counter`");
     found.map_or_else(|| fail(problem, did_you_mean(text, ["uuid", "counter"])), Ok)
 }

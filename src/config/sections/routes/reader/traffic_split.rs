@@ -5,10 +5,10 @@ use crate::model::routes::route::{Forward, Mirror, RouteAction, SplitAction, Wei
 use crate::schema::section_reader::{ListItem, Section, Spanned};
 use crate::sections::routes::settings as keys;
 use crate::sections::routes::values::error_status;
-use crate::text::scalars::valid_name;
+use crate::text::scalars::parse_name;
 
 /// The maximum number of upstreams in a traffic split, four times the limit of Gateway API. Each request scans all of them.
-pub(super) const SPLIT_MAX: usize = 64;
+pub(super) const SPLIT_UPSTREAMS_MAX: usize = 64;
 /// The maximum number of mirrors per route, which is the limit of Gateway API.
 const MIRRORS_MAX: usize = 16;
 
@@ -21,10 +21,10 @@ impl RouteReader<'_> {
         forward: &Forward,
         upstreams: &mut Vec<Spanned<String>>,
     ) -> Option<RouteAction> {
-        let elements = section.values_or_sections("upstreams", valid_name)?;
+        let elements = section.values_or_sections("upstreams", parse_name)?;
         let at = section.locate("upstreams");
-        check_count(self.report, &at, elements.len(), SPLIT_MAX, "upstreams");
-        let elements = elements.into_iter().take(SPLIT_MAX);
+        check_count(self.report, &at, elements.len(), SPLIT_UPSTREAMS_MAX, "upstreams");
+        let elements = elements.into_iter().take(SPLIT_UPSTREAMS_MAX);
         let mut parts: Vec<_> = elements
             .filter_map(|element| self.split_entry(element, forward, upstreams))
             .collect();
@@ -59,7 +59,7 @@ impl RouteReader<'_> {
             }
             ListItem::Section(section) => section,
         };
-        let name = section.value("name", valid_name);
+        let name = section.value("name", parse_name);
         let weight = section.read(&keys::SPLIT_WEIGHT);
         let status = section.value("status", error_status);
         let headers = self.header_changes(&mut section, "request_headers");
@@ -90,7 +90,7 @@ impl RouteReader<'_> {
         upstreams: &mut Vec<Spanned<String>>,
     ) -> Vec<Mirror> {
         let elements = section
-            .values_or_sections("mirror", valid_name)
+            .values_or_sections("mirror", parse_name)
             .unwrap_or_default();
         let at = section.locate("mirror");
         check_count(self.report, &at, elements.len(), MIRRORS_MAX, "mirrors");
@@ -99,8 +99,8 @@ impl RouteReader<'_> {
                 ListItem::Value(name) => (name, 1000),
                 ListItem::Section(mut section) => {
                     section.require("upstream", "set it to the name of an upstream");
-                    let upstream = section.value("upstream", valid_name);
-                    let share = section.read(&keys::MIRROR_SHARE);
+                    let upstream = section.value("upstream", parse_name);
+                    let share = section.read(&keys::MIRROR_FRACTION);
                     section.finish();
                     (upstream?, share)
                 }

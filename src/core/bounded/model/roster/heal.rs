@@ -1,11 +1,11 @@
 //! Checks that the roster recovers once faults end.
 
-use super::{LIMITS, Scenario, State};
+use super::{LIMIT_KEY_PAIRS, Scenario, State};
 
 impl Scenario {
     /// Returns the replicas that could take shares from now on. Returns `None` if a replica that may hold a share is gone and
     /// has not returned, or if too few remain to take a first share.
-    pub(super) fn eligible(&self, state: &State) -> Option<Vec<usize>> {
+    pub(super) fn eligible_replicas(&self, state: &State) -> Option<Vec<usize>> {
         let booted = |replica: &usize| state.replicas[*replica].has_booted;
         let present = |replica: &usize| state.is_running(*replica) && !state.is_leaving(*replica);
         let returned = |gone: usize| {
@@ -25,16 +25,16 @@ impl Scenario {
 
     /// Returns the number of windows until the `eligible` replicas share the whole limit, if all exchange their newest records
     /// twice per tick.
-    pub(super) fn windows_to_share(&self, mut state: State, eligible: &[usize]) -> Option<u64> {
+    pub(super) fn windows_until_recovery(&self, mut state: State, eligible: &[usize]) -> Option<u64> {
         let from = state.now;
-        let slack = self.skew + 1;
+        let slack = self.clock_skew + 1;
         while state.now < from + 4 * self.window + slack {
             for (replica, owner) in (0..2 * self.nodes.len()).flat_map(|to| {
                 let to = to % self.nodes.len();
                 (0..self.nodes.len()).map(move |of| (to, of))
             }) {
                 let newest = state.replicas[owner]
-                    .published
+                    .published_records
                     .last()
                     .map(|record| record.version);
                 if let Some(version) = newest.filter(|_| replica != owner && state.is_running(replica)) {
@@ -43,9 +43,9 @@ impl Scenario {
             }
             self.tick(&mut state);
             let whole = |(_, (takers, sums)): &(&u64, &(usize, [u64; 3]))| {
-                *takers == eligible.len() && *sums == LIMITS.map(|(limit, _)| limit)
+                *takers == eligible.len() && *sums == LIMIT_KEY_PAIRS.map(|(limit, _)| limit)
             };
-            if let Some((start, _)) = state.taken.iter().find(whole) {
+            if let Some((start, _)) = state.shares_by_window.iter().find(whole) {
                 return Some(start.saturating_sub(from).div_ceil(self.window));
             }
             state.canonicalize(self);

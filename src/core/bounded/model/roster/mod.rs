@@ -12,42 +12,42 @@ use stateright::{Model, Property};
 use weir_rules::UnixMillis;
 
 use super::super::roster::{Roster, RosterConfig};
-use super::Shared;
+use super::HashedCow;
 use crate::bounded::safety_rules::SafetyRules;
 use crate::replica::{Generation, ReplicaId};
 use state::{Replica, State};
 
 /// The length of a model tick in milliseconds. It exceeds the retention of departed members, so that the roster forgets them.
-const TICK: u64 = 60 * 60 * 1000;
+const TICK_MILLIS: u64 = 60 * 60 * 1000;
 
 /// The (limit, key) pairs whose shares are summed: a limit with a remainder under two keys, and one without.
-const LIMITS: [(u64, u128); 3] = [(7, 1), (7, 2), (60, 3)];
+const LIMIT_KEY_PAIRS: [(u64, u128); 3] = [(7, 1), (7, 2), (60, 3)];
 
-const SAFE: &str = "shares never exceed the limit";
+const SAFETY_PROPERTY: &str = "shares never exceed the limit";
 
 #[derive(Clone, Debug)]
 struct Scenario {
     /// The node of each replica. A repeated node is a restart of its earlier replica.
     nodes: Vec<char>,
     /// The number of replicas that start as active members.
-    members: usize,
-    skew: u64,
+    initial_members: usize,
+    clock_skew: u64,
     window: u64,
-    horizon: u64,
+    ticks_max: u64,
     min_roster: usize,
-    leaves: usize,
-    crashes: usize,
-    forgets: usize,
+    departures_max: usize,
+    crashes_max: usize,
+    removals_max: usize,
     /// Shares may be taken at any time within a window, not only at its start.
-    takes_late: bool,
+    allows_late_shares: bool,
     /// A node may restart while its previous process still runs, and the restart does not retire that process.
     has_zombies: bool,
     /// New replicas may start without knowing any peer.
     boots_isolated: bool,
     /// Only the newest record of each replica may still arrive.
-    newest_only: bool,
+    delivers_newest_only: bool,
     /// The number of replicas that must share one window in at least one reachable state.
-    sharers_min: usize,
+    share_holders_min: usize,
     rules: SafetyRules,
 }
 
@@ -55,19 +55,19 @@ impl Default for Scenario {
     fn default() -> Self {
         Self {
             nodes: vec!['a', 'b'],
-            members: 2,
-            skew: 1,
+            initial_members: 2,
+            clock_skew: 1,
             window: 2,
-            horizon: 4,
+            ticks_max: 4,
             min_roster: 1,
-            leaves: 0,
-            crashes: 0,
-            forgets: 0,
-            takes_late: false,
+            departures_max: 0,
+            crashes_max: 0,
+            removals_max: 0,
+            allows_late_shares: false,
             has_zombies: false,
             boots_isolated: false,
-            newest_only: false,
-            sharers_min: 2,
+            delivers_newest_only: false,
+            share_holders_min: 2,
             rules: SafetyRules::ALL,
         }
     }
@@ -105,7 +105,7 @@ enum Action {
 impl Scenario {
     fn roster(&self, id: &ReplicaId) -> Roster {
         let config = RosterConfig {
-            skew: Duration::from_millis(self.skew * TICK),
+            skew: Duration::from_millis(self.clock_skew * TICK_MILLIS),
             min_roster: self.min_roster,
             listen: Duration::ZERO,
             strict_start: true,
@@ -122,7 +122,7 @@ impl Scenario {
             .expect("a letter is a node id");
         ReplicaId {
             node,
-            generation: Generation(boot * TICK * 1000 + replica as u64),
+            generation: Generation(boot * TICK_MILLIS * 1000 + replica as u64),
         }
     }
 
@@ -142,8 +142,8 @@ impl Scenario {
         !state.replicas[replica].has_booted && self.predecessors(replica).all(done)
     }
 
-    fn add_boots(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
-        for ahead in (0..=self.skew).filter(|ahead| self.may_boot(state, replica, *ahead)) {
+    fn add_boot_actions(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
+        for ahead in (0..=self.clock_skew).filter(|ahead| self.may_boot(state, replica, *ahead)) {
             if self.boots_isolated {
                 actions.push(Action::Boot {
                     replica,
@@ -163,9 +163,9 @@ impl Scenario {
 
     fn add_actions(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
         for owner in (0..self.nodes.len()).filter(|owner| *owner != replica) {
-            let held = state.held_version(replica, owner);
+            let held = state.received_version(replica, owner);
             let newer = state.replicas[owner]
-                .published
+                .published_records
                 .iter()
                 .map(|r| r.version)
                 .filter(|v| *v > held);
@@ -174,26 +174,26 @@ impl Scenario {
                 owner,
                 version,
             };
-            if self.newest_only {
+            if self.delivers_newest_only {
                 actions.extend(newer.max().map(hear));
             } else {
                 actions.extend(newer.map(hear));
             }
-            if state.forgets < self.forgets && state.replicas[owner].has_booted && !state.is_running(owner) {
+            if state.removals < self.removals_max && state.replicas[owner].has_booted && !state.is_running(owner) {
                 actions.push(Action::Forget { replica, gone: owner });
             }
         }
         let leaving = state.replicas[replica]
-            .published
+            .published_records
             .last()
             .is_some_and(|r| r.leaving_at.is_some());
-        if state.leaves < self.leaves && !leaving {
+        if state.departures < self.departures_max && !leaving {
             actions.push(Action::Leave { replica });
         }
-        if state.crashes < self.crashes {
+        if state.crashes < self.crashes_max {
             actions.push(Action::Crash { replica });
         }
-        if self.takes_late && state.clock(replica).0 >= self.window * TICK {
+        if self.allows_late_shares && state.clock(replica).0 >= self.window * TICK_MILLIS {
             actions.push(Action::TakeShare { replica });
         }
     }
@@ -204,14 +204,14 @@ impl Scenario {
             .filter(|replica| state.is_running(*replica))
             .collect();
         for replica in add_actions {
-            let clock = state.clock(replica).0 / TICK;
+            let clock = state.clock(replica).0 / TICK_MILLIS;
             let start = clock - clock % self.window;
             if start == clock {
                 // Only the window that begins is open: the former's decisions and departed are let go.
                 state.update(replica, |roster, now| {
-                    roster.retain(&[UnixMillis(start * TICK)], now);
+                    roster.retain(&[UnixMillis(start * TICK_MILLIS)], now);
                 });
-                if !self.takes_late && start > 0 {
+                if !self.allows_late_shares && start > 0 {
                     state.take_share(replica, start);
                 }
             } else {
@@ -226,11 +226,11 @@ impl Model for Scenario {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        let ids: Vec<_> = (0..self.members).map(|replica| self.id(replica, 0)).collect();
+        let ids: Vec<_> = (0..self.initial_members).map(|replica| self.id(replica, 0)).collect();
         let mut starts = vec![Vec::new()];
-        for _ in 0..self.members {
+        for _ in 0..self.initial_members {
             let longer = |ahead: &Vec<u64>| {
-                (0..=self.skew)
+                (0..=self.clock_skew)
                     .map(|a| [&ahead[..], &[a]].concat())
                     .collect::<Vec<_>>()
             };
@@ -244,34 +244,34 @@ impl Model for Scenario {
             let member = |replica: usize| {
                 let mut roster = self.roster(&ids[replica]).with_members(&ids);
                 for (id, record) in ids.iter().zip(&records) {
-                    roster.handle_record(id, record, UnixMillis(ahead[replica] * TICK));
+                    roster.handle_record(id, record, UnixMillis(ahead[replica] * TICK_MILLIS));
                 }
                 let published = vec![roster.record().clone()];
                 let (roster, id) = (Some(roster), Some(ids[replica].clone()));
-                Shared::new(Replica {
+                HashedCow::new(Replica {
                     has_booted: true,
-                    ahead: ahead[replica],
+                    clock_offset: ahead[replica],
                     roster,
                     id,
-                    published,
+                    published_records: published,
                 })
             };
             let absent = Replica {
                 has_booted: false,
-                ahead: 0,
+                clock_offset: 0,
                 roster: None,
                 id: None,
-                published: Vec::new(),
+                published_records: Vec::new(),
             };
-            let absent = vec![Shared::new(absent); self.nodes.len() - self.members];
-            let replicas = (0..self.members).map(member).chain(absent).collect();
+            let absent = vec![HashedCow::new(absent); self.nodes.len() - self.initial_members];
+            let replicas = (0..self.initial_members).map(member).chain(absent).collect();
             State {
                 now: 0,
                 replicas,
-                taken: BTreeMap::new(),
-                leaves: 0,
+                shares_by_window: BTreeMap::new(),
+                departures: 0,
                 crashes: 0,
-                forgets: 0,
+                removals: 0,
             }
         };
         starts.into_iter().map(build).collect()
@@ -282,10 +282,10 @@ impl Model for Scenario {
             if state.is_running(replica) {
                 self.add_actions(state, replica, actions);
             } else {
-                self.add_boots(state, replica, actions);
+                self.add_boot_actions(state, replica, actions);
             }
         }
-        if state.now < self.horizon {
+        if state.now < self.ticks_max {
             actions.push(Action::Tick);
         }
     }
@@ -303,15 +303,15 @@ impl Model for Scenario {
                 let roster = self.roster(&id);
                 let published = vec![roster.record().clone()];
                 let (roster, id) = (Some(roster), Some(id));
-                state.replicas[replica] = Shared::new(Replica {
+                state.replicas[replica] = HashedCow::new(Replica {
                     has_booted: true,
-                    ahead,
+                    clock_offset: ahead,
                     roster,
                     id,
-                    published,
+                    published_records: published,
                 });
                 if let Some(contact) = contact {
-                    let version = state.replicas[contact].published.last()?.version;
+                    let version = state.replicas[contact].published_records.last()?.version;
                     state.receive(replica, contact, version);
                 }
             }
@@ -321,11 +321,11 @@ impl Model for Scenario {
                 version,
             } => state.receive(replica, owner, version),
             Action::TakeShare { replica } => {
-                let clock = state.clock(replica).0 / TICK;
+                let clock = state.clock(replica).0 / TICK_MILLIS;
                 state.take_share(replica, clock - clock % self.window);
             }
             Action::Leave { replica } => {
-                state.leaves += 1;
+                state.departures += 1;
                 state.update(replica, Roster::leave);
             }
             Action::Crash { replica } => {
@@ -333,7 +333,7 @@ impl Model for Scenario {
                 state.replicas[replica].change(|state| state.roster = None);
             }
             Action::Forget { replica, gone } => {
-                state.forgets += 1;
+                state.removals += 1;
                 let node = state.replicas[gone].id.clone()?.node;
                 state.update(replica, |roster, clock| roster.forget(&node, clock));
             }
@@ -344,19 +344,19 @@ impl Model for Scenario {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always(SAFE, |_, state: &State| {
+            Property::always(SAFETY_PROPERTY, |_, state: &State| {
                 let within =
-                    |(_, sums): &(usize, [u64; 3])| sums.iter().zip(LIMITS).all(|(s, (l, _))| *s <= l);
-                state.taken.values().all(within)
+                    |(_, sums): &(usize, [u64; 3])| sums.iter().zip(LIMIT_KEY_PAIRS).all(|(s, (l, _))| *s <= l);
+                state.shares_by_window.values().all(within)
             }),
             Property::sometimes(
                 "all who can share a whole limit",
                 |model: &Self, state: &State| {
-                    let whole = LIMITS.map(|(limit, _)| limit);
+                    let whole = LIMIT_KEY_PAIRS.map(|(limit, _)| limit);
                     state
-                        .taken
+                        .shares_by_window
                         .values()
-                        .any(|(takers, sums)| *takers >= model.sharers_min && *sums == whole)
+                        .any(|(takers, sums)| *takers >= model.share_holders_min && *sums == whole)
                 },
             ),
         ]

@@ -6,34 +6,34 @@ use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::super::super::roster::Roster;
 use super::super::super::{Membership, RosterRecord};
-use super::super::Shared;
-use super::{LIMITS, Scenario, TICK};
+use super::super::HashedCow;
+use super::{LIMIT_KEY_PAIRS, Scenario, TICK_MILLIS};
 use crate::replica::ReplicaId;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct State {
     pub(super) now: u64,
-    pub(super) replicas: Vec<Shared<Replica>>,
-    /// For each window start: the number of replicas that took a share, and the sum of their shares for each of [`LIMITS`].
-    pub(super) taken: BTreeMap<u64, (usize, [u64; 3])>,
-    pub(super) leaves: usize,
+    pub(super) replicas: Vec<HashedCow<Replica>>,
+    /// For each window start: the number of replicas that took a share, and the sum of their shares for each of [`LIMIT_KEY_PAIRS`].
+    pub(super) shares_by_window: BTreeMap<u64, (usize, [u64; 3])>,
+    pub(super) departures: usize,
     pub(super) crashes: usize,
-    pub(super) forgets: usize,
+    pub(super) removals: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Replica {
     pub(super) has_booted: bool,
     /// The offset of its clock, in ticks.
-    pub(super) ahead: u64,
+    pub(super) clock_offset: u64,
     /// Its roster; `None` while the process is not running.
     pub(super) roster: Option<Roster>,
     pub(super) id: Option<ReplicaId>,
-    pub(super) published: Vec<RosterRecord>,
+    pub(super) published_records: Vec<RosterRecord>,
 }
 impl State {
     pub(super) fn clock(&self, replica: usize) -> UnixMillis {
-        UnixMillis((self.now + self.replicas[replica].ahead) * TICK)
+        UnixMillis((self.now + self.replicas[replica].clock_offset) * TICK_MILLIS)
     }
 
     /// Applies `change` to a replica's roster, and publishes the resulting record.
@@ -46,13 +46,13 @@ impl State {
         self.replicas[replica].change(|state| {
             let roster = state.roster.as_mut().expect("actions are of running processes");
             let result = change(roster, clock);
-            if state.published.last() != Some(roster.record()) {
+            if state.published_records.last() != Some(roster.record()) {
                 let newer = |last: &RosterRecord| last.version < roster.record().version;
                 assert!(
-                    state.published.last().is_none_or(newer),
+                    state.published_records.last().is_none_or(newer),
                     "a changed record has a higher version"
                 );
-                state.published.push(roster.record().clone());
+                state.published_records.push(roster.record().clone());
             }
             result
         })
@@ -61,7 +61,7 @@ impl State {
     pub(super) fn receive(&mut self, replica: usize, owner: usize, version: u64) {
         let id = self.replicas[owner].id.clone().expect("who published has booted");
         let record = self.replicas[owner]
-            .published
+            .published_records
             .iter()
             .find(|record| record.version == version);
         let record = record.expect("actions name published versions").clone();
@@ -69,7 +69,7 @@ impl State {
     }
 
     pub(super) fn take_share(&mut self, replica: usize, start: u64) {
-        let open = [UnixMillis(start * TICK)];
+        let open = [UnixMillis(start * TICK_MILLIS)];
         let before = self.replicas[replica]
             .roster
             .as_ref()
@@ -81,51 +81,51 @@ impl State {
         if let (Ok(membership), after) = taken
             && after > before
         {
-            let entry = self.taken.entry(start).or_default();
+            let entry = self.shares_by_window.entry(start).or_default();
             entry.0 += 1;
-            for (sum, (limit, key)) in entry.1.iter_mut().zip(LIMITS) {
+            for (sum, (limit, key)) in entry.1.iter_mut().zip(LIMIT_KEY_PAIRS) {
                 *sum += share(&membership, limit, key);
             }
         }
     }
 
-    pub(super) fn held_version(&self, replica: usize, owner: usize) -> u64 {
+    pub(super) fn received_version(&self, replica: usize, owner: usize) -> u64 {
         let (roster, id) = (&self.replicas[replica].roster, &self.replicas[owner].id);
         let held_version = roster
             .as_ref()
             .zip(id.as_ref())
-            .map(|(roster, id)| roster.held_version(id));
+            .map(|(roster, id)| roster.received_version(id));
         held_version.unwrap_or(0)
     }
 
     /// Drops data that no later step can observe, so that equivalent states compare equal.
     pub(super) fn canonicalize(&mut self, scenario: &Scenario) {
         let now = self.now;
-        let length = if scenario.takes_late { scenario.window } else { 0 };
-        self.taken.retain(|start, _| now <= start + length);
+        let length = if scenario.allows_late_shares { scenario.window } else { 0 };
+        self.shares_by_window.retain(|start, _| now <= start + length);
         for owner in 0..self.replicas.len() {
             let may_hear = |replica: &usize| {
                 *replica != owner && (!self.replicas[*replica].has_booted || self.is_running(*replica))
             };
             let least = (0..self.replicas.len())
                 .filter(may_hear)
-                .map(|replica| self.held_version(replica, owner))
+                .map(|replica| self.received_version(replica, owner))
                 .min();
             let last = self.replicas[owner]
-                .published
+                .published_records
                 .last()
                 .map_or(0, |record| record.version);
             let useless =
                 |record: &RosterRecord| record.version <= least.unwrap_or(last) && record.version != last;
-            if self.replicas[owner].published.iter().any(useless) {
-                self.replicas[owner].change(|state| state.published.retain(|record| !useless(record)));
+            if self.replicas[owner].published_records.iter().any(useless) {
+                self.replicas[owner].change(|state| state.published_records.retain(|record| !useless(record)));
             }
         }
     }
 
     pub(super) fn is_leaving(&self, replica: usize) -> bool {
         self.replicas[replica]
-            .published
+            .published_records
             .last()
             .is_some_and(|record| record.leaving_at.is_some())
     }
@@ -139,7 +139,7 @@ fn share(membership: &Membership, limit: u64, key: u128) -> u64 {
     let start = membership.start();
     let window = Window {
         start,
-        end: UnixMillis(start.0 + TICK),
+        end: UnixMillis(start.0 + TICK_MILLIS),
     };
     membership.share(limit, KeyHash(key), window)
 }

@@ -1,11 +1,11 @@
 use super::super::{assert_holds, assert_violates, random_walks};
-use super::{SAFE, Scenario};
+use super::{SAFETY_PROPERTY, Scenario};
 use crate::bounded::safety_rules::SafetyRules;
 
 fn join() -> Scenario {
     Scenario {
         nodes: vec!['a', 'b', 'c'],
-        sharers_min: 3,
+        share_holders_min: 3,
         ..Scenario::default()
     }
 }
@@ -13,7 +13,7 @@ fn join() -> Scenario {
 fn restart() -> Scenario {
     Scenario {
         nodes: vec!['a', 'b', 'a'],
-        crashes: 1,
+        crashes_max: 1,
         min_roster: 2,
         ..Scenario::default()
     }
@@ -21,7 +21,7 @@ fn restart() -> Scenario {
 
 fn founding() -> Scenario {
     Scenario {
-        members: 0,
+        initial_members: 0,
         boots_isolated: true,
         min_roster: 2,
         ..Scenario::default()
@@ -33,8 +33,8 @@ fn members_that_leave_never_leave_more_than_the_limit() {
     assert_holds(
         "leave",
         &Scenario {
-            leaves: 1,
-            horizon: 7,
+            departures_max: 1,
+            ticks_max: 7,
             window: 3,
             ..Scenario::default()
         },
@@ -42,8 +42,8 @@ fn members_that_leave_never_leave_more_than_the_limit() {
     assert_holds(
         "leave, lazy",
         &Scenario {
-            leaves: 1,
-            takes_late: true,
+            departures_max: 1,
+            allows_late_shares: true,
             ..Scenario::default()
         },
     );
@@ -55,16 +55,16 @@ fn a_joiner_never_adds_more_than_the_limit() {
     assert_holds(
         "join, leave",
         &Scenario {
-            leaves: 1,
-            newest_only: true,
+            departures_max: 1,
+            delivers_newest_only: true,
             ..join()
         },
     );
     assert_holds(
         "join, lazy",
         &Scenario {
-            takes_late: true,
-            newest_only: true,
+            allows_late_shares: true,
+            delivers_newest_only: true,
             ..join()
         },
     );
@@ -75,24 +75,24 @@ fn a_restart_never_adds_more_than_the_limit() {
     assert_holds(
         "restart",
         &Scenario {
-            horizon: 6,
+            ticks_max: 6,
             ..restart()
         },
     );
     assert_holds(
         "restart, leave",
         &Scenario {
-            leaves: 1,
-            newest_only: true,
+            departures_max: 1,
+            delivers_newest_only: true,
             ..restart()
         },
     );
     assert_holds(
         "zombie",
         &Scenario {
-            crashes: 0,
+            crashes_max: 0,
             has_zombies: true,
-            newest_only: true,
+            delivers_newest_only: true,
             ..restart()
         },
     );
@@ -105,22 +105,22 @@ fn founders_never_begin_with_more_than_the_limit() {
         "founding of three",
         &Scenario {
             nodes: vec!['a', 'b', 'c'],
-            newest_only: true,
-            skew: 0,
+            delivers_newest_only: true,
+            clock_skew: 0,
             ..founding()
         },
     );
     let alone = Scenario {
         nodes: vec!['a', 'a'],
         min_roster: 1,
-        crashes: 1,
-        sharers_min: 1,
+        crashes_max: 1,
+        share_holders_min: 1,
         ..founding()
     };
     assert_holds(
         "founder of one, restart",
         &Scenario {
-            horizon: 7,
+            ticks_max: 7,
             window: 3,
             ..alone
         },
@@ -130,16 +130,16 @@ fn founders_never_begin_with_more_than_the_limit() {
 #[test]
 fn forgetting_a_crashed_member_never_adds_more_than_the_limit() {
     let forget = Scenario {
-        crashes: 1,
-        forgets: 1,
-        newest_only: true,
+        crashes_max: 1,
+        removals_max: 1,
+        delivers_newest_only: true,
         ..join()
     };
     assert_holds(
         "forget",
         &Scenario {
-            skew: 0,
-            sharers_min: 2,
+            clock_skew: 0,
+            share_holders_min: 2,
             ..forget
         },
     );
@@ -150,50 +150,50 @@ fn larger_clusters_never_exceed_the_limit() {
     let four = Scenario {
         nodes: vec!['a', 'b', 'c', 'd'],
         min_roster: 3,
-        horizon: 6,
+        ticks_max: 6,
         ..Scenario::default()
     };
     let walk = |name, scenario: Scenario| random_walks(name, &scenario, |_| {});
     walk(
         "two join, two leave",
         Scenario {
-            leaves: 2,
-            sharers_min: 2,
+            departures_max: 2,
+            share_holders_min: 2,
             ..four.clone()
         },
     );
     walk(
         "two join, two leave, lazy",
         Scenario {
-            leaves: 2,
-            takes_late: true,
+            departures_max: 2,
+            allows_late_shares: true,
             ..four.clone()
         },
     );
     let restarts = Scenario {
         nodes: vec!['a', 'b', 'a', 'b'],
-        crashes: 2,
+        crashes_max: 2,
         min_roster: 2,
         ..four.clone()
     };
     walk(
         "both restart, one leaves",
         Scenario {
-            leaves: 1,
+            departures_max: 1,
             ..restarts
         },
     );
     let founding = Scenario {
-        members: 0,
+        initial_members: 0,
         boots_isolated: true,
-        horizon: 8,
+        ticks_max: 8,
         ..four
     };
     walk(
         "founding of four",
         Scenario {
-            leaves: 1,
-            sharers_min: 3,
+            departures_max: 1,
+            share_holders_min: 3,
             ..founding
         },
     );
@@ -204,8 +204,8 @@ fn after_faults_end_every_live_node_shares_again_within_three_windows() {
     let heals = |name, scenario: Scenario| {
         let (mut shared, mut worst) = (0, 0);
         random_walks(name, &scenario, |state| {
-            if let Some(able) = scenario.eligible(&state) {
-                let windows = scenario.windows_to_share(state.clone(), &able);
+            if let Some(able) = scenario.eligible_replicas(&state) {
+                let windows = scenario.windows_until_recovery(state.clone(), &able);
                 worst = worst
                     .max(windows.unwrap_or_else(|| panic!("{name}: {able:?} never share after {state:#?}")));
                 shared += 1;
@@ -217,7 +217,7 @@ fn after_faults_end_every_live_node_shares_again_within_three_windows() {
             "{name}: {shared} healed, worst {worst}"
         );
     };
-    heals("join, leave, heal", Scenario { leaves: 1, ..join() });
+    heals("join, leave, heal", Scenario { departures_max: 1, ..join() });
     heals("restart, heal", restart());
     heals(
         "founding, heal",
@@ -231,23 +231,23 @@ fn after_faults_end_every_live_node_shares_again_within_three_windows() {
 #[test]
 fn without_from_a_joiner_counts_in_a_window_that_did_not_count_it() {
     let rules = SafetyRules {
-        listed_before: false,
+        listed_before_window: false,
         ..SafetyRules::ALL
     };
-    assert_violates("no from", SAFE, Scenario { rules, ..join() });
+    assert_violates("no from", SAFETY_PROPERTY, Scenario { rules, ..join() });
 }
 
 #[test]
 fn without_until_a_leaver_is_not_counted_in_the_window_it_spent_in() {
     let rules = SafetyRules {
-        count_departed: false,
+        count_departed_members: false,
         ..SafetyRules::ALL
     };
     assert_violates(
         "no until",
-        SAFE,
+        SAFETY_PROPERTY,
         Scenario {
-            leaves: 1,
+            departures_max: 1,
             rules,
             ..Scenario::default()
         },
@@ -263,10 +263,10 @@ fn without_the_skew_after_boot_a_restart_spends_again() {
     let alone = Scenario {
         nodes: vec!['a', 'a'],
         min_roster: 1,
-        crashes: 1,
+        crashes_max: 1,
         ..founding()
     };
-    assert_violates("no + S", SAFE, Scenario { rules, ..alone });
+    assert_violates("no + S", SAFETY_PROPERTY, Scenario { rules, ..alone });
 }
 
 #[test]
@@ -275,7 +275,7 @@ fn without_gathering_two_founders_each_take_the_whole() {
         min_roster: false,
         ..SafetyRules::ALL
     };
-    assert_violates("no gathering", SAFE, Scenario { rules, ..founding() });
+    assert_violates("no gathering", SAFETY_PROPERTY, Scenario { rules, ..founding() });
 }
 
 #[test]
@@ -286,10 +286,10 @@ fn without_its_own_mark_a_leaver_takes_what_others_share() {
     };
     assert_violates(
         "no leaving",
-        SAFE,
+        SAFETY_PROPERTY,
         Scenario {
-            leaves: 1,
-            horizon: 6,
+            departures_max: 1,
+            ticks_max: 6,
             rules,
             ..Scenario::default()
         },

@@ -37,7 +37,7 @@ pub(crate) struct Faults {
     pub(crate) delay_max_millis: u64,
 }
 
-pub(crate) const HEALTHY: Faults = Faults {
+pub(crate) const NO_FAULTS: Faults = Faults {
     loss_percent: 0,
     duplicate_percent: 0,
     delay_max_millis: 1,
@@ -45,7 +45,7 @@ pub(crate) const HEALTHY: Faults = Faults {
 
 pub(crate) struct Node {
     pub(crate) id: ReplicaId,
-    pub(crate) core: Replication,
+    pub(crate) replication: Replication,
     pub(crate) shares: Arc<ShareTable>,
     /// The milliseconds by which the node's wall clock is ahead.
     pub(crate) skew_millis: i64,
@@ -57,7 +57,7 @@ struct Waiter<'a> {
     node: usize,
     charge: Charge,
     deadline: Duration,
-    waiting: Pin<Box<WaitHandle<'a>>>,
+    wait_handle: Pin<Box<WaitHandle<'a>>>,
 }
 
 /// The number of requests with each outcome.
@@ -77,11 +77,11 @@ pub(crate) struct TestCluster<'a> {
     /// The links (from, to) that drop all frames.
     pub(crate) cut_links: Vec<(usize, usize)>,
     pub(crate) elapsed: Duration,
-    pub(crate) tally: RequestCounts,
+    pub(crate) request_counts: RequestCounts,
     pub(crate) rng: SmallRng,
     limit: u64,
     waiters: Vec<Waiter<'a>>,
-    in_transit: Vec<(Duration, usize, Vec<u8>)>,
+    frames_in_transit: Vec<(Duration, usize, Vec<u8>)>,
     admitted: BTreeMap<u128, u64>,
 }
 
@@ -113,7 +113,7 @@ impl<'a> TestCluster<'a> {
             core.set_bounded(Arc::clone(&shares));
             Node {
                 id,
-                core,
+                replication: core,
                 shares,
                 skew_millis: 0,
                 is_alive: true,
@@ -122,14 +122,14 @@ impl<'a> TestCluster<'a> {
         let mut cluster = Self {
             nodes: limiters.iter().enumerate().map(node).collect(),
             limiters,
-            faults: HEALTHY,
+            faults: NO_FAULTS,
             cut_links: Vec::new(),
             elapsed: Duration::from_secs(1),
-            tally: RequestCounts::default(),
+            request_counts: RequestCounts::default(),
             rng: SmallRng::seed_from_u64(seed),
             limit,
             waiters: Vec::new(),
-            in_transit: Vec::new(),
+            frames_in_transit: Vec::new(),
             admitted: BTreeMap::new(),
         };
         cluster.announce_members();
@@ -137,9 +137,9 @@ impl<'a> TestCluster<'a> {
     }
 
     /// Makes every node take its share of the window.
-    pub(crate) fn take_all_shares(&mut self) {
+    pub(crate) fn assign_all_shares(&mut self) {
         for index in 0..self.nodes.len() {
-            self.take_share(index);
+            self.assign_share(index);
         }
     }
 
@@ -148,11 +148,11 @@ impl<'a> TestCluster<'a> {
         Arc::new(Membership::try_new(START, &self.nodes[holder].id, members).unwrap())
     }
 
-    pub(crate) fn take_share(&mut self, index: usize) {
+    pub(crate) fn assign_share(&mut self, index: usize) {
         let membership = self.membership(index);
         let node = &mut self.nodes[index];
         node.shares.replace([membership]);
-        node.core.reassess(START);
+        node.replication.reassess(START);
     }
 
     pub(crate) fn now(&self, node: usize) -> Now {
@@ -172,7 +172,7 @@ impl<'a> TestCluster<'a> {
                 .map(|(other, node)| (node.id.clone(), address(other)))
                 .collect();
             let now = self.now(index);
-            self.nodes[index].core.handle_membership(&live, now);
+            self.nodes[index].replication.handle_membership(&live, now);
         }
     }
 
@@ -198,19 +198,19 @@ impl<'a> TestCluster<'a> {
             return;
         }
         let Some(waiting) = self.limiters[node].waiting().enter(&decision.short) else {
-            self.tally.denied += 1;
+            self.request_counts.denied += 1;
             return;
         };
         let waiter = Waiter {
             node,
             charge,
             deadline: self.elapsed + TOKEN_WAIT,
-            waiting: Box::pin(waiting),
+            wait_handle: Box::pin(waiting),
         };
         if decision.short.is_empty() {
-            self.tally.denied += 1;
+            self.request_counts.denied += 1;
         } else if let Some(waiter) = self.try_again(waiter) {
-            self.tally.waited += 1;
+            self.request_counts.waited += 1;
             self.waiters.push(waiter);
         }
     }
@@ -223,7 +223,7 @@ impl<'a> TestCluster<'a> {
             let sum = self.admitted.entry(key).or_default();
             *sum += u64::from(charge.hits.get());
             assert!(*sum <= self.limit, "{sum} of {} for {key}", self.limit);
-            self.tally.admitted += u64::from(charge.hits.get());
+            self.request_counts.admitted += u64::from(charge.hits.get());
         }
         is_admitted
     }
@@ -236,7 +236,7 @@ impl<'a> TestCluster<'a> {
             return None;
         }
         if decision.short.is_empty() {
-            self.tally.exhausted += 1;
+            self.request_counts.exhausted += 1;
             return None;
         }
         assert!(self.limiters[waiter.node].want(&decision.short));
@@ -246,9 +246,9 @@ impl<'a> TestCluster<'a> {
     fn poll_waiters(&mut self) {
         let mut context = Context::from_waker(Waker::noop());
         for mut waiter in std::mem::take(&mut self.waiters) {
-            match waiter.waiting.as_mut().poll(&mut context) {
-                Poll::Ready(WakeReason::Exhausted) => self.tally.exhausted += 1,
-                _ if self.elapsed >= waiter.deadline => self.tally.timed_out += 1,
+            match waiter.wait_handle.as_mut().poll(&mut context) {
+                Poll::Ready(WakeReason::Exhausted) => self.request_counts.exhausted += 1,
+                _ if self.elapsed >= waiter.deadline => self.request_counts.timed_out += 1,
                 Poll::Ready(WakeReason::Retry) => {
                     if let Some(waiter) = self.try_again(waiter) {
                         self.waiters.push(waiter);
@@ -263,13 +263,13 @@ impl<'a> TestCluster<'a> {
     pub(crate) fn step(&mut self) {
         self.elapsed += STEP;
         let due;
-        (due, self.in_transit) = std::mem::take(&mut self.in_transit)
+        (due, self.frames_in_transit) = std::mem::take(&mut self.frames_in_transit)
             .into_iter()
             .partition(|(at, ..)| *at <= self.elapsed);
         for (_, to, frame) in due {
             let now = self.now(to);
             if self.nodes[to].is_alive {
-                self.nodes[to].core.handle_datagram(&frame, now).unwrap();
+                self.nodes[to].replication.handle_datagram(&frame, now).unwrap();
             }
         }
         for index in 0..self.nodes.len() {
@@ -278,11 +278,11 @@ impl<'a> TestCluster<'a> {
             if !node.is_alive {
                 continue;
             }
-            node.core.handle_local_change(now);
-            if node.core.poll_timeout() <= now.monotonic {
-                node.core.handle_timeout(now);
+            node.replication.handle_local_change(now);
+            if node.replication.poll_timeout() <= now.monotonic {
+                node.replication.handle_timeout(now);
             }
-            let sent: Vec<_> = std::iter::from_fn(|| node.core.poll_transmit()).collect();
+            let sent: Vec<_> = std::iter::from_fn(|| node.replication.poll_transmit()).collect();
             for transmit in sent {
                 for to in transmit.to.iter().map(|to| usize::from(to.port() - 7000)) {
                     self.send(index, to, &transmit.payload);
@@ -304,7 +304,7 @@ impl<'a> TestCluster<'a> {
         }
         for _ in 0..copies {
             let delay = self.rng.random_range(1..=self.faults.delay_max_millis);
-            self.in_transit
+            self.frames_in_transit
                 .push((self.elapsed + Duration::from_millis(delay), to, payload.to_vec()));
         }
     }
@@ -317,11 +317,11 @@ impl<'a> TestCluster<'a> {
 
     /// Returns the token requests that all nodes have sent.
     pub(crate) fn token_requests(&self) -> u64 {
-        let token_requests = self.nodes.iter().map(|node| node.core.transfer_stats().asks);
+        let token_requests = self.nodes.iter().map(|node| node.replication.transfer_stats().asks);
         token_requests.sum()
     }
 
-    pub(crate) fn waiting(&self) -> usize {
+    pub(crate) fn waiter_count(&self) -> usize {
         self.waiters.len()
     }
 }

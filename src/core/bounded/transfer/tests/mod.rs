@@ -9,7 +9,7 @@ use crate::bounded::{TokenReply, TokenRequest};
 use crate::gossip::Replication;
 use crate::gossip::codec::{self, Body, FRAME_VERSION_TOKENS, Frame, Version};
 use crate::replica::Generation;
-use cluster::{Faults, HEALTHY, START, TestCluster, WINDOW, limiters};
+use cluster::{Faults, NO_FAULTS, START, TestCluster, WINDOW, limiters};
 
 /// Sends `requests` of `hits` each to random nodes among `at`, `per_step` in each millisecond.
 fn send_load(cluster: &mut TestCluster<'_>, at: &[usize], (requests, per_step): (u64, u64), hits: u32) {
@@ -23,7 +23,7 @@ fn send_load(cluster: &mut TestCluster<'_>, at: &[usize], (requests, per_step): 
         cluster.step();
     }
     cluster.run(40);
-    assert_eq!(cluster.waiting(), 0);
+    assert_eq!(cluster.waiter_count(), 0);
 }
 
 proptest! {
@@ -48,11 +48,11 @@ proptest! {
         }
         let decided_late = cluster.rng.random_range(0..nodes);
         for node in (0..nodes).filter(|node| *node != decided_late) {
-            cluster.take_share(node);
+            cluster.assign_share(node);
         }
         for step in 0..400 {
             if step == 30 {
-                cluster.take_share(decided_late);
+                cluster.assign_share(decided_late);
             }
             for _ in 0..cluster.rng.random_range(0..3) {
                 let (node, hits) = (cluster.rng.random_range(0..nodes), cluster.rng.random_range(1..=hits_max));
@@ -66,7 +66,7 @@ proptest! {
         cluster.run(300);
         prop_assert_eq!(cluster.token_requests(), asks, "somebody asks for ever");
         // What is left is left because of its size alone, and nobody keeps it from the rest.
-        cluster.faults = HEALTHY;
+        cluster.faults = NO_FAULTS;
         for _ in 0..5 * limit.max(10) {
             let node = cluster.rng.random_range(0..nodes);
             cluster.request(node, 0, 1);
@@ -83,7 +83,7 @@ fn a_healthy_cluster_admits_the_whole_limit_and_not_a_hit_more_whatever_the_traf
             for (hits, per_step) in [(1, 1), (1, 20), (1, 10 * limit), (3, 5)] {
                 let limiters = limiters(nodes, limit);
                 let mut cluster = TestCluster::new(&limiters, limit, limit);
-                cluster.take_all_shares();
+                cluster.assign_all_shares();
                 let at: Vec<usize> = at.clone().collect();
                 send_load(&mut cluster, &at, (10 * limit, per_step), hits);
                 // What the room turned away came in one burst; others come after it.
@@ -93,7 +93,7 @@ fn a_healthy_cluster_admits_the_whole_limit_and_not_a_hit_more_whatever_the_traf
                 assert!(
                     rest < u64::from(hits),
                     "{what}: {rest} left of {:?}",
-                    cluster.tally
+                    cluster.request_counts
                 );
             }
         }
@@ -107,14 +107,14 @@ fn few_requests_wait_where_the_limit_is_large_against_the_cluster() {
         for at in [(0..nodes).collect::<Vec<_>>(), vec![0]] {
             let limiters = limiters(nodes, limit);
             let mut cluster = TestCluster::new(&limiters, limit, 7);
-            cluster.take_all_shares();
+            cluster.assign_all_shares();
             send_load(&mut cluster, &at, (3 * limit, 1), 1);
-            assert_eq!(cluster.admitted(1), limit, "{:?}", cluster.tally);
-            let waited = cluster.tally.waited - cluster.tally.exhausted - cluster.tally.timed_out;
+            assert_eq!(cluster.admitted(1), limit, "{:?}", cluster.request_counts);
+            let waited = cluster.request_counts.waited - cluster.request_counts.exhausted - cluster.request_counts.timed_out;
             assert!(
                 waited * 20 <= limit,
                 "{waited} of {limit} waited: {:?}",
-                cluster.tally
+                cluster.request_counts
             );
         }
     }
@@ -125,21 +125,21 @@ fn of_five_hits_over_three_nodes_exactly_five_pass_whichever_nodes_are_asked() {
     for seed in 0..200 {
         let limiters = limiters(3, 5);
         let mut cluster = TestCluster::new(&limiters, 5, seed);
-        cluster.take_all_shares();
+        cluster.assign_all_shares();
         for _ in 0..10 {
             let node = cluster.rng.random_range(0..3);
             cluster.request(node, 1, 1);
             cluster.run(25);
             // One after the other: none is denied while a right is left.
-            let asked = cluster.tally.admitted
-                + cluster.tally.denied
-                + cluster.tally.exhausted
-                + cluster.tally.timed_out;
+            let asked = cluster.request_counts.admitted
+                + cluster.request_counts.denied
+                + cluster.request_counts.exhausted
+                + cluster.request_counts.timed_out;
             assert_eq!(
                 cluster.admitted(1),
                 asked.min(5),
                 "seed {seed}: {:?}",
-                cluster.tally
+                cluster.request_counts
             );
         }
     }
@@ -150,24 +150,24 @@ fn denials_are_immediate_while_all_peers_are_empty() {
     let limiters = limiters(3, 9);
     let mut cluster = TestCluster::new(&limiters, 9, 1);
     // The last one has not decided.
-    (0..2).for_each(|node| cluster.take_share(node));
+    (0..2).for_each(|node| cluster.assign_share(node));
     cluster.run(2_000);
     send_load(&mut cluster, &[0, 1], (30, 1), 1);
-    assert_eq!(cluster.admitted(1), 6, "{:?}", cluster.tally);
-    let (before, asks) = (cluster.tally, cluster.token_requests());
+    assert_eq!(cluster.admitted(1), 6, "{:?}", cluster.request_counts);
+    let (before, asks) = (cluster.request_counts, cluster.token_requests());
     send_load(&mut cluster, &[0, 1], (30, 1), 1);
     assert_eq!(
-        (cluster.tally.waited, cluster.token_requests()),
+        (cluster.request_counts.waited, cluster.token_requests()),
         (before.waited, asks)
     );
-    assert_eq!(cluster.tally.denied, before.denied + 30);
-    assert_eq!(cluster.nodes[0].core.transfer_stats().exhausted, 1);
+    assert_eq!(cluster.request_counts.denied, before.denied + 30);
+    assert_eq!(cluster.nodes[0].replication.transfer_stats().exhausted, 1);
     // It decides late, and those who asked hear of it.
-    cluster.take_share(2);
+    cluster.assign_share(2);
     cluster.run(5);
-    assert_eq!(cluster.nodes[0].core.transfer_stats().exhausted, 0);
+    assert_eq!(cluster.nodes[0].replication.transfer_stats().exhausted, 0);
     send_load(&mut cluster, &[0, 1], (30, 1), 1);
-    assert_eq!(cluster.admitted(1), 9, "{:?}", cluster.tally);
+    assert_eq!(cluster.admitted(1), 9, "{:?}", cluster.request_counts);
 }
 
 #[test]
@@ -175,12 +175,12 @@ fn an_empty_peer_is_asked_again_when_it_reappears_and_after_a_second() {
     for reappears in [true, false] {
         let limiters = limiters(3, 9);
         let mut cluster = TestCluster::new(&limiters, 9, 1);
-        (0..2).for_each(|node| cluster.take_share(node));
+        (0..2).for_each(|node| cluster.assign_share(node));
         cluster.run(2_000);
         send_load(&mut cluster, &[0, 1], (30, 1), 1);
         // It decides late, and what tells of it is lost.
         cluster.cut_links = vec![(2, 0), (2, 1)];
-        cluster.take_share(2);
+        cluster.assign_share(2);
         cluster.run(100);
         cluster.cut_links.clear();
         if reappears {
@@ -190,11 +190,11 @@ fn an_empty_peer_is_asked_again_when_it_reappears_and_after_a_second() {
             }
         } else {
             send_load(&mut cluster, &[0, 1], (30, 1), 1);
-            assert_eq!(cluster.admitted(1), 6, "{:?}", cluster.tally);
+            assert_eq!(cluster.admitted(1), 6, "{:?}", cluster.request_counts);
             cluster.run(1_000);
         }
         send_load(&mut cluster, &[0, 1], (30, 1), 1);
-        assert_eq!(cluster.admitted(1), 9, "{:?}", cluster.tally);
+        assert_eq!(cluster.admitted(1), 9, "{:?}", cluster.request_counts);
     }
 }
 
@@ -202,31 +202,31 @@ fn an_empty_peer_is_asked_again_when_it_reappears_and_after_a_second() {
 fn a_partition_keeps_the_rights_of_each_side_there_and_gives_them_back_when_it_heals() {
     let limiters = limiters(3, 30);
     let mut cluster = TestCluster::new(&limiters, 30, 1);
-    cluster.take_all_shares();
+    cluster.assign_all_shares();
     cluster.cut_links = vec![(0, 2), (2, 0), (1, 2), (2, 1)];
     send_load(&mut cluster, &[0], (100, 1), 1);
-    assert_eq!(cluster.admitted(1), 20, "{:?}", cluster.tally);
-    assert!(cluster.tally.timed_out > 0, "what the third has is not known");
+    assert_eq!(cluster.admitted(1), 20, "{:?}", cluster.request_counts);
+    assert!(cluster.request_counts.timed_out > 0, "what the third has is not known");
     cluster.cut_links.clear();
     cluster.run(100);
     send_load(&mut cluster, &[0], (100, 1), 1);
-    assert_eq!(cluster.admitted(1), 30, "{:?}", cluster.tally);
+    assert_eq!(cluster.admitted(1), 30, "{:?}", cluster.request_counts);
 }
 
 #[test]
 fn the_last_live_node_detects_exhaustion() {
     let limiters = limiters(2, 10);
     let mut cluster = TestCluster::new(&limiters, 10, 1);
-    cluster.take_all_shares();
+    cluster.assign_all_shares();
     cluster.nodes[1].is_alive = false;
     send_load(&mut cluster, &[0], (10, 1), 1);
     // It could still answer.
-    let timed_out = cluster.tally.timed_out;
+    let timed_out = cluster.request_counts.timed_out;
     assert_eq!((cluster.admitted(1), timed_out), (5, 5));
     cluster.announce_members();
     send_load(&mut cluster, &[0], (10, 1), 1);
-    assert_eq!((cluster.admitted(1), cluster.tally.timed_out), (5, timed_out));
-    assert!(cluster.tally.denied >= 9, "{:?}", cluster.tally);
+    assert_eq!((cluster.admitted(1), cluster.request_counts.timed_out), (5, timed_out));
+    assert!(cluster.request_counts.denied >= 9, "{:?}", cluster.request_counts);
 }
 
 /// Makes the node `leaver` leave. `successor` takes over from it and from the replicas in `before`, given with their final
@@ -241,12 +241,12 @@ fn hand_off(
     // What is in flight is finished before a node leaves: from then on it admits nothing.
     cluster.run(25);
     let now = cluster.now(leaver);
-    cluster.nodes[leaver].core.handle_leave(now);
+    cluster.nodes[leaver].replication.handle_leave(now);
     let mut left = 3_000;
     let last = loop {
-        if let Some(released) = cluster.nodes[leaver].core.released_version() {
+        if let Some(released) = cluster.nodes[leaver].replication.released_version() {
             let mut needed = before.iter().copied().chain([(leaver, released)]);
-            let successor = &cluster.nodes[successor].core;
+            let successor = &cluster.nodes[successor].replication;
             if needed.all(|(index, last)| successor.held(&cluster.nodes[index].id) >= last) {
                 break released;
             }
@@ -266,17 +266,17 @@ fn hand_off(
     let node = &mut cluster.nodes[successor];
     if shares_first {
         node.shares.replace(memberships);
-        node.core.inherit(&ids);
+        node.replication.inherit(&ids);
     } else {
-        node.core.inherit(&ids);
+        node.replication.inherit(&ids);
         node.shares.replace(memberships);
-        node.core.inherit(&ids);
+        node.replication.inherit(&ids);
     }
     let heirs = [cluster.nodes[successor].id.clone()];
     cluster.nodes[leaver].is_alive = false;
     cluster.announce_members();
     for index in 0..cluster.nodes.len() {
-        cluster.nodes[index].core.note_heirs(&heirs);
+        cluster.nodes[index].replication.note_heirs(&heirs);
     }
     last
 }
@@ -287,7 +287,7 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
         for seed in 0..20 {
             let limiters = limiters(4, 40);
             let mut cluster = TestCluster::new(&limiters, 40, seed);
-            cluster.take_all_shares();
+            cluster.assign_all_shares();
             cluster.faults = Faults {
                 loss_percent: 10,
                 duplicate_percent: 10,
@@ -313,7 +313,7 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
                 cluster.step();
             }
             hand_off(&mut cluster, 2, 1, &[(0, last)], shares_first);
-            cluster.faults = HEALTHY;
+            cluster.faults = NO_FAULTS;
             for key in 0..6 {
                 for _ in 0..60 {
                     let node = [1, 3][cluster.rng.random_range(0..2)];
@@ -324,7 +324,7 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
                     cluster.admitted(key),
                     40,
                     "key {key}, seed {seed}: {:?}",
-                    cluster.tally
+                    cluster.request_counts
                 );
             }
         }
@@ -335,38 +335,38 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
 fn a_leaver_grants_nothing_and_asks_nobody() {
     let limiters = limiters(2, 20);
     let mut cluster = TestCluster::new(&limiters, 20, 1);
-    cluster.take_all_shares();
+    cluster.assign_all_shares();
     let now = cluster.now(1);
-    cluster.nodes[1].core.handle_leave(now);
+    cluster.nodes[1].replication.handle_leave(now);
     send_load(&mut cluster, &[0, 1], (60, 1), 1);
     assert_eq!(cluster.admitted(1), 20);
-    let stats = cluster.nodes[1].core.transfer_stats();
+    let stats = cluster.nodes[1].replication.transfer_stats();
     assert_eq!((stats.granted, stats.asks), (0, 0));
-    assert_eq!(cluster.tally.timed_out, 0, "nobody waits for what cannot come");
+    assert_eq!(cluster.request_counts.timed_out, 0, "nobody waits for what cannot come");
 }
 
 #[test]
 fn where_a_peer_speaks_no_version_that_moves_rights_each_spends_its_share() {
     let limiters = limiters(3, 30);
     let mut cluster = TestCluster::new(&limiters, 30, 1);
-    cluster.take_all_shares();
+    cluster.assign_all_shares();
     for node in &mut cluster.nodes {
-        node.core.set_frame_version(FRAME_VERSION_TOKENS - 1);
+        node.replication.set_frame_version(FRAME_VERSION_TOKENS - 1);
     }
     send_load(&mut cluster, &[0], (30, 1), 1);
     assert_eq!(
         (
             cluster.admitted(1),
             cluster.token_requests(),
-            cluster.tally.timed_out
+            cluster.request_counts.timed_out
         ),
         (10, 0, 0)
     );
     for node in &mut cluster.nodes {
-        node.core.set_frame_version(FRAME_VERSION_TOKENS);
+        node.replication.set_frame_version(FRAME_VERSION_TOKENS);
     }
     send_load(&mut cluster, &[0], (30, 1), 1);
-    assert_eq!(cluster.admitted(1), 30, "{:?}", cluster.tally);
+    assert_eq!(cluster.admitted(1), 30, "{:?}", cluster.request_counts);
 }
 
 /// Returns a frame in which `requester` requests tokens for a key from the first node.
@@ -410,7 +410,7 @@ fn replies(core: &mut Replication) -> Vec<TokenReply> {
 fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
     let limiters = limiters(1, 1_000);
     let mut cluster = TestCluster::new(&limiters, 1_000, 1);
-    cluster.take_all_shares();
+    cluster.assign_all_shares();
     let askers: Vec<ReplicaId> = (0..20)
         .map(|n| ReplicaId {
             node: format!("asker{n}").parse().unwrap(),
@@ -422,12 +422,12 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
         .map(|id| (id.clone(), ([127, 0, 0, 1], 9).into()))
         .collect();
     let now = cluster.now(0);
-    cluster.nodes[0].core.handle_membership(&live, now);
+    cluster.nodes[0].replication.handle_membership(&live, now);
     let frames: Vec<_> = askers
         .iter()
         .map(|id| request_frame(&cluster, id, 1, WINDOW))
         .collect();
-    let core = &mut cluster.nodes[0].core;
+    let core = &mut cluster.nodes[0].replication;
     // Each twice: what is repeated moves nothing.
     for frame in frames.iter().chain(&frames) {
         core.handle_datagram(frame, now).unwrap();
@@ -445,7 +445,7 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
     // All of them go with the row.
     cluster.elapsed += Duration::from_millis(200);
     let now = cluster.now(0);
-    let core = &mut cluster.nodes[0].core;
+    let core = &mut cluster.nodes[0].replication;
     core.handle_timeout(now);
     let sent = std::iter::from_fn(|| core.poll_transmit());
     let bodies = sent.map(|transmit| codec::decode(&transmit.payload).unwrap().body);
@@ -461,14 +461,14 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
 fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_many() {
     let limiters = limiters(1, 1_000);
     let mut cluster = TestCluster::new(&limiters, 1_000, 1);
-    cluster.take_all_shares();
+    cluster.assign_all_shares();
     let requester = ReplicaId {
         node: "asker".parse().unwrap(),
         generation: Generation(1),
     };
     let now = cluster.now(0);
     let live = [(requester.clone(), ([127, 0, 0, 1], 9).into())];
-    cluster.nodes[0].core.handle_membership(&live, now);
+    cluster.nodes[0].replication.handle_membership(&live, now);
     let minute = Duration::from_secs(60);
     for (window, empty) in [
         (
@@ -487,7 +487,7 @@ fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_m
         ),
     ] {
         let frame = request_frame(&cluster, &requester, 1, window);
-        let core = &mut cluster.nodes[0].core;
+        let core = &mut cluster.nodes[0].replication;
         core.handle_datagram(&frame, now).unwrap();
         assert_eq!(replies(core), [TokenReply { granted: 0, empty }]);
         assert_eq!(core.transfer_stats().rows, 0);
@@ -496,7 +496,7 @@ fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_m
     for key in 0..2 * u128::from(capacity) {
         let spread = key.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
         let frame = request_frame(&cluster, &requester, spread, WINDOW);
-        cluster.nodes[0].core.handle_datagram(&frame, now).unwrap();
+        cluster.nodes[0].replication.handle_datagram(&frame, now).unwrap();
     }
     assert_eq!(cluster.limiter(0).counters().live_rows(), capacity);
 }
@@ -505,20 +505,20 @@ fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_m
 fn a_row_and_all_that_is_known_of_its_transfers_go_together() {
     let limiters = limiters(3, 9);
     let mut cluster = TestCluster::new(&limiters, 9, 1);
-    cluster.take_all_shares();
+    cluster.assign_all_shares();
     send_load(&mut cluster, &[0, 1], (30, 1), 1);
     let total: u64 = cluster
         .nodes
         .iter()
-        .map(|node| node.core.transfer_stats().rows)
+        .map(|node| node.replication.transfer_stats().rows)
         .sum();
     assert_eq!(total, 3);
     cluster.elapsed += Duration::from_secs(71);
     cluster.run(200);
     for node in &cluster.nodes {
-        let stats = node.core.transfer_stats();
+        let stats = node.replication.transfer_stats();
         assert_eq!((stats.rows, stats.exhausted), (0, 0));
-        assert!(!node.core.has_transfers_under_way());
+        assert!(!node.replication.has_transfers_under_way());
     }
 }
 
@@ -526,7 +526,7 @@ fn a_row_and_all_that_is_known_of_its_transfers_go_together() {
 fn what_decisions_see_of_peers_adds_up_to_what_the_cluster_admitted() {
     let limiters = limiters(3, 300);
     let mut cluster = TestCluster::new(&limiters, 300, 1);
-    cluster.take_all_shares();
+    cluster.assign_all_shares();
     send_load(&mut cluster, &[0], (180, 1), 1);
     send_load(&mut cluster, &[1, 2], (60, 1), 1);
     cluster.run(400);
@@ -534,7 +534,7 @@ fn what_decisions_see_of_peers_adds_up_to_what_the_cluster_admitted() {
         cluster
             .nodes
             .iter()
-            .any(|node| node.core.transfer_stats().granted > 0)
+            .any(|node| node.replication.transfer_stats().granted > 0)
     );
     for limiter in &limiters {
         limiter.counters().for_each_live(|_, view| {

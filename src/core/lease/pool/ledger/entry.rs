@@ -17,31 +17,31 @@ pub(crate) struct LedgerEntry {
     pub(crate) report: PoolReport,
     pub(crate) granted: u64,
     /// The final costs, the holds and the refunds of the node that the bucket has accounted for.
-    pub(crate) charged: i64,
+    pub(crate) charged_tokens: i64,
     pub(crate) holds: u64,
     pub(crate) refunded: u64,
     /// When the node last spent a token.
     pub(crate) spent_at: UnixMillis,
     /// The unmet demand from before the current recall round, and the serial number of the report that contained it.
-    pub(crate) overdue: u64,
+    pub(crate) overdue_demand: u64,
     pub(crate) overdue_serial: u64,
     /// The `PoolGrant::denied_before` of the next grant; zero once it has been sent.
-    pub(crate) denied_before: u64,
+    pub(crate) deny_before_serial: u64,
     pub(crate) needs_reply: bool,
     /// Whether the node may have returned to its implicit lease.
-    pub(crate) is_closed: bool,
+    pub(crate) is_account_closed: bool,
     /// Whether the node may have used another arbiter since its report.
-    pub(crate) is_stale: bool,
+    pub(crate) is_report_stale: bool,
     pub(crate) reported_at: Duration,
     /// Whether, since its report, the node may have returned to an implicit lease that this ledger has not granted.
-    pub(crate) is_quiet: bool,
+    pub(crate) may_hold_implicit_lease: bool,
 }
 
 impl LedgerEntry {
     pub(crate) fn new(node: OriginIndex) -> Self {
         Self {
             node,
-            is_stale: true,
+            is_report_stale: true,
             ..Self::default()
         }
     }
@@ -52,13 +52,13 @@ impl LedgerEntry {
             // A slow node can start several terms before it reads that its costs are charged.
             let repeats = (report.used, report.charged) == (self.report.used, self.report.charged);
             let is_charged = repeats && report.idle_millis >= IDLE_MILLIS_MAX && self.report.term > 0;
-            self.charged = if is_charged { self.charged } else { report.charged };
-            (self.granted, self.overdue, self.refunded) = (0, 0, report.refunds.refunded);
+            self.charged_tokens = if is_charged { self.charged_tokens } else { report.charged };
+            (self.granted, self.overdue_demand, self.refunded) = (0, 0, report.refunds.refunded);
         }
         self.report = *report;
         self.granted = self.granted.max(report.granted);
-        self.overdue = self.overdue.min(self.unmet_demand());
-        (self.needs_reply, self.is_closed, self.is_quiet) = (report.term > 0, false, false);
+        self.overdue_demand = self.overdue_demand.min(self.unmet_demand());
+        (self.needs_reply, self.is_account_closed, self.may_hold_implicit_lease) = (report.term > 0, false, false);
     }
 
     /// Applies the new holds and final costs of the node to a bucket. The ledger then refunds the holds that are no longer open.
@@ -67,7 +67,7 @@ impl LedgerEntry {
             return;
         }
         // A reset makes `uncharged` negative.
-        let uncharged = self.report.spent().wrapping_sub(self.charged);
+        let uncharged = self.report.spent().wrapping_sub(self.charged_tokens);
         let refunds = self.report.refunds;
         let spent = uncharged.max(0).cast_unsigned();
         let holds = refunds.pending.saturating_add(self.covered_demand());
@@ -77,17 +77,17 @@ impl LedgerEntry {
         // A new arbiter charges costs late. Without a reply, the node would report the same costs to the next ledger.
         self.needs_reply |= uncharged != 0 && self.report.term > 0;
         balance.charge(shape, uncharged.min(0));
-        (self.charged, self.holds, self.refunded) = (self.report.spent(), holds, refunds.refunded);
+        (self.charged_tokens, self.holds, self.refunded) = (self.report.spent(), holds, refunds.refunded);
     }
 
     /// Returns the grants that the node had not received when it reported.
-    fn in_transit(&self) -> u64 {
+    fn grants_in_transit(&self) -> u64 {
         self.granted - self.report.granted
     }
 
     /// Returns the part of the grants in transit that waiting requests will use.
     fn covered_demand(&self) -> u64 {
-        let (in_transit, report) = (self.in_transit(), &self.report);
+        let (in_transit, report) = (self.grants_in_transit(), &self.report);
         if in_transit < report.next_cost {
             // The node returns a grant that covers only part of a request, so the next grant must cover the whole cost.
             0
@@ -102,10 +102,10 @@ impl LedgerEntry {
         self.report.demand - self.covered_demand()
     }
 
-    pub(crate) fn unused(&self) -> u64 {
+    pub(crate) fn unused_lease(&self) -> u64 {
         self.report
             .unused
-            .saturating_add(self.in_transit() - self.covered_demand())
+            .saturating_add(self.grants_in_transit() - self.covered_demand())
     }
 
     pub(crate) fn slots(&self, shape: PoolShape) -> u64 {
@@ -145,7 +145,7 @@ impl LedgerEntry {
 
     pub(crate) fn grant(&mut self, amount: u64) {
         self.granted = self.granted.saturating_add(amount);
-        self.overdue = self.overdue.saturating_sub(amount);
+        self.overdue_demand = self.overdue_demand.saturating_sub(amount);
         self.needs_reply = true;
     }
 
@@ -154,11 +154,11 @@ impl LedgerEntry {
         if amount == 0 || !self.needs_decision() {
             return;
         }
-        (self.denied_before, self.needs_reply) = (serial, true);
+        (self.deny_before_serial, self.needs_reply) = (serial, true);
         if !self.report.has_queued {
             self.report.demand -= amount.min(self.unmet_demand());
         }
         self.report.needs_decision &= serial < self.report.serial;
-        self.overdue = 0;
+        self.overdue_demand = 0;
     }
 }

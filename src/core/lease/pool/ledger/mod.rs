@@ -26,7 +26,7 @@ use rounds::RecallRound;
 /// is assumed to hold at least an implicit lease, because it may have returned to one in an undetected partition.
 const CONTENTION_PERIOD: Duration = Duration::from_secs(1);
 /// Nodes with slots or holds are polled after this much silence, in case they have moved to another arbiter.
-const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
+const HOLDER_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The messages to send.
 pub(crate) type Messages = Vec<(OriginIndex, LeaseMessage)>;
@@ -39,20 +39,20 @@ pub(crate) struct PoolLedger {
     /// The bucket's balance, including leased tokens that are not known to be spent.
     pub(crate) balance: Balance,
     /// The time at which the bucket is full, according to the last level that was pushed urgently.
-    pub(crate) pushed_full_at: UnixMillis,
+    pub(crate) last_pushed_full_at: UnixMillis,
     /// The state of each node that has reported, sorted by node.
     entries: Vec<LedgerEntry>,
     /// The nodes with waiting requests, which are served round robin.
-    queue: VecDeque<OriginIndex>,
+    waiting_nodes: VecDeque<OriginIndex>,
     /// The cost of the requests that the last allocation left in the rule's queues.
     pub(crate) queued_cost: u64,
     /// Whether another arbiter may have served this key recently.
-    is_successor: bool,
+    had_other_arbiter: bool,
     round: Option<RecallRound>,
     next_round_at: Duration,
     contended_until: Duration,
     /// Whether a recall round has ended in the current period of contention.
-    has_recalled: bool,
+    has_finished_recall: bool,
 }
 
 /// The cluster as the arbiter of a pool sees it.
@@ -69,17 +69,17 @@ impl PoolLedger {
     pub(crate) fn new(shape: PoolShape, is_successor: bool) -> Self {
         Self {
             shape,
-            is_successor,
+            had_other_arbiter: is_successor,
             ..Self::default()
         }
     }
 
     /// Marks all reports as stale, because another arbiter may have served this key since.
     pub(crate) fn take_over(&mut self) {
-        self.is_successor = true;
-        self.entries.iter_mut().for_each(|entry| entry.is_stale = true);
+        self.had_other_arbiter = true;
+        self.entries.iter_mut().for_each(|entry| entry.is_report_stale = true);
         if self.round.take().is_some() {
-            self.entries.iter_mut().for_each(|entry| entry.overdue = 0);
+            self.entries.iter_mut().for_each(|entry| entry.overdue_demand = 0);
         }
     }
 
@@ -101,22 +101,22 @@ impl PoolLedger {
         entry.reported_at = now.monotonic;
         entry.spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
         // The register can lack the last costs under the previous arbiter. Later reports only repeat this ledger's level.
-        if std::mem::take(&mut entry.is_stale) && self.is_successor && report.shape == self.shape {
+        if std::mem::take(&mut entry.is_report_stale) && self.had_other_arbiter && report.shape == self.shape {
             // The previous arbiter has used the refill since then for the costs of other nodes.
             entry.spent_at = now.wall;
             let uncharged = report.spent().wrapping_sub(report.charged).max(0).cast_unsigned();
             self.balance
                 .lower_to(self.shape, report.nanos_to_full, uncharged, now.wall);
         }
-        if entry.unmet_demand() > 0 && !self.queue.contains(&node) {
-            self.queue.push_back(node);
+        if entry.unmet_demand() > 0 && !self.waiting_nodes.contains(&node) {
+            self.waiting_nodes.push_back(node);
         }
     }
 
     /// Removes a departed `node`, with its slots and holds.
     pub(crate) fn forget(&mut self, node: OriginIndex) {
         self.entries.retain(|entry| entry.node != node);
-        self.queue.retain(|queued| *queued != node);
+        self.waiting_nodes.retain(|queued| *queued != node);
     }
 
     /// Grants, recalls and denies leases. Returns when it must be called again.
@@ -128,25 +128,25 @@ impl PoolLedger {
     ) -> Option<Duration> {
         // A single lagging node is normally the previous arbiter, whose standby knows its slots. Several must be polled.
         let lagging = view.cluster.lagging;
-        if !self.shape.is_bucket() && lagging.len() > 1 && lagging.iter().any(|node| self.is_unknown(*node)) {
+        if !self.shape.is_bucket() && lagging.len() > 1 && lagging.iter().any(|node| self.has_unknown_usage(*node)) {
             view.cluster.lagging = &[];
         }
         self.update_balance(view.cluster, now.wall);
         self.mark_quiet_nodes(view.cluster, now.monotonic);
         let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
-        let (mut free, is_overcommitted) = self.unleased(view);
-        let is_final = is_round_over || !self.has_unused(view.cluster);
+        let (mut free, is_overcommitted) = self.unleased_capacity(view);
+        let is_final = is_round_over || !self.has_unused_leases(view.cluster);
         self.serve(&mut free, is_final, view.cluster);
-        if !self.queue.is_empty() || is_overcommitted {
+        if !self.waiting_nodes.is_empty() || is_overcommitted {
             self.contended_until = now.monotonic + CONTENTION_PERIOD;
         }
         let is_contended = now.monotonic < self.contended_until;
         if is_round_over {
             self.end_round(view.cluster, now.monotonic);
         }
-        self.has_recalled &= is_contended;
-        self.deny_without_round(view.cluster);
-        let wants_round = self.wants_round(view.cluster, is_overcommitted, now.monotonic);
+        self.has_finished_recall &= is_contended;
+        self.deny_without_recall(view.cluster);
+        let wants_round = self.needs_recall_round(view.cluster, is_overcommitted, now.monotonic);
         if wants_round && now.monotonic >= self.next_round_at {
             self.start_round(view.cluster, now.monotonic, messages);
         }
@@ -163,7 +163,7 @@ impl PoolLedger {
     /// nodes, because a lower level would replace those costs.
     fn update_balance(&mut self, cluster: Cluster<'_>, now: UnixMillis) {
         let (shape, queued) = (self.shape, self.queued_cost);
-        if !self.has_unknown(cluster) {
+        if !self.any_usage_unknown(cluster) {
             for entry in &mut self.entries {
                 // Tokens that were spent a while ago have partly been refilled.
                 self.balance.refill_until(shape, queued, entry.spent_at.min(now));
@@ -182,15 +182,15 @@ impl PoolLedger {
             return;
         }
         for entry in &mut self.entries {
-            entry.is_quiet =
+            entry.may_hold_implicit_lease =
                 now >= entry.reported_at + CONTENTION_PERIOD && cluster.is_responsive(entry.node);
         }
     }
 
     /// Returns the cost of the queued requests of other nodes that are served before the last one of `entry`.
-    fn queued_ahead(&self, entry: &LedgerEntry) -> u64 {
+    fn queued_cost_ahead(&self, entry: &LedgerEntry) -> u64 {
         let (mut turns, mut ahead) = (entry.queued_cost(), 0_u64);
-        for other in self.queue.iter().filter_map(|node| self.entry(*node)) {
+        for other in self.waiting_nodes.iter().filter_map(|node| self.entry(*node)) {
             if other.node == entry.node {
                 turns = turns.saturating_sub(entry.smallest_grant());
             } else {
@@ -201,14 +201,14 @@ impl PoolLedger {
     }
 
     /// Returns the slots or tokens that no node has leased, and whether the leases exceed the pool.
-    fn unleased(&self, view: PoolCluster<'_>) -> (u64, bool) {
+    fn unleased_capacity(&self, view: PoolCluster<'_>) -> (u64, bool) {
         let size = if self.shape.is_bucket() {
             self.balance.tokens(self.shape)
         } else {
             self.shape.capacity
         };
-        let leased = self.leased(view);
-        let free = if self.has_unknown(view.cluster) {
+        let leased = self.total_leased(view);
+        let free = if self.any_usage_unknown(view.cluster) {
             0
         } else {
             size.saturating_sub(leased)
@@ -216,15 +216,15 @@ impl PoolLedger {
         (free, leased > size)
     }
 
-    fn leased(&self, view: PoolCluster<'_>) -> u64 {
+    fn total_leased(&self, view: PoolCluster<'_>) -> u64 {
         let cluster = view.cluster;
-        let implicit = size::implicit(self.shape.capacity, cluster.nodes);
+        let implicit = size::implicit_lease(self.shape.capacity, cluster.nodes);
         let lease = |&node: &OriginIndex| {
             let has_no_report =
-                self.is_unknown(node) || self.shape.is_bucket() && view.suspects.contains(&node);
+                self.has_unknown_usage(node) || self.shape.is_bucket() && view.suspects.contains(&node);
             // The requests of a slow or silent node keep their slots and holds, but its implicit lease is written off.
             let written_off =
-                self.unused_of(node, cluster).min(implicit) * u64::from(!cluster.is_responsive(node));
+                self.unused_lease_of(node, cluster).min(implicit) * u64::from(!cluster.is_responsive(node));
             let known_as_standby = (view.standby_slots)(node) * u64::from(has_no_report);
             (self.lease_of(node, cluster) - written_off).max(known_as_standby)
         };
@@ -234,31 +234,31 @@ impl PoolLedger {
 
     /// Returns whether `node` may hold any number of slots from another arbiter, or know a lower level of the bucket that
     /// requests wait for.
-    fn is_unknown(&self, node: OriginIndex) -> bool {
-        self.is_successor
-            && !(self.shape.is_bucket() && self.queue.is_empty())
-            && self.entry(node).is_none_or(|entry| entry.is_stale)
+    fn has_unknown_usage(&self, node: OriginIndex) -> bool {
+        self.had_other_arbiter
+            && !(self.shape.is_bucket() && self.waiting_nodes.is_empty())
+            && self.entry(node).is_none_or(|entry| entry.is_report_stale)
     }
 
-    fn has_unknown(&self, cluster: Cluster<'_>) -> bool {
-        self.is_successor && cluster.responsive().any(|node| self.is_unknown(node))
+    fn any_usage_unknown(&self, cluster: Cluster<'_>) -> bool {
+        self.had_other_arbiter && cluster.responsive().any(|node| self.has_unknown_usage(node))
     }
 
     /// Returns the slots that `node` may be using, or the tokens that it may still spend.
     fn lease_of(&self, node: OriginIndex, cluster: Cluster<'_>) -> u64 {
         let held = self.entry(node).map_or(0, |entry| entry.slots(self.shape));
-        held.saturating_add(self.unused_of(node, cluster))
+        held.saturating_add(self.unused_lease_of(node, cluster))
     }
 
-    fn unused_of(&self, node: OriginIndex, cluster: Cluster<'_>) -> u64 {
-        let implicit = size::implicit(self.shape.capacity, cluster.nodes);
+    fn unused_lease_of(&self, node: OriginIndex, cluster: Cluster<'_>) -> u64 {
+        let implicit = size::implicit_lease(self.shape.capacity, cluster.nodes);
         match self.entry(node) {
-            Some(entry) if entry.is_closed => entry.unused().max(implicit),
-            Some(entry) if entry.is_quiet => {
+            Some(entry) if entry.is_account_closed => entry.unused_lease().max(implicit),
+            Some(entry) if entry.may_hold_implicit_lease => {
                 let rest = implicit.saturating_sub(entry.slots(self.shape));
-                entry.unused().max(rest)
+                entry.unused_lease().max(rest)
             }
-            Some(entry) => entry.unused(),
+            Some(entry) => entry.unused_lease(),
             None => implicit,
         }
     }
@@ -267,16 +267,16 @@ impl PoolLedger {
     fn serve(&mut self, free: &mut u64, is_final: bool, cluster: Cluster<'_>) {
         for is_overdue in [true, false] {
             let mut skipped = 0;
-            while let Some(&node) = self.queue.get(skipped) {
+            while let Some(&node) = self.waiting_nodes.get(skipped) {
                 let at = self.position(node).ok().filter(|at| {
                     self.entries[*at].unmet_demand() > 0 && cluster.reachable.binary_search(&node).is_ok()
                 });
                 let Some(entry) = at.map(|at| &mut self.entries[at]) else {
-                    self.queue.remove(skipped);
+                    self.waiting_nodes.remove(skipped);
                     continue;
                 };
                 let wanted = if is_overdue {
-                    entry.overdue
+                    entry.overdue_demand
                 } else {
                     entry.unmet_demand()
                 };
@@ -285,8 +285,8 @@ impl PoolLedger {
                     *free -= amount;
                     entry.grant(amount);
                     entry.update_balance(&mut self.balance, self.shape);
-                    self.queue.remove(skipped);
-                    self.queue.push_back(node);
+                    self.waiting_nodes.remove(skipped);
+                    self.waiting_nodes.push_back(node);
                 } else {
                     // Cheaper requests must not starve an expensive one in the rule's queue.
                     *free *= u64::from(is_overdue || !entry.report.has_queued);
@@ -299,7 +299,7 @@ impl PoolLedger {
     /// Replies to the reports, and tops up the leases of their nodes while the pool has headroom.
     fn send_grants(&mut self, mut free: u64, may_keep: bool, cluster: Cluster<'_>, messages: &mut Messages) {
         let (shape, available) = (self.shape, free);
-        let implicit = size::implicit(shape.capacity, cluster.nodes);
+        let implicit = size::implicit_lease(shape.capacity, cluster.nodes);
         let slots = self.entries.iter().map(|entry| entry.slots(shape));
         let slots = slots.fold(0, u64::saturating_add);
         for at in 0..self.entries.len() {
@@ -307,59 +307,59 @@ impl PoolLedger {
                 continue;
             }
             // During a round, the queues include the requests that the recalled tokens will serve.
-            let ahead = self.queued_ahead(&self.entries[at]) * u64::from(self.round.is_none());
+            let ahead = self.queued_cost_ahead(&self.entries[at]) * u64::from(self.round.is_none());
             let entry = &mut self.entries[at];
-            let lacking = implicit.saturating_sub(entry.unused());
+            let lacking = implicit.saturating_sub(entry.unused_lease());
             if may_keep && lacking <= free {
                 free -= lacking;
                 entry.grant(lacking);
             }
             entry.needs_reply = false;
-            entry.is_closed =
-                entry.report.is_closing && (implicit == 0 || may_keep && entry.unused() >= implicit);
+            entry.is_account_closed =
+                entry.report.is_closing && (implicit == 0 || may_keep && entry.unused_lease() >= implicit);
             // Nodes apply a change of the rate at different times.
             let [nanos_to_full, held] = self.balance.to_nanos(entry.report.shape, ahead);
             let grant = PoolGrant {
                 serial: entry.report.serial,
                 term: entry.report.term,
                 granted: entry.granted,
-                charged: entry.charged,
+                charged: entry.charged_tokens,
                 nanos_to_full,
                 used_by_others: if shape.is_bucket() {
                     held
                 } else {
                     slots.saturating_sub(entry.slots(shape))
                 },
-                denied_before: std::mem::take(&mut entry.denied_before),
+                denied_before: std::mem::take(&mut entry.deny_before_serial),
                 available,
                 may_keep,
-                is_closed: entry.is_closed,
+                is_closed: entry.is_account_closed,
             };
             messages.push((entry.node, LeaseMessage::PoolGrant(grant)));
         }
     }
 
     fn next_timeout(&self, wants_round: bool, view: PoolCluster<'_>, now: Duration) -> Option<Duration> {
-        let mut waiting = self.queue.iter().filter_map(|node| self.entry(*node));
+        let mut waiting = self.waiting_nodes.iter().filter_map(|node| self.entry(*node));
         let first = waiting.find(|entry| self.shape.is_bucket() && entry.queued_cost() > 0);
         let refill = first.map(|first| {
-            let tokens = self.leased(view).saturating_add(first.smallest_grant());
+            let tokens = self.total_leased(view).saturating_add(first.smallest_grant());
             let wait = self.balance.wait_time(self.shape, tokens);
             now + wait.max(Duration::from_millis(1))
         });
-        let audit = self.audit_at().filter(|_| self.round.is_none() && !wants_round);
+        let audit = self.next_holder_poll().filter(|_| self.round.is_none() && !wants_round);
         let timers = [self.round_timeout(wants_round), refill, audit];
         timers.into_iter().flatten().min()
     }
 
     /// Returns when to poll the nodes that have holds or may have slots. The ledger lasts while there are any.
-    fn audit_at(&self) -> Option<Duration> {
+    fn next_holder_poll(&self) -> Option<Duration> {
         let may_have_slots =
-            |entry: &LedgerEntry| !self.shape.is_bucket() && !entry.is_closed && entry.report.term > 0;
+            |entry: &LedgerEntry| !self.shape.is_bucket() && !entry.is_account_closed && entry.report.term > 0;
         let entries = self.entries.iter();
         let open = entries.filter(|entry| entry.holds > 0 || may_have_slots(entry));
         let oldest = open.map(|entry| entry.reported_at).min()?;
-        Some(oldest.max(self.next_round_at) + AUDIT_INTERVAL)
+        Some(oldest.max(self.next_round_at) + HOLDER_POLL_INTERVAL)
     }
 
     fn position(&self, node: OriginIndex) -> Result<usize, usize> {

@@ -15,24 +15,24 @@ use crate::lease::peers::link::backoff;
 use crate::lease::pool::message::PoolRecall;
 
 /// Bounds the messages that a flood of denied requests causes on a fast network.
-const ROUND_INTERVAL: Duration = Duration::from_millis(4);
+const RECALL_ROUND_INTERVAL: Duration = Duration::from_millis(4);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct RecallRound {
     id: u64,
-    pending: Vec<OriginIndex>,
+    pending_nodes: Vec<OriginIndex>,
     attempts: u32,
     retry_at: Duration,
 }
 
 impl PoolLedger {
     /// Denies the requests for tokens that no recall can serve.
-    pub(super) fn deny_without_round(&mut self, cluster: Cluster<'_>) {
-        if !self.shape.is_bucket() || self.queue.is_empty() {
+    pub(super) fn deny_without_recall(&mut self, cluster: Cluster<'_>) {
+        if !self.shape.is_bucket() || self.waiting_nodes.is_empty() {
             return;
         }
         let tokens = self.balance.tokens(self.shape);
-        let has_holders = self.has_unused(cluster) || self.has_unknown(cluster);
+        let has_holders = self.has_unused_leases(cluster) || self.any_usage_unknown(cluster);
         for entry in &mut self.entries {
             if !has_holders || tokens < entry.report.next_cost {
                 entry.deny(entry.unmet_demand(), entry.report.serial);
@@ -40,23 +40,23 @@ impl PoolLedger {
         }
     }
 
-    pub(super) fn has_unused(&self, cluster: Cluster<'_>) -> bool {
-        cluster.responsive().any(|node| self.unused_of(node, cluster) > 0)
+    pub(super) fn has_unused_leases(&self, cluster: Cluster<'_>) -> bool {
+        cluster.responsive().any(|node| self.unused_lease_of(node, cluster) > 0)
     }
 
-    pub(super) fn wants_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
-        let is_short = !self.queue.is_empty() || is_overcommitted;
+    pub(super) fn needs_recall_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
+        let is_short = !self.waiting_nodes.is_empty() || is_overcommitted;
         let has_stale_slots = !self.shape.is_bucket()
-            && (is_short && !self.has_recalled || self.entries.iter().any(LedgerEntry::needs_decision));
+            && (is_short && !self.has_finished_recall || self.entries.iter().any(LedgerEntry::needs_decision));
         self.round.is_none()
             && (has_stale_slots
-                || self.audit_at().is_some_and(|at| at <= now)
-                || is_short && (self.has_unused(cluster) || self.has_unknown(cluster)))
+                || self.next_holder_poll().is_some_and(|at| at <= now)
+                || is_short && (self.has_unused_leases(cluster) || self.any_usage_unknown(cluster)))
     }
 
     pub(super) fn start_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
         for entry in &mut self.entries {
-            entry.overdue = if entry.needs_decision() {
+            entry.overdue_demand = if entry.needs_decision() {
                 entry.unmet_demand()
             } else {
                 0
@@ -65,18 +65,18 @@ impl PoolLedger {
         }
         let holds = |node: &OriginIndex| {
             let has_holds = self.entry(*node).is_some_and(|entry| entry.holds > 0);
-            has_holds || self.lease_of(*node, cluster) > 0 || self.is_unknown(*node)
+            has_holds || self.lease_of(*node, cluster) > 0 || self.has_unknown_usage(*node)
         };
         let id = u64::try_from(now.as_micros())
             .unwrap_or(u64::MAX)
             .max(self.last_round() + 1);
         self.round = Some(RecallRound {
             id,
-            pending: cluster.responsive().filter(holds).collect(),
+            pending_nodes: cluster.responsive().filter(holds).collect(),
             attempts: 0,
             retry_at: now,
         });
-        self.next_round_at = now + ROUND_INTERVAL;
+        self.next_round_at = now + RECALL_ROUND_INTERVAL;
         self.send_recalls(cluster, now, messages);
     }
 
@@ -96,11 +96,11 @@ impl PoolLedger {
         let Some(mut round) = self.round.take() else {
             return false;
         };
-        round.pending.retain(|node| {
+        round.pending_nodes.retain(|node| {
             let answered = self.entry(*node).map(|entry| entry.report.round);
             answered != Some(round.id) && cluster.is_responsive(*node)
         });
-        let is_over = round.pending.is_empty();
+        let is_over = round.pending_nodes.is_empty();
         if !is_over {
             self.round = Some(round);
             self.send_recalls(cluster, now, messages);
@@ -122,18 +122,18 @@ impl PoolLedger {
             shape: self.shape,
             round: round.id,
         });
-        messages.extend(round.pending.iter().map(|node| (*node, recall)));
+        messages.extend(round.pending_nodes.iter().map(|node| (*node, recall)));
         (round.retry_at, round.attempts) = (retry_at, round.attempts + 1);
     }
 
     /// Denies the demand that preceded the round, unless another round can still serve it.
     pub(super) fn end_round(&mut self, cluster: Cluster<'_>, now: Duration) {
         // A recall can overtake a grant, whose tokens the next round returns.
-        let has_all_tokens = self.shape.is_bucket() && !self.has_unused(cluster);
-        let is_conclusive = (self.has_recalled || has_all_tokens) && !self.has_unknown(cluster);
-        self.has_recalled = true;
+        let has_all_tokens = self.shape.is_bucket() && !self.has_unused_leases(cluster);
+        let is_conclusive = (self.has_finished_recall || has_all_tokens) && !self.any_usage_unknown(cluster);
+        self.has_finished_recall = true;
         for entry in &mut self.entries {
-            let overdue = std::mem::take(&mut entry.overdue);
+            let overdue = std::mem::take(&mut entry.overdue_demand);
             if is_conclusive {
                 entry.deny(overdue, entry.overdue_serial);
             }

@@ -8,13 +8,13 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::PoolShape;
 use crate::lease::peers::cluster::Cluster;
 use crate::lease::pool::message::PoolGrant;
-use crate::lease::pool::state::{Pool, Sharing};
+use crate::lease::pool::state::{Pool, PoolSharing};
 
 const HOLDER: OriginIndex = OriginIndex(1);
 /// The sharing state of a lagging holder. With more nodes than tokens, it has no implicit lease.
-const SHARING: Sharing = Sharing {
+const SHARING: PoolSharing = PoolSharing {
     nodes: 100,
-    has_implicit: false,
+    has_implicit_leases: false,
     round_trip: Duration::ZERO,
 };
 const SHAPE: PoolShape = PoolShape {

@@ -24,15 +24,15 @@ const WAITERS_MAX: usize = 1 << 16;
 
 /// The cluster parameters that determine how a pool is shared between nodes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Sharing {
+pub(crate) struct PoolSharing {
     /// The number of nodes that share the pool; less than two if this node decides alone.
     pub(crate) nodes: u64,
     /// Whether implicit leases apply. False after a membership change, until the arbiter has accounted for the new ones.
-    pub(crate) has_implicit: bool,
+    pub(crate) has_implicit_leases: bool,
     pub(crate) round_trip: Duration,
 }
 
-impl Sharing {
+impl PoolSharing {
     pub(crate) fn is_shared(self) -> bool {
         self.nodes > 1
     }
@@ -72,13 +72,13 @@ pub(crate) struct Pool {
     /// Slots in use, or tokens that have been spent or are held.
     used: i64,
     /// The part of the final costs that no longer needs to be reported to an arbiter.
-    pub(crate) charged: i64,
+    pub(crate) charged_tokens: i64,
     pub(crate) refunds: Refunds,
-    pub(crate) spent_at: UnixMillis,
+    pub(crate) last_spent_at: UnixMillis,
     /// The bucket's balance. With peers, an estimate: the arbiter's last reply or the register, minus tokens taken since.
     pub(crate) balance: Balance,
     /// Whether this node decides alone, so that `balance` is the authoritative level.
-    pub(crate) is_owner: bool,
+    pub(crate) is_authoritative: bool,
     /// The slots in use on other nodes, according to the arbiter's last reply.
     used_by_others: u64,
     replied_at: Option<UnixMillis>,
@@ -103,7 +103,7 @@ impl Pool {
     }
 
     pub(crate) fn queued_cost(&self) -> u64 {
-        self.waiters.cost() * u64::from(self.waiters.queued() > 0)
+        self.waiters.cost() * u64::from(self.waiters.queued_count() > 0)
     }
 
     /// Applies new parameters, which also apply to the waiting requests.
@@ -112,18 +112,18 @@ impl Pool {
         if old == shape {
             return;
         }
-        if self.is_owner {
+        if self.is_authoritative {
             self.balance.resize(old, shape);
         } else {
             // The estimate may come from a register that the arbiter has already converted.
             self.balance.clear();
             self.replied_at = None;
         }
-        self.cap_unused(0);
-        self.waiters.deny_above(shape.capacity);
+        self.cap_unused_lease(0);
+        self.waiters.deny_above_capacity(shape.capacity);
         self.waiters.wake_first();
         if self.account.is_some() {
-            self.report_by(ReportUrgency::Now);
+            self.schedule_report(ReportUrgency::Now);
         }
     }
 
@@ -133,13 +133,13 @@ impl Pool {
             self.waiters.remove(ticket);
             self.spend(cost, now);
             if self.account.is_some() {
-                self.report_by(ReportUrgency::Now);
+                self.schedule_report(ReportUrgency::Now);
             }
         }
     }
 
     /// Returns whether the known level of the bucket is recent enough to deny requests.
-    pub(crate) fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
+    pub(crate) fn is_level_fresh(&self, sharing: PoolSharing, now: UnixMillis) -> bool {
         let is_recent = |at: UnixMillis| now.since(at).max(at.since(now)) < REPLY_TTL + sharing.round_trip;
         !sharing.is_shared() || self.replied_at.is_some_and(is_recent)
     }
@@ -150,26 +150,26 @@ impl Pool {
     }
 
     /// Returns the slots in use, or the tokens that the arbiter's level does not include.
-    pub(crate) fn uncharged(&self) -> u64 {
-        let charged = if self.shape.is_bucket() { self.charged } else { 0 };
+    pub(crate) fn uncharged_usage(&self) -> u64 {
+        let charged = if self.shape.is_bucket() { self.charged_tokens } else { 0 };
         u64::try_from(self.used.wrapping_sub(charged)).unwrap_or(0)
     }
 
     /// Takes `cost` if no other request waits and no answer of the arbiter is needed.
-    pub(crate) fn try_take(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
-        self.serve(sharing, now);
+    pub(crate) fn try_take(&mut self, cost: u64, sharing: PoolSharing, now: UnixMillis) -> bool {
+        self.serve_waiters(sharing, now);
         self.waiters.len() == 0 && self.take(cost, sharing, now)
     }
 
     /// Takes `cost` without a lease if it fits according to the arbiter's last reply, and reports it afterward.
-    pub(crate) fn take_unleased(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
+    pub(crate) fn take_without_lease(&mut self, cost: u64, sharing: PoolSharing, now: UnixMillis) -> bool {
         let fits = sharing.is_shared() && cost <= self.available(sharing);
         if fits {
             self.spend(cost, now);
         }
         if sharing.is_shared() {
             self.open_account(sharing).consume(if fits { cost } else { 0 });
-            self.report_by(if fits {
+            self.schedule_report(if fits {
                 ReportUrgency::Now
             } else {
                 ReportUrgency::NextTick
@@ -183,12 +183,12 @@ impl Pool {
         &mut self,
         (ticket, cost): (u64, u64),
         queue: Option<QueueLimit>,
-        sharing: Sharing,
+        sharing: PoolSharing,
         now: UnixMillis,
     ) -> bool {
         let wait_max = queue.map_or(Duration::ZERO, |queue| queue.wait_max) + sharing.round_trip;
         // The arbiter may deny the requests ahead, and still have tokens for a cheaper one.
-        let may_pass = self.waiters.has_other_cost(cost) && self.waiters.queued() == 0;
+        let may_pass = self.waiters.has_other_cost(cost) && self.waiters.queued_count() == 0;
         let wait = || {
             let balance = if self.has_holds && sharing.is_shared() {
                 self.balance.without_holds()
@@ -198,12 +198,12 @@ impl Pool {
             balance.wait_time(self.shape, cost + if may_pass { 0 } else { self.waiters.cost() })
         };
         let cannot_fit = cost > self.shape.capacity
-            || self.shape.is_bucket() && self.knows_level(sharing, now) && wait() > wait_max;
+            || self.shape.is_bucket() && self.is_level_fresh(sharing, now) && wait() > wait_max;
         let has_room = match queue {
             // Requests that fit in the pool wait only for the arbiter's reply.
             Some(queue) => {
                 let is_covered = sharing.is_shared() && self.waiters.cost() + cost <= self.available(sharing);
-                is_covered || (self.waiters.queued() as u64) < queue.requests_max
+                is_covered || (self.waiters.queued_count() as u64) < queue.requests_max
             }
             None => sharing.is_shared(),
         };
@@ -213,7 +213,7 @@ impl Pool {
         self.waiters.push(Waiter {
             ticket,
             cost,
-            is_queued: queue.is_some(),
+            is_in_rule_queue: queue.is_some(),
             deadline: now.plus(wait_max),
             waker: None,
         });
@@ -225,10 +225,10 @@ impl Pool {
         &mut self,
         ticket: u64,
         waker: &Waker,
-        sharing: Sharing,
+        sharing: PoolSharing,
         now: UnixMillis,
     ) -> RequestState {
-        self.serve(sharing, now);
+        self.serve_waiters(sharing, now);
         if !sharing.is_shared() {
             // The peers have gone while requests waited for the arbiter.
             self.waiters.deny(u64::MAX, 0);
@@ -246,13 +246,13 @@ impl Pool {
     }
 
     /// Removes a request from the rule's queue after its wait time is over.
-    pub(crate) fn leave_queue(&mut self, ticket: u64, sharing: Sharing) {
-        self.waiters.unqueue(ticket);
+    pub(crate) fn leave_queue(&mut self, ticket: u64, sharing: PoolSharing) {
+        self.waiters.leave_rule_queue(ticket);
         self.report_demand(sharing);
     }
 
     /// Ends the wait of a request. Returns whether it has been granted meanwhile.
-    pub(crate) fn cancel(&mut self, ticket: u64, sharing: Sharing) -> bool {
+    pub(crate) fn cancel(&mut self, ticket: u64, sharing: PoolSharing) -> bool {
         let was_waiting = self.waiters.remove(ticket).is_some();
         if was_waiting {
             self.waiters.wake_first();
@@ -262,7 +262,7 @@ impl Pool {
     }
 
     /// Releases slots, or returns tokens.
-    pub(crate) fn give_back(&mut self, amount: u64, sharing: Sharing) {
+    pub(crate) fn give_back(&mut self, amount: u64, sharing: PoolSharing) {
         if self.shape.is_bucket() {
             return self.settle(amount, 0, sharing);
         }
@@ -270,16 +270,16 @@ impl Pool {
         let is_idle = self.used == 0;
         if let Some(account) = &mut self.account {
             if !account.release(amount) {
-                self.report_by(ReportUrgency::Now);
+                self.schedule_report(ReportUrgency::Now);
             } else if is_idle {
-                self.report_by(ReportUrgency::NextTick);
+                self.schedule_report(ReportUrgency::NextTick);
             }
         }
-        self.serve(sharing, self.spent_at);
+        self.serve_waiters(sharing, self.last_spent_at);
     }
 
     /// Replaces the hold of `slots_used` tokens by the final `cost`.
-    pub(crate) fn settle(&mut self, held: u64, cost: u64, sharing: Sharing) {
+    pub(crate) fn settle(&mut self, held: u64, cost: u64, sharing: PoolSharing) {
         // A full table can have dropped the pool that had the hold.
         let held = held.min(self.refunds.pending);
         self.refunds.pending -= held;
@@ -295,8 +295,8 @@ impl Pool {
         } else if sharing.is_shared() {
             // Unreported costs are lost if this node stalls or crashes.
             self.open_account(sharing);
-            let is_urgent = self.uncharged() > self.shape.report_threshold();
-            self.report_by(if is_urgent {
+            let is_urgent = self.uncharged_usage() > self.shape.report_threshold();
+            self.schedule_report(if is_urgent {
                 ReportUrgency::Now
             } else {
                 ReportUrgency::NextTick
@@ -305,7 +305,7 @@ impl Pool {
     }
 
     /// Takes `tokens` from the bucket regardless of its level, or returns final ones if negative.
-    pub(crate) fn charge(&mut self, tokens: i64, sharing: Sharing) {
+    pub(crate) fn charge(&mut self, tokens: i64, sharing: PoolSharing) {
         self.used = self.used.wrapping_add(tokens);
         self.balance.charge(self.shape, tokens);
         self.waiters.wake_first();
@@ -316,7 +316,7 @@ impl Pool {
     }
 
     /// Returns the free slots or the tokens, as far as this node knows.
-    pub(crate) fn available(&self, sharing: Sharing) -> u64 {
+    pub(crate) fn available(&self, sharing: PoolSharing) -> u64 {
         if self.shape.is_bucket() {
             return self.balance.tokens(self.shape);
         }
@@ -359,8 +359,8 @@ impl Pool {
         self.refunds.pending
     }
 
-    pub(crate) fn queued(&self) -> usize {
-        self.waiters.queued()
+    pub(crate) fn queue_len(&self) -> usize {
+        self.waiters.queued_count()
     }
 
     pub(crate) fn report_urgency(&self) -> ReportUrgency {
@@ -373,7 +373,7 @@ impl Pool {
     }
 
     /// Grants the waiting requests that fit, in order.
-    fn serve(&mut self, sharing: Sharing, now: UnixMillis) {
+    fn serve_waiters(&mut self, sharing: PoolSharing, now: UnixMillis) {
         let mut has_served = false;
         while let Some(&Waiter { ticket, cost, .. }) = self.waiters.first()
             && self.take(cost, sharing, now)
@@ -386,7 +386,7 @@ impl Pool {
         }
     }
 
-    fn take(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
+    fn take(&mut self, cost: u64, sharing: PoolSharing, now: UnixMillis) -> bool {
         let fits = if !sharing.is_shared() {
             cost <= self.available(sharing)
         } else if self.account.is_none()
@@ -400,10 +400,10 @@ impl Pool {
             if fits {
                 account.consume(cost);
                 let is_low = 2 * account.unused() <= implicit;
-                if is_low && implicit > 0 && account.may_keep() {
-                    self.report_by(ReportUrgency::Now);
+                if is_low && implicit > 0 && account.may_keep_unused() {
+                    self.schedule_report(ReportUrgency::Now);
                 } else if self.shape.is_bucket() {
-                    self.report_by(ReportUrgency::NextTick);
+                    self.schedule_report(ReportUrgency::NextTick);
                 }
             }
             fits
@@ -416,7 +416,7 @@ impl Pool {
 
     /// Takes slots, or holds tokens.
     fn spend(&mut self, cost: u64, now: UnixMillis) {
-        (self.used, self.spent_at) = (self.used.wrapping_add(cost.cast_signed()), now);
+        (self.used, self.last_spent_at) = (self.used.wrapping_add(cost.cast_signed()), now);
         if self.shape.is_bucket() {
             self.balance.hold(self.shape, cost);
             self.refunds.pending = self.refunds.pending.saturating_add(cost);
@@ -424,31 +424,31 @@ impl Pool {
     }
 
     /// Returns the slots or tokens that this node holds without an account.
-    fn implicit_lease(&self, sharing: Sharing) -> u64 {
-        if sharing.has_implicit && self.balance.has_headroom(self.shape, sharing.nodes) {
-            size::implicit(self.shape.capacity, sharing.nodes)
+    fn implicit_lease(&self, sharing: PoolSharing) -> u64 {
+        if sharing.has_implicit_leases && self.balance.has_headroom(self.shape, sharing.nodes) {
+            size::implicit_lease(self.shape.capacity, sharing.nodes)
         } else {
             0
         }
     }
 
     /// Returns the account, opening it with the rest of the implicit lease if necessary.
-    fn open_account(&mut self, sharing: Sharing) -> &mut PoolAccount {
+    fn open_account(&mut self, sharing: PoolSharing) -> &mut PoolAccount {
         if self.account.is_none() {
-            self.report_by(ReportUrgency::NextTick);
+            self.schedule_report(ReportUrgency::NextTick);
         }
         let unused = self.implicit_lease(sharing).saturating_sub(self.slots_used());
         self.account.get_or_insert_with(|| PoolAccount::new(unused))
     }
 
-    fn report_demand(&mut self, sharing: Sharing) {
+    fn report_demand(&mut self, sharing: PoolSharing) {
         if sharing.is_shared() {
             self.open_account(sharing);
-            self.report_by(ReportUrgency::Now);
+            self.schedule_report(ReportUrgency::Now);
         }
     }
 
-    fn report_by(&mut self, urgency: ReportUrgency) {
+    fn schedule_report(&mut self, urgency: ReportUrgency) {
         self.report_urgency = self.report_urgency.max(urgency);
     }
 }

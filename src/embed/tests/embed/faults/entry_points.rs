@@ -30,11 +30,11 @@ pub(super) enum EntryPoint {
 
 /// The settings of a node with one rule.
 pub(super) struct NodeSpec {
-    pub(super) entry: EntryPoint,
+    pub(super) entry_point: EntryPoint,
     pub(super) id: &'static str,
     pub(super) limit: u64,
     pub(super) seed: Option<SocketAddr>,
-    pub(super) key: Option<String>,
+    pub(super) gossip_key: Option<String>,
     pub(super) lease_wait: Duration,
     pub(super) frame_version: Option<u8>,
     pub(super) gossip_interval: &'static str,
@@ -42,13 +42,13 @@ pub(super) struct NodeSpec {
 
 /// A running node.
 pub(super) struct Member {
-    entry: EntryPoint,
+    entry_point: EntryPoint,
     pub(super) gossip: SocketAddr,
     pub(super) advertised: SocketAddr,
-    host: Host,
+    host: NodeHost,
 }
 
-enum Host {
+enum NodeHost {
     Embedded(RateLimiter),
     Process(Box<Process>),
 }
@@ -72,11 +72,11 @@ impl EntryPoint {
 
     pub(super) fn node(self, id: &'static str) -> NodeSpec {
         NodeSpec {
-            entry: self,
+            entry_point: self,
             id,
             limit: 5,
             seed: None,
-            key: None,
+            gossip_key: None,
             lease_wait: Duration::from_secs(2),
             frame_version: None,
             gossip_interval: "100ms",
@@ -123,7 +123,7 @@ impl NodeSpec {
         [format!("{}/year", self.limit)]
     }
 
-    async fn embed(&self, gossip: SocketAddr, advertised: SocketAddr) -> RateLimiter {
+    async fn start_embedded(&self, gossip: SocketAddr, advertised: SocketAddr) -> RateLimiter {
         let mut settings = json!({
             "cluster": {"join_grace": Self::JOIN_GRACE, "gossip_interval": self.gossip_interval},
             "sync": {"confirmation_wait": self.lease_wait()},
@@ -133,7 +133,7 @@ impl NodeSpec {
             settings["sync"]["frame_version"] = version.into();
         }
         let mut builder = RateLimiter::builder(self.id).config(settings.to_string());
-        if let Some(key) = &self.key {
+        if let Some(key) = &self.gossip_key {
             builder = builder.key(key);
         }
         let builder = builder.gossip(gossip).advertise(advertised).seeds(self.seed);
@@ -147,11 +147,11 @@ impl NodeSpec {
     async fn spawn(&self, gossip: SocketAddr, advertised: SocketAddr) -> Process {
         let [listen, admin] = [(); 2].map(|()| ports::reserve());
         let (directory, upstream) = (tempfile::tempdir().unwrap(), Upstream::start().await);
-        let mut command = Command::new(binary::weir());
+        let mut command = Command::new(binary::weir_path());
         command.env_clear();
-        match self.entry {
-            EntryPoint::Standalone => self.as_standalone(&mut command, directory.path(), listen),
-            _ => self.as_gateway(&mut command, directory.path(), listen, upstream.address()),
+        match self.entry_point {
+            EntryPoint::Standalone => self.configure_standalone(&mut command, directory.path(), listen),
+            _ => self.configure_gateway(&mut command, directory.path(), listen, upstream.address()),
         }
         command.args([
             "--node-id",
@@ -183,7 +183,7 @@ impl NodeSpec {
             self.frame_version
                 .map(|version| format!("--frame-version={version}")),
         );
-        command.envs(self.key.iter().map(|key| ("WEIR_GOSSIP_KEY", key.trim())));
+        command.envs(self.gossip_key.iter().map(|key| ("WEIR_GOSSIP_KEY", key.trim())));
         let log = File::create(directory.path().join("log")).unwrap();
         command
             .stdin(Stdio::null())
@@ -199,17 +199,17 @@ impl NodeSpec {
         }
     }
 
-    fn as_gateway(&self, command: &mut Command, directory: &Path, listen: SocketAddr, upstream: SocketAddr) {
+    fn configure_gateway(&self, command: &mut Command, directory: &Path, listen: SocketAddr, upstream: SocketAddr) {
         let mut config = json!({
             "listen": [listen],
             "upstreams": [{"name": "app", "targets": [format!("http://{upstream}")]}],
             "rules": [{"name": "r", "by": "header:x-client", "windows": self.windows()}],
         });
-        if self.entry == EntryPoint::Service {
+        if self.entry_point == EntryPoint::Service {
             config["listen"] = json!([ports::reserve()]);
             config["ratelimit"] = json!({"listen": listen});
         }
-        if self.entry == EntryPoint::FailedLogin {
+        if self.entry_point == EntryPoint::FailedLogin {
             config["consumers"] =
                 json!([{"name": "ann", "basic": {"ann": format!("sha256:{}", "0".repeat(64))}}]);
             config["all_routes"] = json!({"auth": {"from": ["basic"]}});
@@ -220,7 +220,7 @@ impl NodeSpec {
         command.args(["run", "--config"]).arg(file);
     }
 
-    fn as_standalone(&self, command: &mut Command, directory: &Path, listen: SocketAddr) {
+    fn configure_standalone(&self, command: &mut Command, directory: &Path, listen: SocketAddr) {
         let limit = json!({"unit": "year", "requests_per_unit": self.limit});
         let config = json!({"domain": "edge", "descriptors": [{"key": "client", "rate_limit": limit}]});
         fs::create_dir_all(directory.join("app/config")).unwrap();
@@ -254,9 +254,9 @@ impl Member {
     /// Starts a node whose gossip passes through `wire`, and waits until it is ready.
     pub(super) async fn start(spec: NodeSpec, wire: &mut GossipProxy) -> Self {
         let gossip = ports::reserve();
-        let advertised = wire.connect(gossip);
-        let host = match spec.entry {
-            EntryPoint::Embedded => Host::Embedded(spec.embed(gossip, advertised).await),
+        let advertised = wire.register_node(gossip);
+        let host = match spec.entry_point {
+            EntryPoint::Embedded => NodeHost::Embedded(spec.start_embedded(gossip, advertised).await),
             _ => {
                 let process = spec.spawn(gossip, advertised).await;
                 wait_until("the node is ready", DEADLINE, async || {
@@ -265,11 +265,11 @@ impl Member {
                         .map_err(|error| format!("{error}\n{}", process.log()))
                 })
                 .await;
-                Host::Process(Box::new(process))
+                NodeHost::Process(Box::new(process))
             }
         };
         Self {
-            entry: spec.entry,
+            entry_point: spec.entry_point,
             gossip,
             advertised,
             host,
@@ -279,21 +279,21 @@ impl Member {
     /// Sends one request for each of `clients` in turn, and returns how many the limit admitted.
     pub(super) async fn count_admitted(&self, clients: &[String]) -> usize {
         let listen = match &self.host {
-            Host::Embedded(limiter) => {
+            NodeHost::Embedded(limiter) => {
                 let mut admitted = 0;
                 for client in clients {
                     admitted += usize::from(crate::admits(limiter, "r", client).await);
                 }
                 return admitted;
             }
-            Host::Process(process) => process.listen,
+            NodeHost::Process(process) => process.listen,
         };
         // The requests are pipelined on one connection, which the last one closes.
         let last = clients.len() - 1;
         let requests = clients
             .iter()
             .enumerate()
-            .map(|(index, client)| self.entry.request(listen, client, index == last));
+            .map(|(index, client)| self.entry_point.request(listen, client, index == last));
         let (requests, mut responses) = (requests.collect::<String>(), String::new());
         let (mut reader, mut writer) = TcpStream::connect(listen).await.unwrap().into_split();
         tokio::try_join!(
@@ -302,7 +302,7 @@ impl Member {
         )
         .unwrap();
         let count = |status: u16| responses.matches(&format!("HTTP/1.1 {status}")).count();
-        let admitted = count(if self.entry == EntryPoint::FailedLogin {
+        let admitted = count(if self.entry_point == EntryPoint::FailedLogin {
             401
         } else {
             200
@@ -311,7 +311,7 @@ impl Member {
             admitted + count(429),
             clients.len(),
             "{:?}: {responses}",
-            self.entry
+            self.entry_point
         );
         admitted
     }
@@ -319,12 +319,12 @@ impl Member {
     /// Returns the codes in `problems()` or in `weir status`.
     pub(super) async fn problems(&self) -> Result<Vec<String>, String> {
         Ok(match &self.host {
-            Host::Embedded(limiter) => limiter
+            NodeHost::Embedded(limiter) => limiter
                 .problems()
                 .iter()
                 .map(|problem| problem.code().to_owned())
                 .collect(),
-            Host::Process(process) => {
+            NodeHost::Process(process) => {
                 let status = admin::json(process.admin, "/v1/status").await?;
                 let findings = status["findings"].as_array().unwrap().iter();
                 findings
@@ -337,10 +337,10 @@ impl Member {
     /// Waits until the node reports a problem whose code starts with `code`. A process must also log it and export it.
     pub(super) async fn wait_for_problem(&self, code: &str) {
         wait_until(
-            &format!("{:?} reports {code}", self.entry),
+            &format!("{:?} reports {code}", self.entry_point),
             DEADLINE,
             async || {
-                if let Host::Process(process) = &self.host {
+                if let NodeHost::Process(process) = &self.host {
                     let (log, label) = (process.log(), format!("code=\"{code}"));
                     if !log
                         .lines()
@@ -366,12 +366,12 @@ impl Member {
     /// Waits until the node has `count` live peers.
     pub(super) async fn wait_for_peers(&self, count: usize) {
         wait_until(
-            &format!("{:?} has {count} peers", self.entry),
+            &format!("{:?} has {count} peers", self.entry_point),
             DEADLINE,
             async || {
                 let live = match &self.host {
-                    Host::Embedded(limiter) => limiter.live_peers(),
-                    Host::Process(process) => {
+                    NodeHost::Embedded(limiter) => limiter.live_peers(),
+                    NodeHost::Process(process) => {
                         let view = admin::json(process.admin, "/v1/peers").await?;
                         view["peers"]
                             .as_array()
@@ -400,8 +400,8 @@ impl Member {
 
     pub(super) async fn lease_timeouts(&self) -> Result<u64, String> {
         match &self.host {
-            Host::Embedded(limiter) => Ok(limiter.lease_timeouts()),
-            Host::Process(process) => admin::lease_timeouts(process.admin).await,
+            NodeHost::Embedded(limiter) => Ok(limiter.lease_timeouts()),
+            NodeHost::Process(process) => admin::lease_timeouts(process.admin).await,
         }
     }
 
@@ -418,8 +418,8 @@ impl Member {
 
     pub(super) async fn shut_down(self) {
         match self.host {
-            Host::Embedded(limiter) => limiter.shutdown().await.unwrap(),
-            Host::Process(mut process) => {
+            NodeHost::Embedded(limiter) => limiter.shutdown().await.unwrap(),
+            NodeHost::Process(mut process) => {
                 process.signal(Signal::TERM);
                 assert!(process.child.wait().await.unwrap().success(), "{}", process.log());
             }
@@ -428,8 +428,8 @@ impl Member {
 
     fn process(&self) -> &Process {
         match &self.host {
-            Host::Process(process) => process,
-            Host::Embedded(_) => panic!("an embedded node has no process"),
+            NodeHost::Process(process) => process,
+            NodeHost::Embedded(_) => panic!("an embedded node has no process"),
         }
     }
 }

@@ -45,7 +45,7 @@ faults! {
 /// The nodes of a fault. The first is the one under test.
 struct Scenario {
     members: Vec<Member>,
-    wire: GossipProxy,
+    gossip_proxy: GossipProxy,
 }
 
 impl Scenario {
@@ -53,13 +53,13 @@ impl Scenario {
     async fn start(specs: impl IntoIterator<Item = NodeSpec, IntoIter: DoubleEndedIterator>) -> Self {
         let mut scenario = Self {
             members: Vec::new(),
-            wire: GossipProxy::new(1),
+            gossip_proxy: GossipProxy::new(1),
         };
         for spec in specs.into_iter().rev() {
             let seed = spec
                 .seed
                 .or(scenario.members.first().map(|member| member.advertised));
-            let member = Member::start(NodeSpec { seed, ..spec }, &mut scenario.wire).await;
+            let member = Member::start(NodeSpec { seed, ..spec }, &mut scenario.gossip_proxy).await;
             scenario.members.insert(0, member);
         }
         scenario
@@ -81,14 +81,14 @@ impl Scenario {
 async fn partition(entry: EntryPoint) -> Scenario {
     let scenario = Scenario::start_connected(["a", "b", "c", "d"].map(|id| entry.node(id))).await;
     scenario
-        .wire
+        .gossip_proxy
         .partition(&[0, 1].map(|index| scenario.members[index].gossip));
     scenario
 }
 
 async fn wrong_key(entry: EntryPoint) -> Scenario {
     Scenario::start(["a", "b"].map(|id| NodeSpec {
-        key: Some(generate_key()),
+        gossip_key: Some(generate_key()),
         ..entry.node(id)
     }))
     .await
@@ -171,7 +171,7 @@ async fn peer_without_leases(entry: EntryPoint) -> Scenario {
 
 async fn small_mtu(entry: EntryPoint) -> Scenario {
     let scenario = Scenario::start_connected([entry.node("a"), entry.node("b")]).await;
-    scenario.wire.limit_size(1_000);
+    scenario.gossip_proxy.limit_size(1_000);
     scenario
 }
 
@@ -205,7 +205,7 @@ async fn a_peer_that_answers_slowly_learns_of_an_orderly_shutdown() {
             ..EntryPoint::Proxy.node("b")
         };
         let mut scenario = Scenario::start_connected([entry.node("a"), peer]).await;
-        scenario.wire.set_impairment(Impairment {
+        scenario.gossip_proxy.set_impairment(Impairment {
             latency: Duration::from_millis(100),
             ..Impairment::default()
         });

@@ -21,25 +21,25 @@ const INITIAL_BYTES: usize = 1024;
 pub(crate) struct WriteBuffer {
     buffer: Vec<u8>,
     /// The number of bytes of `buffer` that have been written.
-    written: usize,
+    written_bytes: usize,
     /// A large piece that is written without copying, after `buffer`.
-    large: Bytes,
+    large_chunk: Bytes,
     /// The framing bytes that are written after `large`.
     suffix: &'static [u8],
 }
 
 impl WriteBuffer {
     pub(crate) fn is_empty(&self) -> bool {
-        self.written == self.buffer.len() && self.has_only_small()
+        self.written_bytes == self.buffer.len() && self.is_contiguous()
     }
 
     /// Returns whether more may be appended.
     pub(crate) fn has_capacity(&self) -> bool {
-        self.has_only_small() && self.buffer.len() < BUFFERED_BYTES_MAX
+        self.is_contiguous() && self.buffer.len() < BUFFERED_BYTES_MAX
     }
 
-    fn has_only_small(&self) -> bool {
-        self.large.is_empty() && self.suffix.is_empty()
+    fn is_contiguous(&self) -> bool {
+        self.large_chunk.is_empty() && self.suffix.is_empty()
     }
 
     /// Returns the buffer for headers and framing. Requires [`Self::has_capacity`].
@@ -58,7 +58,7 @@ impl WriteBuffer {
             buffer.extend_from_slice(&data);
             buffer.extend_from_slice(suffix);
         } else {
-            (self.large, self.suffix) = (data, suffix);
+            (self.large_chunk, self.suffix) = (data, suffix);
         }
     }
 
@@ -82,11 +82,11 @@ impl WriteBuffer {
         stream: Pin<&mut T>,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<usize>> {
-        let pending = self.buffer.get(self.written..).unwrap_or_default();
-        let written = if self.has_only_small() {
+        let pending = self.buffer.get(self.written_bytes..).unwrap_or_default();
+        let written = if self.is_contiguous() {
             ready!(stream.poll_write(cx, pending))?
         } else {
-            let parts = [pending, &self.large, self.suffix].map(IoSlice::new);
+            let parts = [pending, &self.large_chunk, self.suffix].map(IoSlice::new);
             ready!(stream.poll_write_vectored(cx, &parts))?
         };
         self.advance(written);
@@ -94,22 +94,22 @@ impl WriteBuffer {
     }
 
     fn advance(&mut self, written: usize) {
-        let from_buffer = written.min(self.buffer.len() - self.written);
-        self.written += from_buffer;
-        if self.written == self.buffer.len() && self.written > 0 {
+        let from_buffer = written.min(self.buffer.len() - self.written_bytes);
+        self.written_bytes += from_buffer;
+        if self.written_bytes == self.buffer.len() && self.written_bytes > 0 {
             self.buffer.clear();
-            self.written = 0;
+            self.written_bytes = 0;
             self.buffer.shrink_to(2 * COPIED_BYTES_MAX);
             OUTPUT.set(std::mem::take(&mut self.buffer));
         }
         if written == from_buffer {
             return;
         }
-        let from_large = (written - from_buffer).min(self.large.len());
-        self.large.advance(from_large);
-        if self.large.is_empty() {
+        let from_large = (written - from_buffer).min(self.large_chunk.len());
+        self.large_chunk.advance(from_large);
+        if self.large_chunk.is_empty() {
             // An exhausted `Bytes` still holds its allocation.
-            self.large = Bytes::new();
+            self.large_chunk = Bytes::new();
         }
         let from_suffix = written - from_buffer - from_large;
         self.suffix = self.suffix.get(from_suffix..).unwrap_or_default();

@@ -19,7 +19,7 @@ pub(crate) struct Http1Body {
     shared: Rc<RefCell<SharedIo>>,
     body: BodyReader,
     /// The response's raw header lines, if they were requested.
-    pub(crate) lines: Option<HeaderLines>,
+    pub(crate) header_lines: Option<HeaderLines>,
 }
 
 impl Http1Body {
@@ -27,7 +27,7 @@ impl Http1Body {
         Self {
             shared: Rc::clone(shared),
             body,
-            lines,
+            header_lines: lines,
         }
     }
 }

@@ -5,7 +5,7 @@ use http::header::{CONNECTION, Entry};
 use http::{HeaderMap, HeaderName, Request, Response, Version};
 use hyper::ext::ReasonPhrase;
 
-use crate::protocol::headers::writer::{ADDED_HEADER_BYTES, HeaderLines, is_inspected};
+use crate::protocol::headers::writer::{ADDED_HEADER_BYTES, HeaderLines, is_inspected_header};
 use crate::protocol::http1::buffer::spare::take_lines;
 use crate::protocol::http1::{
     BodyReader, FieldTarget, HeadScanner, ParsedHead, Violation, has_no_content, write_field,
@@ -13,7 +13,7 @@ use crate::protocol::http1::{
 use crate::upstream::client::message::RESPONSE_LIMITS;
 
 /// The spare capacity for headers that Weir adds to a response, so that its map need not grow.
-const ADDED_FIELDS: usize = 12;
+const EXTRA_HEADER_CAPACITY: usize = 12;
 /// Bytes of a status line before the reason phrase: `HTTP/1.1 200 `.
 const REASON_OFFSET: usize = 13;
 
@@ -55,7 +55,7 @@ pub(super) fn take(
     }
     let status = head.status()?;
     *response.status_mut() = status;
-    keep_reason(
+    keep_reason_phrase(
         &mut response,
         head.start_line().get(REASON_OFFSET..).unwrap_or_default(),
     );
@@ -63,7 +63,7 @@ pub(super) fn take(
     match lines.filter(|_| !status.is_informational()) {
         Some(lines) => split_headers(&head, is_bodiless, response.headers_mut(), lines)?,
         None => {
-            head.fill(response.headers_mut(), ADDED_FIELDS)?;
+            head.fill(response.headers_mut(), EXTRA_HEADER_CAPACITY)?;
             remove_keep_alive(response.headers_mut());
         }
     }
@@ -87,7 +87,7 @@ fn split_headers(
         b"connection" => value
             .eq_ignore_ascii_case(b"keep-alive")
             .then_some(FieldTarget::Discard),
-        _ if is_inspected(name) => Some(FieldTarget::Map),
+        _ if is_inspected_header(name) => Some(FieldTarget::Map),
         _ => Some(FieldTarget::Line),
     })?;
     if is_split {
@@ -110,7 +110,7 @@ fn remove_keep_alive(headers: &mut HeaderMap) {
 }
 
 /// Preserves the server's `reason` phrase for the client, if it differs from the canonical one.
-fn keep_reason(response: &mut Response<()>, reason: &[u8]) {
+fn keep_reason_phrase(response: &mut Response<()>, reason: &[u8]) {
     let usual = response.status().canonical_reason().map(str::as_bytes);
     if usual != Some(reason)
         && let Ok(reason) = ReasonPhrase::try_from(if reason.is_ascii() { reason } else { b"" })

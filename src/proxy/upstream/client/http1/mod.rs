@@ -26,7 +26,7 @@ use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
 use tokio::io::{AsyncRead, ReadBuf};
 
-use super::connection_count::CountGuard;
+use super::connection_count::ConnectionGuard;
 use super::late_upload::LateUpload;
 use super::message::{SendError, SendOptions, SendResult};
 use super::socket::UpstreamStream;
@@ -46,7 +46,7 @@ pub(crate) struct Http1Connection(Rc<RefCell<SharedIo>>);
 
 impl Http1Connection {
     /// Wraps `stream`. The guard counts the connection while it is open.
-    pub(crate) fn new(stream: UpstreamStream, guard: Option<CountGuard>) -> Self {
+    pub(crate) fn new(stream: UpstreamStream, guard: Option<ConnectionGuard>) -> Self {
         Self(Rc::new(RefCell::new(SharedIo::new(stream, guard))))
     }
 
@@ -81,7 +81,7 @@ impl Http1Connection {
     }
 
     /// Waits for the rest of the request body, and closes the connection if that stalls. Returns whether the body ended.
-    pub(crate) fn supervise(&self, upload: LateUpload) -> impl Future<Output = bool> + use<> {
+    pub(crate) fn supervise_upload(&self, upload: LateUpload) -> impl Future<Output = bool> + use<> {
         let shared = Rc::clone(&self.0);
         async move {
             let ended = poll_fn(|cx| shared.borrow_mut().poll_uploaded(cx));
@@ -104,10 +104,10 @@ impl Http1Connection {
         let mut shared = self.0.borrow_mut();
         shared.begin_request();
         Exchange {
-            upload: Some(Upload::begin(head, &options.lines, body, &mut shared.unsent)),
+            upload: Some(Upload::begin(head, &options.header_lines, body, &mut shared.unsent)),
             is_head: head.method() == Method::HEAD,
-            hints: options.hints.clone(),
-            lines: options.allows_raw_lines.then(HeaderLines::new),
+            interim_responder: options.interim_responder.clone(),
+            header_lines: options.allows_raw_lines.then(HeaderLines::new),
             shared: Rc::clone(&self.0),
         }
     }
@@ -129,8 +129,8 @@ impl Http1Connection {
     }
 
     /// Whether the server has acknowledged no byte of the last request.
-    pub(crate) fn is_undelivered(&self) -> bool {
-        self.0.borrow_mut().is_undelivered()
+    pub(crate) fn is_request_undelivered(&self) -> bool {
+        self.0.borrow_mut().is_request_undelivered()
     }
 }
 
@@ -146,8 +146,8 @@ pub(crate) struct Exchange {
     /// The rest of the request; `None` once all of it is sent.
     upload: Option<Upload>,
     is_head: bool,
-    hints: Option<Arc<Responder>>,
-    lines: Option<HeaderLines>,
+    interim_responder: Option<Arc<Responder>>,
+    header_lines: Option<HeaderLines>,
 }
 
 impl Future for Exchange {
@@ -176,7 +176,7 @@ impl Exchange {
                 &mut shared.scanner,
                 &mut shared.unread.bytes,
                 self.is_head,
-                self.lines.as_mut(),
+                self.header_lines.as_mut(),
             );
             let Some((response, body)) = taken.map_err(io::Error::from)? else {
                 if ready!(shared.poll_fill(cx))? == 0 {
@@ -186,7 +186,7 @@ impl Exchange {
             };
             let status = response.status();
             if status.is_informational() && status != StatusCode::SWITCHING_PROTOCOLS {
-                if let Some(hints) = &self.hints {
+                if let Some(hints) = &self.interim_responder {
                     hints.forward_interim(status, response.headers());
                 }
                 continue;
@@ -201,7 +201,7 @@ impl Exchange {
                     Rc::clone(&self.shared),
                 )));
             }
-            let content = Http1Body::new(&self.shared, body, self.lines.take());
+            let content = Http1Body::new(&self.shared, body, self.header_lines.take());
             return Poll::Ready(Ok(response.map(|()| content)));
         }
     }

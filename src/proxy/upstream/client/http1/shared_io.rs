@@ -10,11 +10,11 @@ use tokio::task::JoinHandle;
 
 use crate::protocol::headers::hop_by_hop::has_connection_close;
 use crate::protocol::http1::{BodyReader, HeadScanner, ReadBuffer, WriteBuffer};
-use crate::upstream::client::connection_count::CountGuard;
+use crate::upstream::client::connection_count::ConnectionGuard;
 use crate::upstream::client::socket::UpstreamStream;
 
 /// An open connection, with the guard that counts it.
-pub(super) type CountedStream = (UpstreamStream, Option<CountGuard>);
+pub(super) type CountedStream = (UpstreamStream, Option<ConnectionGuard>);
 
 /// The stream, buffers and upload state of an HTTP/1 connection.
 pub(super) struct SharedIo {
@@ -35,7 +35,7 @@ pub(super) struct SharedIo {
 }
 
 impl SharedIo {
-    pub(super) fn new(stream: UpstreamStream, guard: Option<CountGuard>) -> Self {
+    pub(super) fn new(stream: UpstreamStream, guard: Option<ConnectionGuard>) -> Self {
         Self {
             stream: Some((stream, guard)),
             scanner: HeadScanner::for_responses(),
@@ -136,9 +136,9 @@ impl SharedIo {
     }
 
     /// Whether the server has acknowledged no byte of the last request.
-    pub(super) fn is_undelivered(&mut self) -> bool {
+    pub(super) fn is_request_undelivered(&mut self) -> bool {
         self.stream
             .as_mut()
-            .is_some_and(|(stream, _)| stream.socket_mut().is_undelivered())
+            .is_some_and(|(stream, _)| stream.socket_mut().is_request_undelivered())
     }
 }

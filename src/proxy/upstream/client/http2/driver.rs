@@ -19,7 +19,7 @@ use super::multiplexed::{Http2Connection, STREAMS_MAX};
 use crate::protocol::http2::{
     BudgetedIo, DATA_FRAME_BUDGET, RESET_STREAMS_MAX, RecvBodies, SEND_BUFFER_BYTES,
 };
-use crate::upstream::client::connection_count::CountGuard;
+use crate::upstream::client::connection_count::ConnectionGuard;
 use crate::upstream::client::message::RESPONSE_HEAD_BYTES_MAX;
 
 /// Receive window of a stream: 256 MB/s at a round-trip time of 0.5 ms. A slow client makes Weir buffer this much.
@@ -39,7 +39,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// The I/O side of a connection.
 pub(crate) struct Driver<T> {
     connection: Connection<BudgetedIo<T>, Bytes>,
-    inflows: Rc<RecvBodies>,
+    recv_bodies: Rc<RecvBodies>,
     keepalive: Option<Keepalive>,
 }
 
@@ -56,7 +56,7 @@ struct Keepalive {
 pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
     io: T,
 ) -> Result<(Sender, Driver<T>), h2::Error> {
-    let inflows = Rc::<RecvBodies>::default();
+    let recv_bodies = Rc::<RecvBodies>::default();
     let (requests, mut connection) = Builder::new()
         .enable_push(false)
         .initial_window_size(STREAM_WINDOW)
@@ -69,7 +69,7 @@ pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
         .max_local_error_reset_streams(None)
         // Until the server's SETTINGS arrive.
         .initial_max_send_streams(1)
-        .handshake(BudgetedIo::new(io, &inflows))
+        .handshake(BudgetedIo::new(io, &recv_bodies))
         .await?;
     let keepalive = connection.ping_pong().map(|pings| Keepalive {
         pings,
@@ -78,15 +78,15 @@ pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
     });
     let driver = Driver {
         connection,
-        inflows: Rc::clone(&inflows),
+        recv_bodies: Rc::clone(&recv_bodies),
         keepalive,
     };
-    Ok((Sender { requests, inflows }, driver))
+    Ok((Sender { requests, recv_bodies }, driver))
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
     /// Runs the connection to its end, and tells the pool how many streams the server allows.
-    pub(crate) async fn run(mut self, shared: Weak<Http2Connection>, mut guard: Option<CountGuard>) {
+    pub(crate) async fn run(mut self, shared: Weak<Http2Connection>, mut guard: Option<ConnectionGuard>) {
         let mut settings_timeout = pin!(sleep(SETTINGS_TIMEOUT));
         let ended = poll_fn(|cx| {
             let polled = self.poll(cx);
@@ -94,7 +94,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
                 (Some(shared), Some(guard)) => {
                     shared.set_streams_max(self.connection.max_concurrent_send_streams(), &guard.queue);
                     if !shared.has_settings() && settings_timeout.as_mut().poll(cx).is_ready() {
-                        shared.accept_settings(&guard.queue);
+                        shared.end_settings_wait(&guard.queue);
                     }
                 }
                 // A connection that only finishes its streams must not prevent its replacement.
@@ -109,7 +109,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
         let polled = Pin::new(&mut self.connection).poll(cx);
-        let has_read = self.inflows.end_poll() > 0;
+        let has_read = self.recv_bodies.end_poll() > 0;
         match &mut self.keepalive {
             Some(keepalive) if polled.is_pending() => {
                 ready!(keepalive.poll_expired(has_read, cx));

@@ -33,7 +33,7 @@ pub(crate) use driver::handshake;
 /// Opens streams on one connection. The connection closes after this and all its streams are dropped.
 pub(crate) struct Sender {
     requests: SendRequest<Bytes>,
-    inflows: Rc<RecvBodies>,
+    recv_bodies: Rc<RecvBodies>,
 }
 
 /// The task that sends the rest of a request body. Dropping this cancels it.
@@ -55,13 +55,13 @@ impl Sender {
         upload: &UploadTask,
     ) -> impl Future<Output = SendResult> + use<> {
         let response = self.open(request, upload);
-        let inflows = Rc::clone(&self.inflows);
+        let recv_bodies = Rc::clone(&self.recv_bodies);
         async move {
             let mut response = response?;
             let response = poll_fn(|cx| poll_response(&mut response, hints.as_deref(), cx)).await;
-            let (head, body) = response.map_err(failed)?.into_parts();
+            let (head, body) = response.map_err(send_error)?.into_parts();
             let length = content_length(&head.headers);
-            let body = UpstreamBody::Http2(inflows.register(body, length));
+            let body = UpstreamBody::Http2(recv_bodies.register(body, length));
             Ok(Response::from_parts(head, body))
         }
     }
@@ -75,7 +75,7 @@ impl Sender {
         // A clone has no stream waiting to open, so h2 queues this one if the server has lowered its limit.
         let mut requests = self.requests.clone();
         let opened = requests.send_request(Request::from_parts(head, ()), is_empty);
-        let (response, stream) = opened.map_err(failed)?;
+        let (response, stream) = opened.map_err(send_error)?;
         if !is_empty {
             upload.start(stream, body);
         }
@@ -115,7 +115,7 @@ impl Drop for UploadTask {
     }
 }
 
-fn failed(error: h2::Error) -> SendError {
+fn send_error(error: h2::Error) -> SendError {
     SendError::Failed(error.into())
 }
 

@@ -81,12 +81,12 @@ impl Http2Connection {
     pub(super) fn set_streams_max(&self, streams: usize, pending: &PendingQueue) {
         let previous = self.streams_max.replace(streams.min(STREAMS_MAX));
         if self.streams_max.get() != previous {
-            self.accept_settings(pending);
+            self.end_settings_wait(pending);
         }
     }
 
     /// Stops waiting for the server's settings, and wakes `pending`.
-    pub(super) fn accept_settings(&self, pending: &PendingQueue) {
+    pub(super) fn end_settings_wait(&self, pending: &PendingQueue) {
         self.has_settings.set(true);
         pending.wake_all();
     }

@@ -88,10 +88,10 @@ fn when_none_stands_well_all_are_used() {
     );
     let now = Instant::now();
     let (first, second) = (nth(&endpoints, 0), nth(&endpoints, 1));
-    assert!(endpoints.record_check(&first, false, now));
+    assert!(endpoints.record_health_check(&first, false, now));
     assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [0, 60]);
     assert!(endpoints.eject(&second, now));
-    assert!(endpoints.snapshot().is_panic());
+    assert!(endpoints.snapshot().is_panic_mode());
     assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [20, 60]);
 }
 
@@ -122,7 +122,7 @@ fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
 }
 
 /// Returns the endpoints of one name, with these priorities.
-fn ranked(priorities: &[u32], more: &str) -> EndpointSet {
+fn with_priorities(priorities: &[u32], more: &str) -> EndpointSet {
     let mut endpoints = endpoints(&format!("targets: ['http://a.test'], {more}"));
     let address = |(host, &priority)| Address {
         priority,
@@ -135,7 +135,7 @@ fn ranked(priorities: &[u32], more: &str) -> EndpointSet {
 
 #[test]
 fn a_standby_is_used_only_while_all_endpoints_before_it_are_out() {
-    let (mut endpoints, now) = (ranked(&[0, 0, 10], ""), Instant::now());
+    let (mut endpoints, now) = (with_priorities(&[0, 0, 10], ""), Instant::now());
     let weights = |endpoints: &EndpointSet| endpoints.snapshot().weights(Duration::ZERO, now).values;
     assert_eq!(weights(&endpoints), [20, 20, 0]);
     assert!(endpoints.eject(&nth(&endpoints, 0), now));
@@ -150,12 +150,12 @@ fn a_standby_is_used_only_while_all_endpoints_before_it_are_out() {
 #[test]
 fn an_unroutable_address_never_replaces_a_routable_one() {
     let unroutable = Address::new(ips(&["::2"])[0], 0, |_| false);
-    let (mut endpoints, now) = (ranked(&[0, unroutable.priority], ""), Instant::now());
+    let (mut endpoints, now) = (with_priorities(&[0, unroutable.priority], ""), Instant::now());
     endpoints.eject(&nth(&endpoints, 0), now);
     assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [20, 0]);
-    let alone = ranked(&[unroutable.priority], "").snapshot();
+    let alone = with_priorities(&[unroutable.priority], "").snapshot();
     assert_eq!(
-        (alone.weights(Duration::ZERO, now).values, alone.is_panic()),
+        (alone.weights(Duration::ZERO, now).values, alone.is_panic_mode()),
         (vec![20], false)
     );
 }
